@@ -262,6 +262,8 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "stored-twice": "Several messages have one key; a note unless `--once stored` is given.",
             "handled-twice": "A key was handled several times; a note unless `--once handled` is given.",
             "standstill": "Undecided: a producer that still ran, or consumers that had work, did not go on in time.",
+            "weak-acknowledgement": "Note: a program's connections show that it can lose messages, as with `acks=1`.",
+            "restarted": "Note: a program exited, and `--restart` started it again.",
             "unproven": "Undecided: a program failed, or a fault or a read is not proven.",
         },
     ),

@@ -52,7 +52,7 @@ from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.history.builder import build_history, load_history
 from checkers.history.columns import History
 from checkers.history.event import Event
-from checkers.history.meta import PROGRAM_FINDING
+from checkers.history.meta import PROGRAM_FINDING, PROGRAM_HANDLING
 from checkers.node_logs.traces import Recognizer
 from checkers.run_verdict import INTERRUPTED as INTERRUPTED
 from checkers.run_verdict import not_applicable, unreadable_verdict, verdict_of
@@ -144,7 +144,12 @@ CHECKERS: Final[tuple[Checker, ...]] = (
         check_received,
         has("receive"),
     ),
-    Checker(CheckCode.PROGRAMS_GO_ON, "programs go on, and handle every message", check_programs, has(PROGRAM_FINDING)),
+    Checker(
+        CheckCode.PROGRAMS_GO_ON,
+        "programs go on, and handle every message",
+        check_programs,
+        has(PROGRAM_FINDING, PROGRAM_HANDLING),
+    ),
     Checker("delivery", "consumers get every promised message", check_delivery),
 )
 """All checkers in the order they run."""

@@ -341,6 +341,8 @@ class Verdict:
         lateness = None if receiving is None else receiving.metrics.get("timer lateness s")
         recovery = self.record("recovery-time")
         standstill = None if recovery is None else recovery.details.get("standstill")
+        programs = self.record("programs-go-on")
+        stall = None if programs is None else programs.metrics.get("consumer stall s")
         return Summary(
             verdict=self.valid.word,
             passed=bool(self.valid),
@@ -361,7 +363,7 @@ class Verdict:
             seed=self.seed,
             never_handled=self._total("never handled"),
             redelivered=self._total("redelivered"),
-            consumer_rto_s=worst_recovery(self.faults, "consumer rto"),
+            consumer_rto_s=stall if isinstance(stall, tuple) else worst_recovery(self.faults, "consumer rto"),
             consumer_standstill_s=tuple(standstill["seconds"]) if standstill else None,
             timer_lateness_s=lateness if isinstance(lateness, tuple) else None,
             second_copies=counts.get("duplicated", 0) + counts.get("retry-duplicate (note)", 0) if sent else None,

@@ -70,6 +70,7 @@ from checkers.remedy import Remedy, combined
 from checkers.text.formatting import at, capitalized, joined
 
 UNKNOWN: Final = "unknown"
+WEAK_ACKNOWLEDGEMENT: Final = "weak-acknowledgement"  # of a user's program, which allows a loss by any fault
 """The name of the cause if none is proven."""
 
 
@@ -115,7 +116,8 @@ def unexplained(facts: Facts, loss: Loss) -> LossExplanation:
     faults = faults_in_reach(facts, loss, list(Effect), facts.history.meta.entry_nodes())
     if faults and may_have_been_delivered(facts, loss):
         story += (f"A delivery counts as consumed, so a fault may also have hit {pronoun(loss)} on the way.",)
-    return _with_missing_topic(facts, loss, LossExplanation(UNKNOWN, story))
+    cause = WEAK_ACKNOWLEDGEMENT if facts.history.meta.program_habits else UNKNOWN
+    return _with_missing_topic(facts, loss, LossExplanation(cause, story))
 
 
 def _with_missing_topic(facts: Facts, loss: Loss, explanation: LossExplanation) -> LossExplanation:

@@ -9,7 +9,7 @@ from typing import Final
 from weakref import WeakKeyDictionary
 
 from checkers.explanation.loss_evidence import Loss, destroys_disk, joined_loss, may_have_taken
-from checkers.explanation.loss_explanations import UNKNOWN, explain_loss, unexplained
+from checkers.explanation.loss_explanations import UNKNOWN, WEAK_ACKNOWLEDGEMENT, explain_loss, unexplained
 from checkers.explanation.loss_parts import loss_parts
 from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.facts import Facts
@@ -112,7 +112,8 @@ def _joined(facts: Facts, parts: Sequence[tuple[Loss, LossExplanation]]) -> list
     for members in alike.values():
         loss, first = joined_loss([part for part, _ in members]), members[0][1]
         if len(members) > 1:
-            whole = unexplained(facts, loss) if first.cause == UNKNOWN else explain_loss(facts, loss)
+            is_unexplained = first.cause in (UNKNOWN, WEAK_ACKNOWLEDGEMENT)
+            whole = unexplained(facts, loss) if is_unexplained else explain_loss(facts, loss)
             members = [(loss, whole)] if _gist(whole) == _gist(first) else members
         losses += members
     return sorted(losses, key=lambda pair: (-len(pair[0].rows), pair[0].group, pair[0].holder, pair[0].sent))

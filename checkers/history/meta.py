@@ -141,6 +141,8 @@ class Gates(msgspec.Struct, frozen=True):
 
 ODD_SETTING: Final = "effective-settings"
 """The pattern of a `log-pattern` event about a setting that a node did not confirm."""
+PROGRAM_HANDLING: Final = "program-handling"
+"""The event with the figures of users' consumers: `never_handled`, `redelivered` and `stall_s`."""
 PROGRAM_FINDING: Final = "program-finding"
 """The event of a finding about users' programs; its value has a `kind`, a `severity` and a `text`."""
 APPLICATION: Final = "application"

@@ -6,12 +6,12 @@ each acknowledged key becomes a send that takes no time, and whose queue is its 
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any, Final
 
 from checkers.drain_rules import DrainRule
 from checkers.history.event import SEND_OK
-from checkers.history.meta import APPLICATION, PROGRAM_FINDING, with_declared
+from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING, with_declared
 from checkers.verdict import Severity
 from lab.recording.event import LAB, Event, event
 from lab.systems.interface.programs import ProgramGuide
@@ -61,6 +61,16 @@ class Finding:
     kind: str
     severity: Severity
     text: str
+    stuck: tuple[str, ...] = ()  # the programs that have never gone on, if it is about those
+
+
+@dataclass(frozen=True, slots=True)
+class Handling:
+    """The figures of the consumers. One that was not measured is None."""
+
+    never_handled: int
+    redelivered: int | None
+    stall_s: float | None  # their longest time without a key, if they went on
 
 
 def with_other_client(cluster_meta: Mapping[str, Any], guide: ProgramGuide, habits: Sequence[str]) -> dict[str, Any]:
@@ -112,6 +122,7 @@ def application_events(
     start_ns: int,
     end_ns: int,
     findings: Iterable[Finding] = (),
+    handling: Handling | None = None,
 ) -> Iterator[Event]:
     """Yield what the programs reported and what the readings found, in the order of time. Each time is later than the
     one before.
@@ -146,6 +157,8 @@ def application_events(
     for finding in findings:
         value = {"kind": finding.kind, "severity": finding.severity.value, "text": finding.text}
         timed.append((end_ns, event(0, LAB, "info", PROGRAM_FINDING, value)))
+    if handling is not None:
+        timed.append((end_ns, event(0, LAB, "info", PROGRAM_HANDLING, asdict(handling))))
     previous = 0
     for t_ns, item in sorted(timed, key=lambda pair: pair[0]):
         previous = max(previous + 1, t_ns - start_ns)

@@ -15,6 +15,7 @@ from checkers.text.passwords import masked_command
 from lab.background.application_history import (
     Acknowledgement,
     Finding,
+    Handling,
     Reading,
     application_events,
     application_meta,
@@ -45,6 +46,7 @@ class ApplicationRecording:
         self.guide = ProgramGuide(**answer["guide"])
         self.readings: list[Reading] = []
         self.findings: list[Finding] = []
+        self.handling: Handling | None = None
         claims = answer["meta"]["claims"]
         self.recovery_s: float = claims.get("recovery_s", 0.0)
         self.caveats: list[str] = claims.get("caveats", [])
@@ -70,7 +72,14 @@ class ApplicationRecording:
         if {one.program for one in acknowledgements} != {THE_TEST}:
             cluster_meta = with_other_client(cluster_meta, self.guide, habits)
         events = application_events(
-            acknowledgements, self.readings, programs, topic, self._start_ns, time.monotonic_ns(), self.findings
+            acknowledgements,
+            self.readings,
+            programs,
+            topic,
+            self._start_ns,
+            time.monotonic_ns(),
+            self.findings,
+            self.handling,
         )
         return write_report(folder, [application_meta(cluster_meta, name, start, programs), *events])
 

@@ -12,7 +12,7 @@ import itertools
 import os
 import shutil
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
@@ -20,13 +20,14 @@ from typing import Any, Final, Self
 from checkers.reasons import SentenceKind
 from checkers.risk import Hit
 from checkers.verdict import Severity
-from lab.background.application_history import Acknowledgement, Finding
+from lab.background.application_history import Acknowledgement, Finding, Handling
 from lab.background.application_report import THE_TEST, ApplicationRecording
 from lab.background.blocking_clients import BlockingConsumer, BlockingProducer
 from lab.background.client_thread import ClientThread
 from lab.background.cluster_arguments import tables_of_arguments
 from lab.background.control_socket import ask, wait_for_end
 from lab.background.differences import LoggedDifferences, warn_of
+from lab.background.fault_play import AimedFault, FaultPlay
 from lab.background.handling import (
     await_handling,
     await_shared_keys,
@@ -38,8 +39,10 @@ from lab.background.handling import (
 from lab.background.loss_explanation import FaultTimes, render_loss, render_timeline, render_unhandled
 from lab.background.message_keys import REPEATS_MAX, count_keys
 from lab.background.messages import Lost, Messages
-from lab.background.program import Program, command_of, name_of
+from lab.background.program import Program, Supervision
+from lab.background.program_command import command_of, name_of
 from lab.background.program_targets import PARTITION, checked_action, isolation_of, split_client_fault
+from lab.background.single_fault import Fault as Fault
 from lab.background.standstill import RESUME_MIN_S, end_of, interrupting_fault, standstill_text
 from lab.background.startup import reap, start_cluster, with_spare_hosts
 from lab.background.system_clients import SystemConsumer, SystemProducer
@@ -47,7 +50,7 @@ from lab.cluster.cleanup.manifest import Owner
 from lab.errors import LabError, PlanError, ProgramError, UnprovenError
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.plans.plan import Plan
-from lab.recording.rundir import LATEST, RunDir
+from lab.recording.rundir import LATEST
 from lab.show import Plain
 from lab.systems.interface.programs import HABIT_KINDS
 from lab.systems.registry import product_of
@@ -84,35 +87,6 @@ def cluster(
     return Cluster(check_tables(*tables_and_source, with_spare_hosts), topics, Path(out))
 
 
-class Fault:
-    """A fault that was injected into the cluster. It lasts until the end of its `with` block, or until `heal` is
-    called."""
-
-    def __init__(self, folder: RunDir, times: FaultTimes, after_healing: Callable[[], None] = lambda: None) -> None:
-        self.times = times
-        self._after_healing = after_healing
-        self._folder = folder
-
-    def heal(self) -> None:
-        """Heal the fault. Raises UnprovenError if the cluster's state does not prove that it is healed, and for a hold
-        in which no client gave up a request. A second call does nothing."""
-        if self.times.lasts or self.times.healed_ns is not None:
-            return
-        answer = ask(self._folder, {"do": "heal", "id": self.times.id})
-        self.times.healed_ns = time.monotonic_ns()
-        self._after_healing()
-        if not answer["proven"]:
-            unproven = f"{self.times.spec} is not proven to be healed: {answer['said']}"
-            raise UnprovenError(answer.get("no_effect", unproven))
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
-        with contextlib.suppress(*([] if error is None else [LabError])):  # the test's own error is the one to report
-            self.heal()
-
-
 class Cluster:
     """A running cluster. Only programs that `spawn` has started can reach its addresses; sockets of the test itself
     cannot."""
@@ -123,6 +97,7 @@ class Cluster:
         self.topics = tuple(dict.fromkeys([*topics, *self.plan.cluster.topic_types]))
         self.failed = False
         """Whether messages were lost or the test failed. The folder with the nodes' logs is then kept."""
+        self.keeps_folder = False  # even if nothing has failed
         self.losses: list[Lost] = []
         self._out = out
         self._faults: list[FaultTimes] = []
@@ -160,7 +135,8 @@ class Cluster:
         self._recording = ApplicationRecording(answer, has_topics=bool(self.topics))
         self.resume_s = max(RESUME_MIN_S, self._recording.recovery_s)  # for a program to go on after a healing
         self._followed = ""  # the topic of `follow`
-        self._findings_reported = 0
+        self._has_news = False  # something was noted after the report was written
+        self._losers: list[Program] = []  # those that have acknowledged lost keys
         self._loss_text = ""  # the explanation of lost messages
         self._judgement: list[str] = []  # cause, advice and the place of the report; empty until that is written
         self.report: Path | None = None  # the page about what the programs reported, once it is written
@@ -189,6 +165,7 @@ class Cluster:
         host: str | None = None,
         env: Mapping[str, str] | None = None,
         cwd: str | Path | None = None,
+        supervision: Supervision = Supervision.NONE,
     ) -> Program:
         """Start a program on a host of the cluster. It gets the variables of `environment`: BROKERS has the brokers'
         addresses, with commas between them, and each other role has its own, such as NAMESRV_ADDR or SENTINELS.
@@ -208,6 +185,7 @@ class Cluster:
             "host": host or self.clients[0],
             "env": environment,
             "cwd": str(folder),
+            "supervision": supervision,
         }
         number = next(self._numbers)  # makes the names unique, since each program has its own output file
         name = f"{name_of(program, arguments, folder)}-{number}"
@@ -253,6 +231,10 @@ class Cluster:
         if not answer["proven"]:
             raise UnprovenError(f"the fault is not proven to have taken effect: {answer['said']}")
         return Fault(self._folder, times, self._note_healing)
+
+    def play(self, faults: Sequence[AimedFault], producer: Program, consumers: Sequence[Program]) -> FaultPlay:
+        """Begin to inject and heal the faults of a plan. The programs need a `Supervision`."""
+        return FaultPlay(self._ask, self._faults, faults, producer, consumers)
 
     def heal(self) -> None:
         """Heal all open faults, the newest first. Raises UnprovenError if the cluster's state does not prove that they
@@ -367,24 +349,32 @@ class Cluster:
 
     # --- for explanations
 
-    def habits(self, *topics: str) -> dict[str, list[str]]:
-        """Return, by the kinds of `Habit`, what the programs' connections show about these topics, or about all of
-        the test. Nothing if the cluster is gone."""
+    def habits(self, *topics: str, programs: Sequence[Program] = ()) -> dict[str, list[str]]:
+        """Return, by the kinds of `Habit`, what the connections of these programs, or of all, show about these topics,
+        or about all of the test. Nothing if the cluster is gone."""
+        names = [program.name for program in programs]
         keys = [key[:200] for program in self._programs for key in list(program.times)[:SAMPLE_KEYS]]
         topics = topics or (*self.topics, self._followed, *(reading.topic for reading in self._recording.readings))
         try:
-            return self._ask({"do": "habits", "topics": topics, "keys": keys[: 2 * SAMPLE_KEYS]})
+            return self._ask({"do": "habits", "topics": topics, "keys": keys[: 2 * SAMPLE_KEYS], "programs": names})
         except LabError:
             return {kind: [] for kind in HABIT_KINDS}
 
     def handling_advice(self, programs: Sequence[Program], missing: Sequence[str], keys: Sequence[str]) -> list[str]:
         """Return sentences about why these consumers may have left some of the keys unhandled."""
         was_killed = any(fault.spec.startswith("kill") for fault in self._faults_of(programs))
-        return unhandled_advice(missing, keys, self.habits()["receives"], self._recording.guide, was_killed=was_killed)
+        return unhandled_advice(
+            missing, keys, self.habits(programs=programs), self._recording.guide, was_killed=was_killed
+        )
 
     def note(self, finding: Finding) -> None:
         """Add a finding about the programs to the report."""
         self._recording.findings.append(finding)
+        self._has_news = True
+
+    def note_handling(self, handling: Handling) -> None:
+        """Add the figures of the consumers to the report."""
+        self._recording.handling, self._has_news = handling, True
 
     # --- between tests, and the end
 
@@ -418,24 +408,27 @@ class Cluster:
     def end_programs(self) -> None:
         """Kill every program that still runs. One that a fault has killed is not started again."""
         for program in self._programs:
-            if program.running or program.killed:
+            if program.running or program.killed or not program.ended:
                 program.kill()
 
     def story(self, *, brief: bool = False) -> str:
         """Return a report for the reader of a failed test: the faults with their times, the last output of each
-        program, and the folder of the logs. With ``brief`` it has the faults only."""
-        times = [t_ns for program in self._programs for t_ns in program.acknowledged_ns]
+        program, and the folder of the logs. With ``brief`` it has the faults only, and the report of a folder that
+        is kept."""
+        times = self._acknowledged_ns()
         lines = (
             [self._loss_text] if self._loss_text else list(render_timeline(self._faults, self.began_ns, times=times))
         )
         lines += self._recording.caveats
-        if brief:
+        if brief and not self.keeps_folder:
             return "\n".join(lines)
         if not self._judgement:
             self._write_report(has_loss=False)
             lines = [*self._judgement, *lines]
-        elif self._findings_reported < len(self._recording.findings):
+        elif self._has_news:
             self._write_report(has_loss=False)
+        if brief:
+            return visible("\n".join(lines))
         for refusal in self.habits(*self.topics)["creates"] if self.topics else ():
             lines.append(f"A program creates a topic that the lab has made ({refusal}): {OWN_TOPIC}")
         for program in self._programs:
@@ -457,7 +450,7 @@ class Cluster:
         reap()
         for program in self._programs:
             program.forget()
-        if not self.failed:
+        if not (self.failed or self.keeps_folder):
             shutil.rmtree(self.folder, ignore_errors=True)
             latest = self._out / LATEST
             if latest.is_symlink() and not latest.exists():
@@ -543,8 +536,10 @@ class Cluster:
         return ask(self._folder, command)
 
     def _explain(self, topic: str, lost: Sequence[str], checked: Sequence[str]) -> Lost:
+        self._losers += [program for program in self._programs if not program.times.keys().isdisjoint(lost)]
         self._write_report(has_loss=True)
-        text = render_loss(topic, lost, len(checked), self._times(), self._faults, self.began_ns, self._judgement)
+        times, all_ns = self._times(), self._acknowledged_ns()
+        text = render_loss(topic, lost, len(checked), times, self._faults, self.began_ns, self._judgement, all_ns)
         return self._record_loss(lost, text)
 
     def _write_report(self, *, has_loss: bool) -> None:
@@ -560,9 +555,10 @@ class Cluster:
         looked_for = {text for reading in self._recording.readings for text in reading.found}
         if own := [Acknowledgement(text, THE_TEST, t_ns) for text, t_ns in self._sent.items() if text in looked_for]:
             acknowledgements, programs = [*acknowledgements, *own], [*programs, THE_TEST]
-        topic, habits = self._followed or next(iter(self.topics), self.plan.load.topic), self.habits()["sends"]
+        topic = self._followed or next(iter(self.topics), self.plan.load.topic)
+        habits = self.habits(programs=self._losers)["sends"]
         result = self._recording.write_report(self._folder, acknowledgements, programs or [THE_TEST], topic, habits)
-        self._findings_reported = len(self._recording.findings)
+        self._has_news = False
         if isinstance(result, str):
             self._judgement = [f"no report: {result}"]
             return
@@ -571,6 +567,9 @@ class Cluster:
         causes = [one.text for one in result.sentences if has_loss and one.kind not in shown_elsewhere]
         advice = [f"try: {command}" for command in result.advice]
         self._judgement = [*causes, *result.edits, f"report: {self._folder.report}", *advice]
+
+    def _acknowledged_ns(self) -> list[int]:
+        return [t_ns for program in self._programs for t_ns in program.acknowledged_ns]
 
     def _times(self) -> dict[str, int]:
         """Return, for each key, when a program or the test's producer acknowledged it first."""

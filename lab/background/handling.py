@@ -74,21 +74,36 @@ def unhandled_finding(
     last_ns = max((t_ns for program in programs for t_ns in program.handled_ns), default=0)
     if faults:
         silence = standstill_text(names, last_fault_before_silence(faults, last_ns), silence)
-    return Finding("standstill", Severity.UNDECIDED, silence)
+    return Finding("standstill", Severity.UNDECIDED, silence, tuple(program.name for program in programs))
+
+
+def skipped_at_start(missing: Sequence[str], times: Mapping[str, int], programs: Sequence[Program]) -> list[str]:
+    """Return those of the unhandled keys that were acknowledged before the programs handled their first, if the very
+    first key is one of them. ``times`` says when each key was acknowledged."""
+    first_ns = min((program.handled_ns[0] for program in programs if program.handled_ns), default=0)
+    early = [key for key in missing if key in times and times[key] <= first_ns]
+    return early if early and times[early[0]] == min(times.values()) else []
 
 
 def unhandled_advice(
-    missing: Sequence[str], keys: Sequence[str], habits: Sequence[str], guide: ProgramGuide, *, was_killed: bool
+    missing: Sequence[str],
+    keys: Sequence[str],
+    habits: Mapping[str, Sequence[str]],
+    guide: ProgramGuide,
+    *,
+    was_killed: bool,
 ) -> list[str]:
     """Return sentences about why consumers have left some of the keys unhandled, which are in the order of their
-    acknowledgement. ``habits`` say how the consumers were seen to receive."""
+    acknowledgement. ``habits`` are those of the consumers, by their kind."""
     unhandled = set(missing)
     leading = next((number for number, key in enumerate(keys) if key not in unhandled), 0)
-    rules = []
+    receives, rules = habits.get("receives", ()), []
+    early = " or ".join(habits.get("starts", ())) or guide.early_start
+    late = " or ".join(habits.get("commits", ())) or guide.late_acknowledgement
     if leading:
         first = f"The first {leading} keys are" if leading > 1 else "The first key is"
-        rules.append((f"{first} among them, and a consumer may skip what was sent before it joined", guide.early_start))
-    if leading < len(missing) and (habits or was_killed):
+        rules.append((f"{first} among them, and a consumer may skip what was sent before it joined", early))
+    if leading < len(missing) and (receives or was_killed):
         rule = "A consumer loses what it has acknowledged and not yet handled when it is killed or cut off"
-        rules.append((rule, guide.late_acknowledgement))
-    return [*habits, *(f"{rule}: {remedy}." if remedy else f"{rule}." for rule, remedy in rules)]
+        rules.append((rule, late))
+    return [*receives, *(f"{rule}: {remedy}." if remedy else f"{rule}." for rule, remedy in rules)]

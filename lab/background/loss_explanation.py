@@ -2,9 +2,9 @@
 active when they were acknowledged. Pure."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Final
+from typing import Any, Final
 
 from checkers.risk import Hit
 
@@ -27,6 +27,7 @@ class FaultTimes:
     asked_ns: int = 0  # when the test asked for it; a shutdown takes seconds from then on
     hit: Hit = Hit.BROKERS
     misses_replicas: bool = False  # it hit only brokers that hold no replica of the topic
+    seen: dict[str, Any] = field(default_factory=dict)  # by the waits of its plan: "service" and "reaction"
 
 
 def render_loss(
@@ -37,15 +38,17 @@ def render_loss(
     faults: Sequence[FaultTimes],
     began_ns: int,
     judgement: Sequence[str],
+    all_ns: Sequence[int] = (),
 ) -> str:
     """Return the explanation of lost messages, in several lines, of which pytest may show the first ones only.
 
     ``times`` says when each key was acknowledged, and ``checked`` how many keys were looked up. Seconds are counted
-    from ``began_ns``. ``judgement`` has the checkers' cause and advice, and where the report page is.
+    from ``began_ns``. ``judgement`` has the checkers' cause and advice, and where the report page is. ``all_ns``
+    are the times of all acknowledgements.
     """
     lines = [f"{len(lost)} of {checked} acknowledged keys are missing in {topic}: {keys_text(lost)}"]
     acknowledged_ns = sorted(times[key] for key in lost if key in times)
-    return "\n".join([*lines, *judgement, *render_timeline(faults, began_ns, acknowledged_ns)])
+    return "\n".join([*lines, *judgement, *render_timeline(faults, began_ns, acknowledged_ns, all_ns)])
 
 
 def keys_text(keys: Sequence[str]) -> str:
@@ -84,7 +87,7 @@ def render_timeline(
         until = ""
         if not fault.lasts:
             until = " (still open)" if fault.healed_ns is None else f" to {_seconds_text(fault.healed_ns, began_ns)}"
-        meant = _overlap_text(fault, lost_ns) + _longest_wait_text(fault, times)
+        meant = _longest_wait_text(fault, times) + _overlap_text(fault, lost_ns)
         yield f"{_seconds_text(fault.at_ns, began_ns)}{until}: {fault.id} {fault.spec}: {fault.done}{meant}"
     if not faults:
         yield "no fault was injected"

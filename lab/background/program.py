@@ -1,14 +1,15 @@
 """A user's program on a host of the cluster, as the test sees it: its output, the keys that it has acknowledged, and
 its end."""
 
+import contextlib
 import os
 import re
 import select
-import shutil
 import signal
 import threading
 import time
 from collections.abc import Mapping, Sequence
+from enum import StrEnum, auto
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,45 +20,18 @@ from lab.recording.rundir import RunDir
 from nodes.pidfd import open_pidfd
 
 POLL_S: Final = 0.01
+RESTART_POLL_S: Final = 0.05
 WAIT_S: Final = 60.0
 END_S: Final = 10.0
 LINES_SHOWN: Final = 15
-INTERPRETERS: Final = re.compile(r"(python|java|node|sh|bash|ruby|perl|php)[\d.]*")
 
 
-def command_of(program: str | Path, arguments: Sequence[object], cwd: Path, path: str | None) -> list[str]:
-    """Return the command with the absolute path of its program. Raises PlanError if there is no such program, or if it
-    is not executable."""
-    if not isinstance(program, str | os.PathLike):
-        raise PlanError(
-            f"{program!r} is not a program: pass its arguments separately after it, {_arguments_text(program)}"
-        )
-    name = os.fspath(program)
-    executable = str((cwd / name).absolute()) if os.sep in name else shutil.which(name, path=path)
-    if executable is None or not os.path.exists(executable):
-        hint = ""
-        if (cwd / name).is_file():
-            hint = f"; {cwd} has one: ./{name}"
-        elif " " in name:
-            hint = f"; pass each argument separately: {_arguments_text(name.split())}"
-        raise PlanError(f"no program {name}{f' in {cwd}' if os.sep in name else ' on PATH'}{hint}")
-    if not os.access(executable, os.X_OK) or os.path.isdir(executable):
-        raise PlanError(f"{executable} cannot be executed: chmod +x, or name its interpreter before it")
-    return [executable, *map(str, arguments)]
+class Supervision(StrEnum):
+    """After which ends of its process a program gets a new one, without a call of the test."""
 
-
-def name_of(program: str | Path, arguments: Sequence[object], cwd: Path) -> str:
-    """Return the name under which the program is reported. For a program that runs in an interpreter it is the name of
-    its file."""
-    name = Path(program).name
-    if INTERPRETERS.fullmatch(name):
-        files = (str(argument) for argument in arguments if not str(argument).startswith("-"))
-        return next((Path(file).name for file in files if os.path.isfile(cwd / file)), name)
-    return name
-
-
-def _arguments_text(arguments: object) -> str:
-    return ", ".join(map(repr, arguments)) if isinstance(arguments, Sequence) else "'./program', '--option'"
+    NONE = auto()
+    FAULTS = auto()  # the kills of a plan
+    EXITS = auto()  # those, and its own exits
 
 
 class Program:
@@ -89,6 +63,9 @@ class Program:
         """Like `times`, for the keys of `handled`."""
         self.last_key_seen_ns: int | None = None
         """When the test first found the last key so far in `acknowledged`; None if it has not looked since."""
+        self.keys_of_processes = self._acknowledged.processes
+        """How many of the program's processes have printed each acknowledged key."""
+        self._is_supervised = command.get("supervision", Supervision.NONE) != Supervision.NONE
         self._folder = folder
         self._lines_to_last_key = 0  # how many lines there are up to the last one with an acknowledged key
         self._lines: list[str] = []
@@ -139,6 +116,11 @@ class Program:
     def running(self) -> bool:
         """Whether the program is still running."""
         return bool(self._state()["running"])
+
+    @property
+    def exits(self) -> int:
+        """How many of its processes have ended by themselves."""
+        return int(ask(self._folder, {"do": "program", "name": self.name})["exits"])
 
     @property
     def ended(self) -> bool:
@@ -239,7 +221,27 @@ class Program:
             )
 
     def _read(self) -> None:
-        """Read the output until the process has ended."""
+        """Read the output until the program's last process has ended."""
+        self._read_process()
+        while self._is_supervised and (pid := self._next_pid()) is not None:
+            self.pid, self._process_ended = pid, False
+            self._acknowledged.begin_process()
+            self._read_process()
+        with self._changed:
+            self._output_complete = True
+            self._changed.notify_all()
+
+    def _next_pid(self) -> int | None:
+        """Wait for the process that follows the one that has ended; return None if there will be none."""
+        with contextlib.suppress(LabError):  # the cluster was stopped, and the program with it
+            while (state := ask(self._folder, {"do": "program", "name": self.name}))["pid"] in (self.pid, None):
+                if not (state["running"] or state["returns"]):
+                    return None
+                time.sleep(RESTART_POLL_S)
+            return int(state["pid"])
+        return None
+
+    def _read_process(self) -> None:
         try:
             process: int | None = open_pidfd(self.pid)
         except ProcessLookupError:
@@ -260,9 +262,6 @@ class Program:
         self._process_ended = True
         if unfinished:
             self._add_lines([decode_line(unfinished)], cut=not self._exited_with_0())
-        with self._changed:
-            self._output_complete = True
-            self._changed.notify_all()
         if process is not None:
             os.close(process)
 

@@ -9,12 +9,12 @@ import contextlib
 import re
 import socket
 import struct
-from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from lab.cluster.kernel.netns import inside
-from lab.systems.interface.programs import HABIT_KINDS, Habit
+from lab.systems.interface.programs import ANY_PROGRAM, HABIT_KINDS, Habit
 
 KEPT_BYTES: Final = 32_768  # of each direction
 CONNECTIONS_MAX: Final = 512
@@ -42,12 +42,14 @@ class Direction:
 
 
 class ProgramConnections:
-    """The connections that were opened from the watched hosts."""
+    """The connections that were opened from the watched hosts. ``program_of`` takes a host and a port, and returns the
+    name of the program that is connecting from there, or an empty string."""
 
-    def __init__(self) -> None:
+    def __init__(self, program_of: Callable[[str, int], str] = lambda host, port: "") -> None:
+        self._program_of = program_of
         self._sockets: dict[str, socket.socket] = {}
         self._directions: dict[tuple[bytes, bytes], Direction] = {}  # by address and port of sender and receiver
-        self._opened: list[tuple[bytes, bytes]] = []
+        self._opened: dict[tuple[bytes, bytes], str] = {}  # each with its program
         self._polling: asyncio.Task[None] | None = None
 
     def watch(self, host: str, namespace: int) -> None:
@@ -62,13 +64,13 @@ class ProgramConnections:
             self._sockets[host] = packets
         self._polling = self._polling or asyncio.create_task(self._poll())
 
-    def beginnings(self) -> list[tuple[bytes, bytes]]:
-        """Return what was sent and what was received on each connection."""
+    def beginnings(self) -> list[tuple[str, bytes, bytes]]:
+        """Return the program of each connection, what it has sent and what it has received."""
         self._read()
         nothing = Direction(0)
         return [
-            (bytes(self._directions[ends].data), bytes(self._directions.get((ends[1], ends[0]), nothing).data))
-            for ends in self._opened
+            (program, bytes(self._directions[ends].data), bytes(self._directions.get((ends[1], ends[0]), nothing).data))
+            for ends, program in self._opened.items()
         ]
 
     def close(self) -> None:
@@ -77,10 +79,10 @@ class ProgramConnections:
             self._polling.cancel()
         for packets in self._sockets.values():
             packets.close()
-        self._sockets, self._directions, self._opened, self._polling = {}, {}, [], None
+        self._sockets, self._directions, self._opened, self._polling = {}, {}, {}, None
 
-    def add(self, packet: bytes, *, is_outgoing: bool) -> None:
-        """Take one packet of IPv4."""
+    def add(self, packet: bytes, *, is_outgoing: bool, host: str = "") -> None:
+        """Take one packet of IPv4 that was seen on a host."""
         segment = packet[(packet[0] & 0x0F) * 4 : int.from_bytes(packet[2:4]) or None]
         if len(segment) < 20 or packet[9] != socket.IPPROTO_TCP:
             return
@@ -92,14 +94,15 @@ class ProgramConnections:
         elif ends not in self._directions:
             if is_outgoing and not flags & ACK:
                 self._make_room()
-                self._opened.append(ends)
+                self._opened[ends] = self._program_of(host, int.from_bytes(segment[:2]))
             elif (ends[1], ends[0]) not in self._directions:
                 return
             self._directions[ends] = Direction(number + 1)
 
     def _make_room(self) -> None:
         if len(self._opened) >= CONNECTIONS_MAX:
-            sender, receiver = self._opened.pop(CONNECTIONS_MAX // 2)
+            sender, receiver = list(self._opened)[CONNECTIONS_MAX // 2]
+            del self._opened[sender, receiver]
             self._directions.pop((sender, receiver))
             self._directions.pop((receiver, sender), None)
 
@@ -109,12 +112,20 @@ class ProgramConnections:
             await asyncio.sleep(POLL_S)
 
     def _read(self) -> None:
-        for packets in self._sockets.values():
+        for host, packets in self._sockets.items():
             with contextlib.suppress(OSError):  # there is no further packet, or a fault has taken the interface down
                 for _ in range(PACKETS_PER_POLL):
                     packet, (_, protocol, kind, *_) = packets.recvfrom(KEPT_BYTES + 120)
                     if protocol == IPV4:
-                        self.add(packet, is_outgoing=kind == socket.PACKET_OUTGOING)
+                        self.add(packet, is_outgoing=kind == socket.PACKET_OUTGOING, host=host)
+
+
+def with_program(habit: Habit, program: str) -> Habit:
+    """Return a habit of sending or receiving with the name of its program in its sentence, if that is known."""
+    if not program or habit.kind not in ("sends", "receives"):
+        return habit
+    predicate = habit.text.removeprefix(ANY_PROGRAM)
+    return replace(habit, text=f"{program}: {habit.text}" if predicate == habit.text else f"{program} {predicate}")
 
 
 def relevant_texts(habits: Iterable[Habit], topics: Collection[str], keys: Sequence[str]) -> dict[str, list[str]]:

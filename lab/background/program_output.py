@@ -54,7 +54,13 @@ class PrintedKeys:
         self.counts: Counter[str] = Counter()
         self.first_ns: dict[str, int] = {}  # when each key was read first
         self.lines_ns: list[int] = []  # when each line with keys was read
+        self.processes: Counter[str] = Counter()  # how many processes of the program have printed each key
+        self._of_process: set[str] = set()
         self.other_words: set[str] = set()  # the other words of those lines
+
+    def begin_process(self) -> None:
+        """Take note that the following lines come from a new process."""
+        self._of_process = set()
 
     def add(self, line: str, now_ns: int, *, cut: bool) -> bool:
         """Take the keys of a line, and return whether it has any. ``cut`` is as for `keys_in`."""
@@ -62,6 +68,8 @@ class PrintedKeys:
         for key in keys:
             self.first_ns.setdefault(key, now_ns)
             self.counts[key] += 1
+        self.processes.update(keys.keys() - self._of_process)
+        self._of_process.update(keys)
         if keys:
             self.lines_ns.append(now_ns)
             self.other_words.update(words_in(line))

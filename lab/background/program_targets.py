@@ -16,6 +16,9 @@ PARTITION: Final = "partition"
 _CLIENTS: Final = r"(?:client|producer|consumer)s?"
 _PROCESS_FAULT: Final = re.compile(rf"(kill|pause):({_CLIENTS}|client-\d+(?:\+client-\d+)*)(,.*)?")
 _ISOLATION: Final = re.compile(rf"partition:isolate[-:]({_CLIENTS}|client-\d+)")
+CONNECTED: Final = "connected"
+"""The target word for the broker to which the producer is connected; of several, one that leads."""
+_CONNECTED: Final = re.compile(rf"(?:(isolate)-|(?<![^:\[+, ])){CONNECTED}(?![^\]+,])")
 _PROGRAM_WORD: Final = re.compile(r"(?:(isolate)-|(?<![^:\[+, ]))(producer|consumer)s?(?![^\]+,])")
 
 
@@ -26,12 +29,21 @@ def with_hosts(spec: str, producer_host: str, consumer_host: str) -> str:
     return _PROGRAM_WORD.sub(lambda match: ("isolate:" if match[1] else "") + hosts[match[2]], spec)
 
 
+def with_connected(spec: str, node: str) -> str:
+    """Return a fault or a target with this node, or another word, in place of `CONNECTED`."""
+    return _CONNECTED.sub(lambda match: ("isolate:" if match[1] else "") + node, spec)
+
+
 def aimed_at_hosts(plan: Plan, *, has_consumers: bool) -> Plan:
     """Return the plan with faults that can be checked although the lab's own load does not run. The producer runs on
     the first client host, and consumers run on the last."""
     hosts = "client-1", f"client-{plan.load.hosts if has_consumers else 1}"
-    steps = [replace(s, kind=with_hosts(s.kind, *hosts), target=with_hosts(s.target, *hosts)) for s in plan.fault]
-    drawn = tuple(with_hosts(word, *hosts) for word in plan.nemesis.faults)
+
+    def checkable(spec: str) -> str:
+        return with_connected(with_hosts(spec, *hosts), "leader")
+
+    steps = [replace(step, kind=checkable(step.kind), target=checkable(step.target)) for step in plan.fault]
+    drawn = tuple(map(checkable, plan.nemesis.faults))
     return replace(plan, fault=tuple(steps), nemesis=replace(plan.nemesis, faults=drawn))
 
 

@@ -9,19 +9,22 @@ import os
 import signal
 import socket
 import time
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.risk import Hit
+import msgspec
+
 from checkers.text.passwords import masked_text, secrets_in
 from lab.background.cluster_reset import ClusterReset
 from lab.background.control_socket import LINE_MAX, peer_uid, short_path, takes_long
+from lab.background.fault_reach import FaultReach, proof_text
 from lab.background.hosted_programs import HostedPrograms
 from lab.background.known_topics import KnownTopics
 from lab.background.masters import Masters
+from lab.background.played_faults import PlayedFaults
 from lab.background.stored_topics import is_unknown, other_topics, send_message, store_doubts
 from lab.cluster.cleanup.manifest import start_ticks
 from lab.cluster.processes.machines import Machines
@@ -38,12 +41,10 @@ from lab.recording.rundir import RunDir
 from lab.run.fault_scheduler import FaultRecorder, FaultScheduler, make_fault
 from lab.run.local_infrastructure import PRELOAD, LocalInfrastructure
 from lab.run.meta_event import meta_value
-from lab.run.store_evidence import STORE_FAULTS
 from lab.run.testcluster import TestCluster
 from lab.systems.interface.programs import ProgramGuide
 from lab.systems.registry import product_of
 from nemesis.catalogue import CatalogueError, parse
-from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault, Record
 from nemesis.world import LeverError, Role
 from nodes.pidfd import open_pidfd
@@ -89,15 +90,16 @@ class Server:
         self._masters = Masters(cluster)
         self._reset = ClusterReset(cluster, self._masters)
         self._fault_count = 0
-        self._may_have_moved_replicas = False
+        self._reach = FaultReach(cluster)
+        self._played: PlayedFaults | None = None
         self._program_faults: dict[str, Fault] = {}  # by id, until they are injected
-        self._store_faults: list[tuple[str, Sequence[str]]] = []  # each with its targets
         self._end = asyncio.Event()
         self._change_lock = asyncio.Lock()
-        self._running_commands: set[asyncio.Future[Answer]] = set()
+        self._running_commands: set[asyncio.Future[Any]] = set()
         self._changes: Final[Mapping[str, Callable[[Mapping[str, Any]], Awaitable[Answer]]]] = {
             "hurt": lambda command: self._inject_fault(str(command["fault"])),
             "hurt-programs": self._inject_program_fault,
+            "play": self._play,
             "heal": lambda command: self._heal(command.get("id")),
             "start": self._programs.start,
             "end": self._programs.end,
@@ -116,6 +118,7 @@ class Server:
             "habits": self._programs.habits,
             "send": self._send,
             "program": self._programs.state,
+            "playing": self._exchange_with_play,
             "down": self._down,
         }
 
@@ -138,7 +141,7 @@ class Server:
                 await self._end.wait()
                 await self._cancel_running_commands()
         finally:
-            self._programs.connections.close()
+            self._programs.close()
             await self._cluster.close()
             self._journal.close()
             if watched is not None:
@@ -288,7 +291,7 @@ class Server:
 
     async def _doubt_stores(self, command: Mapping[str, Any]) -> Answer:
         record = partial(self._journal.write, LAB, "info", "stores")
-        return {"doubts": await store_doubts(self._cluster, self._store_faults, record)}
+        return {"doubts": await store_doubts(self._cluster, self._reach.store_faults, record)}
 
     async def _describe_host(self, command: Mapping[str, Any]) -> Answer:
         """Return what is needed to enter a host, and what a program there needs to know of the cluster."""
@@ -333,7 +336,7 @@ class Server:
         """Forget all recorded faults, since a test takes over the cluster in the state of its start. Returns when the
         new recording begins, and the meta event that describes the cluster."""
         self._journal.restart()
-        self._store_faults.clear()
+        self._reach.store_faults.clear()
         self._folder.faults.unlink(missing_ok=True)
         meta = meta_value(self._cluster, "", self._cluster.plan.seed or 0, 0)
         self._programs.connections.close()
@@ -387,27 +390,24 @@ class Server:
             checked_change(self._cluster.restarts.newest_plan, parsed.change)
         await self._topics.look()
         self._fault_count += 1
-        self._may_have_moved_replicas |= parsed.effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP)
         record = await self._fault_scheduler.inject_now(FaultPlan(f"f{self._fault_count}", spec, 0, None))
-        if record.kind in STORE_FAULTS:
-            self._store_faults.append((spec, record.targets))
         if record.kind == "promote":
             await self._cluster.operator.replace_destroyed(self._fault_scheduler.open)
-        answer = {**self._injection_answer(masked_text(spec), record), **self._reach_of(parsed.effects, record.targets)}
-        self._may_have_moved_replicas |= parsed.effects.has(Effect.LOSES_STORE, Effect.REMOVES_MEMBER)
-        return answer
+        return {**self._injection_answer(masked_text(spec), record), **self._reach.of_injection(spec, record)}
 
-    def _reach_of(self, effects: Effects, targets: Sequence[str]) -> Answer:
-        """Return what a fault has hit, as `FaultTimes` has it."""
-        topology, is_cut = self._cluster.topology, effects.has(Effect.CUTS_NETWORK)
-        brokers = set(topology.brokers)
-        idle = brokers.difference(*map(self._cluster.roles.replicas, topology.groups))
-        hits_brokers = (is_cut or not brokers.isdisjoint(targets)) and not effects.has(Effect.PROMOTES)
-        may_reach_others = is_cut or self._may_have_moved_replicas or effects.has(Effect.RESTARTS_PROCESS)
-        return {
-            "hit": (Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER).name,
-            "misses_replicas": hits_brokers and idle.issuperset(targets) and not may_reach_others,
-        }
+    async def _play(self, command: Mapping[str, Any]) -> Answer:
+        """Begin the faults of a plan. Their scheduler takes the place of the one for single faults."""
+        describe = partial(self._reach.half_of, start_ns=self._journal.start_ns)
+        self._played = PlayedFaults(self._cluster, self._programs, self._journal, command, self._topics.look, describe)
+        self._fault_scheduler = self._played.scheduler
+        self._running_commands.add(self._played.task)
+        return {}
+
+    async def _exchange_with_play(self, command: Mapping[str, Any]) -> Answer:
+        if self._played is None:
+            return {"error": "no faults are being played"}
+        state: Answer = msgspec.to_builtins(self._played.exchange(command))
+        return state
 
     async def _inject_program_fault(self, command: Mapping[str, Any]) -> Answer:
         if self._fault_scheduler is None:
@@ -420,7 +420,7 @@ class Server:
         return {**self._injection_answer(planned.spec, record), "killed": fault.killed}
 
     def _injection_answer(self, spec: str, record: Record) -> Answer:
-        proven, proof = record.verified.value is True, _proof_text(record)
+        proven, proof = record.verified.value is True, proof_text(record)
         return {"said": f"{record.id} {spec}: {record.done} ({proof})", "proven": proven, "spec": spec,
                 **self._fault_answer(record)}  # fmt: skip
 
@@ -436,7 +436,7 @@ class Server:
                 open_faults = ", ".join(self._fault_scheduler.open) or "none"
                 return {"error": f"no open fault is called {fault_id}; open: {open_faults}"}
             records = [record]
-        lines = [f"{record.id}: {record.done} ({_proof_text(record)})" for record in records]
+        lines = [f"{record.id}: {record.done} ({proof_text(record)})" for record in records]
         no_effects = [f"{r.kind}:{r.asked} has tested nothing: {r.no_effect}" for r in records if r.no_effect]
         proven = all(record.verified.value is True for record in records) and not no_effects
         return {"said": "\n".join(lines + no_effects) or "nothing to heal", "proven": proven,
@@ -448,11 +448,6 @@ class Server:
         clock."""
         return {"id": record.id, "done": record.done, "targets": list(record.targets), "lasts": record.permanent,
                 "t_ns": self._journal.start_ns + record.t_done_ns}  # fmt: skip
-
-
-def _proof_text(record: Record) -> str:
-    reason = str(record.evidence.get("reason", ""))
-    return "proven" if record.verified.value is True else ": ".join(filter(None, ("NOT proven", reason)))
 
 
 def _private_socket(path: str) -> socket.socket:

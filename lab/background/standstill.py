@@ -67,6 +67,14 @@ def interrupting_fault(faults: Sequence[FaultTimes], times_ns: Sequence[int], se
     return None
 
 
+def longest_silence_s(times_ns: Sequence[int], since_ns: int, until_ns: int) -> float | None:
+    """Return the longest time between two keys, of those that end after ``since_ns`` and begin before ``until_ns``.
+    ``times_ns`` are their rising times. None if there is no such pair."""
+    pauses_ns = (later - earlier for earlier, later in pairwise(times_ns) if later > since_ns and earlier < until_ns)
+    longest_ns = max(pauses_ns, default=None)
+    return None if longest_ns is None else round(longest_ns / 1e9, 3)
+
+
 def standstill_text(program: str, fault: FaultTimes, silence: str) -> str:
     """Return the sentence about a program that did not go on after a fault. ``silence`` says what it failed to do."""
     return f"{program} stalled after {fault.spec} ({fault.id}): {silence}"

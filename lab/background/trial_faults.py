@@ -1,5 +1,6 @@
-"""Injects the faults of a plan while the programs of `lab try` run, and waits for the programs to go on after them."""
+"""Follows the faults of a plan while the programs of `lab try` run, and waits for the programs to go on after them."""
 
+import contextlib
 import math
 import time
 from collections.abc import Callable, Sequence
@@ -9,22 +10,20 @@ from typing import Final
 from checkers.text.passwords import masked_text
 from checkers.verdict import Severity
 from lab.background.application_history import Finding
-from lab.background.cluster import Cluster, Fault
+from lab.background.cluster import Cluster
+from lab.background.fault_play import SPARED_NODE, AimedFault, FaultPlay, PlayState, aimed_faults
 from lab.background.handling import await_handling, unhandled_finding
 from lab.background.loss_explanation import FaultTimes
 from lab.background.program import Program
-from lab.background.program_targets import program_fault
 from lab.background.standstill import end_of, fault_at_end, last_fault_before_silence, late_resumption, standstill_text
-from lab.errors import PlanError, UnprovenError
-from lab.generator.faults import fault_schedule
+from lab.errors import UnprovenError
+from lab.generator.faults import FaultPlan, fault_schedule
 from lab.plans.plan import Plan
 from lab.show import Show
 
 POLL_S: Final = 0.02
 TOLD_AFTER_S: Final = 3.0
 """A wait for a program is announced when it has lasted so long."""
-SERIES_GAP_NS: Final = 1_000_000_000
-"""Faults with less time between them in the plan are one series, after which the programs must go on."""
 LATE_ANSWER_NS: Final = 1_000_000_000
 """A key that comes so soon after a healing may be the answer to an earlier send."""
 LONGER: Final = "if it needs longer, set --resume-within"
@@ -50,50 +49,65 @@ class FaultedPrograms:
     hang_of_consumers: Finding | None = None  # if it has ended the faults early
 
     def play(self, plan: Plan) -> list[Finding]:
-        """Inject and heal the faults at their times, until the producer ends or the time limit is reached. Returns the
-        reasons for which the absence of a loss would prove nothing.
+        """Let the background process play the faults, until the producer ends or they and the time limit are over.
+        Returns the reasons for which the absence of a loss would prove nothing.
 
         A fault waits until the programs have gone on after the earlier ones, since a new connection or a new process
         would hide their hang. All later times move with it.
         """
         began, schedule = time.monotonic(), fault_schedule(plan, plan.seed or 0)
-        steps = [(fault.at_ns, fault.id, fault.spec) for fault in schedule]
-        steps += [(fault.heal_ns, fault.id, "") for fault in schedule if fault.heal_ns is not None]
-        steps.sort()
-        broken: dict[str, Fault] = {}
-        doubts = []
-        for number, (at_ns, name, spec) in enumerate(steps):
-            if self._wait(began + at_ns / 1e9):
-                if missed := [(at_ns, spec) for at_ns, _, spec in steps[number:] if spec]:
-                    doubts.append(doubt(_too_short(time.monotonic() - began, missed)))
-                break
-            try:
-                if spec:
-                    action, programs = program_fault(spec, self.producer, self.consumers)
-                    is_apart = number > 0 and at_ns - steps[number - 1][0] >= SERIES_GAP_NS
-                    must_wait = (programs and action.startswith("kill")) or (is_apart and not self._have_gone_on())
-                    if must_wait and (standstill := self._standstill()):
-                        return [*doubts, standstill]
-                    began = max(began, time.monotonic() - at_ns / 1e9)
-                    broken[name] = self.cluster.fault(action, *programs)
-                    self.faults.append(broken[name].times)
-                    self.show.line(f"{broken[name].times.spec}: {broken[name].times.done}")
-                elif name in broken:
-                    broken[name].heal()
-                    self.show.line(f"{broken[name].times.spec} is healed")
-            except (UnprovenError, PlanError) as error:  # for example, a group without a leader at that moment
-                doubts.append(doubt(str(error)))
-        self._wait(began + plan.time_limit.s)
-        self.cluster.heal()  # a fault that is not proven may have taken effect in part
+        aimed = {fault.plan.id: fault for fault in aimed_faults(schedule, self.producer, self.consumers)}
+        play = self.cluster.play(list(aimed.values()), self.producer, self.consumers)
+        self.faults, doubts = play.injected, list[Finding]()
+        standstill, released = None, ""
+        while not (
+            state := self._exchange(play, doubts, released, stops=self.producer.ended or bool(standstill))
+        ).is_over:
+            if state.waiting and not standstill:
+                standstill = self._standstill_before(aimed[state.waiting])
+            released = "" if standstill else state.waiting
+            if not released:
+                time.sleep(POLL_S)
+        if self.producer.ended and not standstill and (missed := self._missed(schedule)):
+            doubts.append(doubt(_too_short(time.monotonic() - began, missed)))
+        if not standstill:
+            self._wait(self._end_of_time_limit(plan, schedule, began))
+        with contextlib.suppress(UnprovenError):  # the exchange tells it
+            self.cluster.heal()  # a fault that is not proven may have taken effect in part
+        self._exchange(play, doubts)
         if not self.faults:
             return doubts or [doubt("no fault was injected")]
-        standstill = self._producer_standstill()
+        standstill = standstill or self._producer_standstill()
         return [*doubts, standstill] if standstill else doubts
+
+    def handled_ns(self) -> list[int]:
+        """Return when the consumers have printed keys, in rising order."""
+        return sorted(t_ns for consumer in self.consumers for t_ns in consumer.handled_ns)
+
+    def _exchange(
+        self, play: FaultPlay, doubts: list[Finding], released: str = "", *, stops: bool = False
+    ) -> PlayState:
+        """Show what the faults have done since the last call, and add to the doubts what is not proven."""
+        state = play.exchange(released, stops=stops)
+        for half in state.halves:
+            self.show.line(f"{half.spec} is healed" if half.is_healing else f"{half.spec}: {half.done}")
+        doubts += map(doubt, filter(None, [*(half.doubt for half in state.halves), *state.failures]))
+        return state
+
+    def _missed(self, schedule: Sequence[FaultPlan]) -> list[tuple[int, str]]:
+        """Return the time and the text of each fault that has not begun."""
+        begun = {fault_id for fault in self.faults for fault_id in (fault.id, fault.id.rpartition(".")[0])}
+        return [(fault.at_ns, fault.spec) for fault in schedule if fault.id not in {*begun, SPARED_NODE}]
+
+    def _end_of_time_limit(self, plan: Plan, schedule: Sequence[FaultPlan], began: float) -> float:
+        """Return when the time limit is over. It moves with the last fault that has a fixed time."""
+        fixed_ns = {fault.id: fault.at_ns for fault in schedule if not (fault.after or fault.during)}
+        delayed = ((fault.asked_ns - fixed_ns[fault.id]) / 1e9 for fault in self.faults if fault.id in fixed_ns)
+        return max([began, *(() if plan.is_open_ended else delayed)]) + plan.time_limit.s
 
     def late_consumers(self) -> Finding | None:
         """Return the stall of consumers that had work, and went on only later than they may."""
-        handled_ns = sorted(t_ns for consumer in self.consumers for t_ns in consumer.handled_ns)
-        if fault := late_resumption(self.faults, handled_ns, self.handle_s):
+        if fault := late_resumption(self.faults, self.handled_ns(), self.handle_s):
             early_ns = range(end_of(fault), end_of(fault) + round(self.handle_s * 1e9 / 2))
             if any(t_ns in early_ns for t_ns in self.producer.acknowledged_ns):
                 silence = f"nothing was handled for {self.handle_s:g} s after the healing; {LONGER}"
@@ -106,13 +120,16 @@ class FaultedPrograms:
         handled_ns = [t_ns for consumer in self.consumers for t_ns in consumer.handled_ns[-1:]]
         return min(self.producer.acknowledged_ns[-1], max(handled_ns, default=math.inf)) > since_ns
 
-    def _standstill(self) -> Finding | None:
-        """Wait until all programs have gone on, if all faults are healed."""
-        if not self.faults or any(fault.healed_ns is None and not fault.lasts for fault in self.faults):
+    def _standstill_before(self, fault: AimedFault) -> Finding | None:
+        """Wait until those programs have gone on whose hang the fault could hide, if all earlier ones are healed."""
+        if not self.faults or any(earlier.healed_ns is None and not earlier.lasts for earlier in self.faults):
             return None
-        if standstill := self._producer_standstill():
+        awaits_all = fault.begins_series and not self._have_gone_on()
+        killed = fault.programs if fault.kills_programs else ()
+        if (awaits_all or self.producer.name in killed) and (standstill := self._producer_standstill()):
             return standstill
-        self.hang_of_consumers = self._consumer_standstill()
+        if awaits_all or any(consumer.name in killed for consumer in self.consumers):
+            self.hang_of_consumers = self._consumer_standstill()
         return self.hang_of_consumers
 
     def _consumer_standstill(self) -> Finding | None:
@@ -151,11 +168,14 @@ class FaultedPrograms:
         else:
             fault = late_resumption(self.faults, producer.acknowledged_ns, self.resume_s)
             silence = f"nothing was acknowledged for {self.resume_s:g} s after the healing; {LONGER}"
-        return None if fault is None else doubt(standstill_text(producer.name, fault, silence), "standstill")
+        if fault is None:
+            return None
+        stuck = (producer.name,) if producer.ended or not has_gone_on() else ()
+        return Finding("standstill", Severity.UNDECIDED, standstill_text(producer.name, fault, silence), stuck)
 
     def _wait(self, until: float, is_done: Callable[[], bool] = lambda: False) -> bool:
-        """Wait until this moment. Returns True as soon as the producer has ended, and not by a fault, or is done."""
-        while not (is_done() or (self.producer.ended and not self.producer.killed)):
+        """Wait until this moment. Returns True as soon as the producer has ended, or is done."""
+        while not (is_done() or self.producer.ended):
             if time.monotonic() >= until:
                 return False
             time.sleep(POLL_S)

@@ -31,16 +31,25 @@ def waits_of(acknowledged_ns: Mapping[str, int], handled_ns: Iterable[Mapping[st
     return [(t_ns, first_ns.get(key, float("inf"))) for text, t_ns in acknowledged_ns.items() for key in _keys_of(text)]
 
 
+def times_of_keys(printed_ns: Mapping[str, int]) -> dict[str, int]:
+    """Return when each key was printed, alone or in a batch, from when each text was."""
+    return {key: t_ns for text, t_ns in dict(printed_ns).items() for key in (*_keys_of(text), text)}
+
+
 def _keys_of(batch: str) -> list[str]:
     return [key for part in batch.split(",") if (key := part.strip(DELIMITERS))]
 
 
-def risk_findings(
-    faults: Sequence[FaultTimes], waits: Sequence[Wait], consumers: Sequence[str], *, removes: bool, needed: float = 1
-) -> list[Finding]:
-    """Return the findings that name the faults which put no message at risk. With ``removes``, the programs with the
-    names ``consumers`` take messages out of the queue. ``needed`` is as for `lacks_risk`."""
-    risks = [FaultRisk(f"{one.spec} ({one.id})", one.hit, _gap(one, waits, consumers, removes)) for one in faults]
+def fault_risks(
+    faults: Sequence[FaultTimes], waits: Sequence[Wait], consumers: Sequence[str], *, removes: bool
+) -> list[FaultRisk]:
+    """Return what each fault has met. With ``removes``, the programs with the names ``consumers`` take messages out of
+    the queue."""
+    return [FaultRisk(f"{one.spec} ({one.id})", one.hit, _gap(one, waits, consumers, removes)) for one in faults]
+
+
+def risk_findings(risks: Sequence[FaultRisk], needed: float = 1) -> list[Finding]:
+    """Return the findings that name the faults which put no message at risk. ``needed`` is as for `lacks_risk`."""
     severity = Severity.UNDECIDED if lacks_risk(risks, needed) else Severity.NOTE
     return [Finding(NOTHING_AT_RISK, severity, " ".join(pair)) for pair in risk_sentences(risks, _REMEDIES)]
 

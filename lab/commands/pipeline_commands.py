@@ -1,12 +1,12 @@
 """The commands `try`, `ci` and `shrink`: test a program of the user, run plans in CI, and minimize a failing plan."""
 
-import shlex
 import sys
 from pathlib import Path
 
 import click
 
 from lab.commands.console import RUNS, RunPath, end, enter_namespace, out_option, parse_time, yes_option
+from lab.commands.program_options import restart_option, seconds_of, words_of
 from lab.errors import VERDICT_EXIT, ExitCode
 from lab.plans.system_names import names_text
 
@@ -22,7 +22,16 @@ times_option = click.option(
 )
 
 
-@click.command("try", context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False})
+class _WithFolder(click.Command):
+    """A command whose first argument may be a folder, which then stands for --plan. No program is a folder."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        return super().parse_args(ctx, ["--plan", *args] if args and args[0] and Path(args[0]).is_dir() else args)
+
+
+@click.command(
+    "try", cls=_WithFolder, context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False}
+)
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
 @click.option(
     "--acknowledged", required=True, metavar="PATTERN", help="Matches the key of an acknowledged message in its output."
@@ -50,7 +59,12 @@ times_option = click.option(
     help="How long a program may stall after a healing. By default what the system's timers explain, and at "
     "least 35s, for consumers 90s.",
 )
-@click.option("--plan", type=click.Path(path_type=Path), help="Take cluster and faults from this plan.")
+@restart_option
+@click.option(
+    "--plan",
+    type=click.Path(path_type=Path),
+    help="Take cluster and faults from this plan, or the cluster from your files, as `lab assess` does.",
+)
 @click.option("--system", help=f"The brokers: {names_text()}.")
 @click.option("--version", help="The system's release.")
 @click.option("--mode", help="The system's topology, such as master-slave, dledger or zookeeper.")
@@ -71,6 +85,7 @@ def try_(
     once: tuple[str, ...],
     no_create_topic: bool,
     resume_within: str | None,
+    restart: bool,
     plan: Path | None,
     out: Path,
     system: str | None,
@@ -85,48 +100,31 @@ def try_(
 
     lab try --topic orders --acknowledged 'placed (\\S+)' -- ./order-service
 
+    A folder as the first argument builds the cluster from your files.
+
     With --consumer ./billing --handled 'billed (\\S+)', each of them must also be handled. The faults kill:consumer,
-    pause:consumer and partition:isolate-consumer then hit the first consumer.
+    pause:consumer and partition:isolate-consumer then hit the first consumer. The target `connected` is the broker to
+    which your program is connected.
     """
-    from lab.background.cluster_arguments import with_proxy
-    from lab.background.trial import Application, checked_trial, try_program
-    from lab.commands.run_and_judge import tables_to_run
+    from lab.background.trial import Application, checked_trial, refuse_mistakes, try_program
+    from lab.commands.trial_plan import tables_of_trial
     from lab.plan_checks.options import RunOptions
     from lab.show import show_for
 
     if handled is None and (consumers or "handled" in once):
         raise click.UsageError("--handled PATTERN is needed: it finds the keys that a consumer has handled")
-    resume_s = None if resume_within is None else _seconds_of(resume_within, "--resume-within")
-    commands = [_words_of(consumer) for consumer in consumers]
-    application = Application(command, acknowledged, topic, key, commands, handled, once, no_create_topic, resume_s)
+    resume_s = None if resume_within is None else seconds_of(resume_within, "--resume-within")
+    commands = [words_of(consumer, "--consumer") for consumer in consumers]
+    application = Application(
+        command, acknowledged, topic, key, commands, handled, once, no_create_topic, resume_s, restart
+    )
+    refuse_mistakes(application)
     options = RunOptions(
         system=system, version=version, mode=mode, settings=settings, nemesis=nemesis, time_limit=time_limit, seed=seed
     )
-    tables, source = tables_to_run(plan, options)
-    checked, written = checked_trial(with_proxy(tables), source, application)
+    checked, written = checked_trial(*tables_of_trial(plan, options, application), application)
     trial = try_program(checked, application, out, show_for(), written)
     end(VERDICT_EXIT[trial.verdict], f"{trial.verdict}: {trial.explanation}")
-
-
-def _words_of(command: str) -> list[str]:
-    """Split the value of --consumer as a shell would; no shell runs it."""
-    try:
-        if words := shlex.split(command):
-            return words
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint="--consumer") from None
-    raise click.BadParameter("the command is empty", param_hint="--consumer")
-
-
-def _seconds_of(text: str, option: str) -> float:
-    from lab.plans.duration import Duration
-
-    try:
-        if seconds := Duration.parse(text).s:
-            return seconds
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint=option) from None
-    raise click.BadParameter("write a time above 0", param_hint=option)
 
 
 @click.command()

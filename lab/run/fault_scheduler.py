@@ -122,7 +122,7 @@ class Course:
 
 class FaultScheduler:
     """The faults of one run. ``after_permanent`` is called after each fault that is never healed (promotion,
-    destruction)."""
+    destruction). ``may_begin`` is awaited when a fault is due, and leaves it out by returning False."""
 
     def __init__(
         self,
@@ -135,7 +135,9 @@ class FaultScheduler:
         say: Callable[[str], None] | None = None,
         after_healing: Callable[[Record], None] = lambda _: None,
         service: Service | None = None,
+        may_begin: Callable[[FaultPlan], Awaitable[bool]] | None = None,
     ) -> None:
+        self._may_begin = may_begin
         self._faults = faults
         self._service = service
         self._world = world
@@ -262,7 +264,8 @@ class FaultScheduler:
         try:
             if await self._await_time(fault, load_clock) and await self._await_overdue(fault, load_clock):
                 course.released.reach(load_clock.now())
-                await self._inject_and_heal(fault, load_clock)
+                if self._may_begin is None or await self._may_begin(fault):
+                    await self._inject_and_heal(fault, load_clock)
         finally:
             course.end(load_clock.now())
 

@@ -64,6 +64,9 @@ class ServiceWatch:
     """Implements `lab.run.fault_scheduler.Service`. ``progress`` returns the newest report of each worker, and
     ``report`` records and shows what the lab has done as an operator."""
 
+    resuming_ns: int | None = None
+    """So long at most a fault lasts after the failover; None leaves that to the plan."""
+
     def __init__(
         self, cluster: TestCluster, progress: Callable[[], Iterable[Progress]], report: Callable[[str], None]
     ) -> None:
@@ -115,6 +118,8 @@ class ServiceWatch:
         seen = {"failover": await _await(clock, has_failed_over, deadline_ns)} if until == FAILOVER else {}
         if not all(seen.values()):
             return seen
+        if seen and self.resuming_ns is not None:
+            deadline_ns = min(deadline_ns, clock.now() + self.resuming_ns)
         sends, detours = self._sends(clock), self._detours(clock)
         if await _await(clock, lambda: any([sends(), detours()]), deadline_ns):
             if not sends():  # a group without new messages shows nothing about its consumers

@@ -28,8 +28,8 @@ ASSESSMENTS = {
 TRIES = {
     "a loss of messages with shared keys": (8, "unknown"),
     "unhandled messages with shared keys": (69, "unknown"),
-    "batches that are handled twice": (33, "invalid"),
-    "an empty queue": (191, "unknown"),
+    "batches that are handled twice": (106, "invalid"),
+    "an empty queue": (30, "unknown"),
 }
 INVALID_RUNS = {"refused transactions": 7, "lost progress without atomicity": 331, "torn below a limit": 475}
 

@@ -86,7 +86,8 @@ class _Background:
             "lab.background.program.ask": self._ask,
             "lab.background.cluster.Program": self._program,
             "lab.background.cluster.ClientThread": mock.Mock(),
-            "lab.background.consumer_start._connections": lambda pid: None,  # its pid is none of this machine
+            "lab.background.consumer_start.connections_of": lambda pid: None,  # its pid is none of this machine
+            "lab.background.hosted_programs.peer_addresses": lambda pid: set(),
             "lab.background.cluster.wait_for_end": lambda pid: None,
             "lab.background.application_report.write_report": lambda *_: "the model writes none",
         }
@@ -141,7 +142,7 @@ class _Program(Program):
 
     @property
     def ended(self):
-        return not self._processes.runs(self.name)
+        return not self._processes.runs(self.name) and not self._state()["returns"]
 
     def _read(self):
         """Do nothing."""

@@ -4,8 +4,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, Literal, get_args
 
-HabitKind = Literal["sends", "receives", "creates", "removes", "bypasses", "reaches"]
+HabitKind = Literal["sends", "receives", "creates", "removes", "bypasses", "reaches", "commits", "starts"]
 HABIT_KINDS: Final = get_args(HabitKind)
+ANY_PROGRAM: Final = "A program "
+"""If the sentence of a habit begins so, the lab puts the program's name there."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +38,9 @@ class Habit:
     Three kinds decide whether a key that the lab does not find is lost. With "removes", the program has taken messages
     out of `topic`. With "bypasses", it has sent them to a place that need not lead to any topic; that counts for an
     empty topic, unless another habit shows that a program "reaches" it. Their texts are clauses, without a full stop.
+
+    "commits" and "starts" replace the guide's `late_acknowledgement` and `early_start` by the options of the library
+    that the connection names.
     """
 
     kind: HabitKind  # one of the words in quotes above

@@ -13,14 +13,30 @@ from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.kafka.settings import DECLARED
 
 REQUEST_HEAD: Final = struct.Struct(">ihhih")  # size, API, version, correlation id, length of the client's id
-PRODUCE, CREATE_TOPICS = 0, 19
+PRODUCE, FETCH, CREATE_TOPICS = 0, 1, 19
 FLEXIBLE_FROM: Final = {PRODUCE: 9, CREATE_TOPICS: 5}
 """From these versions on, a header ends with tagged fields, and the length of a string is a varint of one more."""
 TOPIC_IDS_FROM: Final = 13  # of Produce, which has no names then
-LATE: Final = (
-    "commit each offset after the handling (with librdkafka, set enable.auto.offset.store=false and store it then)"
-)
-EARLY: Final = "set auto.offset.reset=earliest"
+LATE: Final = "commit each offset only after the handling"
+EARLY: Final = "let a new group start at the oldest offset"
+OF_LIBRARIES: Final = {
+    b"rdkafka": (
+        "set enable.auto.offset.store=false, and store each offset after the handling",
+        "set auto.offset.reset=earliest",
+    ),
+    b"kafka-go": (
+        "call FetchMessage in place of ReadMessage, and CommitMessages after the handling",
+        "set StartOffset to kafka.FirstOffset",
+    ),
+    b"sarama": ("call MarkMessage only after the handling", "set Consumer.Offsets.Initial to sarama.OffsetOldest"),
+    b"kafkajs": ("await the handling in eachMessage", "subscribe with fromBeginning: true"),
+    b"kafka-python": (
+        "set enable_auto_commit=False, and commit after the handling",
+        "set auto_offset_reset='earliest'",
+    ),
+    b"consumer-": ("set enable.auto.commit=false, and commit after the handling", "set auto.offset.reset=earliest"),
+}
+"""`LATE` and `EARLY` in the words of libraries, by a part of the client id that they have by default."""
 WEAK_ACKS: Final = {0: "no broker answers", 1: "the leader answers before any follower has the message"}
 
 
@@ -53,7 +69,11 @@ changed_by_size = server_deviations  # its name in users' copies of the system f
 
 def habits(sent: bytes, *, has_followers: bool) -> Iterator[Habit]:
     """Yield what the beginning of a connection shows. Of a request, only the first topic is looked at."""
-    for api, version, body in _requests(sent):
+    requests = list(_requests(sent))
+    if client := next((client for api, _, client, _ in requests if api == FETCH), None):
+        for late, early in [options for part, options in OF_LIBRARIES.items() if part in client][:1]:
+            yield from (Habit("commits", late), Habit("starts", early))
+    for api, version, _, body in (request for request in requests if request[0] in FLEXIBLE_FROM):
         fields, is_flexible = io.BytesIO(body), version >= FLEXIBLE_FROM[api]
         with contextlib.suppress(IndexError, struct.error):  # the request is cut short
             if api == CREATE_TOPICS:
@@ -80,14 +100,14 @@ def _string(fields: io.BytesIO, is_flexible: bool) -> str:
     return fields.read(max(0, length)).decode(errors="replace")
 
 
-def _requests(sent: bytes) -> Iterator[tuple[int, int, bytes]]:
-    """Yield the API, the version and the body of each request to produce or to create topics."""
+def _requests(sent: bytes) -> Iterator[tuple[int, int, bytes, bytes]]:
+    """Yield the API, the version, the client's id and the body of each request."""
     at = 0
     while at + REQUEST_HEAD.size <= len(sent):
         size, api, version, _, id_length = REQUEST_HEAD.unpack_from(sent, at)
         if size < REQUEST_HEAD.size - 4:
             return
-        if api in FLEXIBLE_FROM:
-            is_flexible = version >= FLEXIBLE_FROM[api]
-            yield api, version, sent[at + REQUEST_HEAD.size + max(0, id_length) + is_flexible : at + 4 + size]
+        is_flexible = api in FLEXIBLE_FROM and version >= FLEXIBLE_FROM[api]
+        id_end = at + REQUEST_HEAD.size + max(0, id_length)
+        yield api, version, sent[at + REQUEST_HEAD.size : id_end], sent[id_end + is_flexible : at + 4 + size]
         at += 4 + size

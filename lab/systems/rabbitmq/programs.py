@@ -11,6 +11,7 @@ from urllib.parse import unquote, urlsplit
 from lab.systems.interface.programs import Habit, ProgramGuide
 
 GREETING: Final = b"AMQP\x00\x00\x09\x01"
+GREETING_BYTES: Final = 1000  # the client's properties end within them
 FRAME_HEAD: Final = struct.Struct(">BHI")  # type, channel, size
 METHOD, PROPERTIES, BODY = 1, 2, 3
 DECLARE, CONSUME, PUBLISH, GET, CONFIRM, TRANSACTION = (50, 10), (60, 20), (60, 40), (60, 70), (85, 10), (90, 10)
@@ -24,7 +25,12 @@ REFUSAL: Final = re.compile(
 READER_TAG: Final = "brokerlab-reader-"  # begins the tags of the lab's own readers, which remove nothing
 CONSUMED: Final = "the queue has had consumers, which remove its messages"
 UNROUTED: Final = "and none was seen to route that to this queue; RabbitMQ drops what it cannot route"
-LATE: Final = "acknowledge each message after its handling (in Celery, set task_acks_late=True)"
+LATE: Final = "acknowledge each message after its handling"
+OF_LIBRARIES: Final = {
+    b"py-amqp": f"{LATE} (in Celery, set task_acks_late=True)",
+    b"Pika Python": "consume with auto_ack=False, and call basic_ack after the handling",
+}
+"""The same in the words of libraries, by the product that they name when they connect."""
 
 
 def guide(urls: Sequence[str], changed_settings: dict[str, str]) -> ProgramGuide:
@@ -32,6 +38,7 @@ def guide(urls: Sequence[str], changed_settings: dict[str, str]) -> ProgramGuide
     first, addresses = urlsplit(urls[0]), [urlsplit(url) for url in urls]
     environment = {
         "AMQP_URL": urls[0],
+        "AMQP_URLS": ",".join(urls),
         "RABBITMQ_URL": urls[0],
         "CELERY_BROKER_URL": ";".join(urls),
         "SPRING_RABBITMQ_ADDRESSES": ",".join(f"{one.hostname}:{one.port or 5672}" for one in addresses),
@@ -50,6 +57,7 @@ def habits(sent: bytes, received: bytes, *, is_classic: bool) -> Iterator[Habit]
         return
     for argument, name in REFUSAL.findall(received):
         yield Habit("creates", f"RabbitMQ refused its declaration: {_text(argument)}", _text(name))
+    yield from (Habit("commits", late) for product, late in OF_LIBRARIES.items() if product in sent[:GREETING_BYTES])
     confirming: set[int] = set()
     publishing: dict[int, tuple[str, bytes]] = {}  # by channel: where its next message goes, and its properties
     yield from _places(sent)

@@ -8,7 +8,8 @@ import sys
 import pytest
 
 from lab.background import program as module
-from lab.background.program import Program, command_of, name_of
+from lab.background.program import Program
+from lab.background.program_command import command_of, name_of
 from lab.errors import PlanError, ProgramError, SetupError
 from lab.recording.rundir import RunDir
 

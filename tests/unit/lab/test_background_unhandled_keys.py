@@ -20,7 +20,7 @@ def program(name, keys, *, ended=False):
 @pytest.fixture
 def cluster():
     cluster_object = object.__new__(Cluster)  # nothing runs
-    cluster_object._sent, cluster_object.habits = {}, lambda: {"receives": []}
+    cluster_object._sent, cluster_object.habits = {}, lambda programs: {"receives": []}
     cluster_object._recording = SimpleNamespace(findings=[], guide=ProgramGuide(late_acknowledgement="commit later"))
     cluster_object._programs, cluster_object.losses, cluster_object.began_ns = [program("shop-1", "1234")], [], 0
     cluster_object._faults = [FaultTimes("f1", "kill:leader", "killed", False, 1_000_000_000, 3_000_000_000)]

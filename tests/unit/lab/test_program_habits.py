@@ -1,11 +1,15 @@
 """What the first bytes of a program's connections show of how it sends and receives, and which variables it gets."""
 
+import os
+import socket
 import struct
+import subprocess
 
 import pytest
 from pamqp import body, commands, frame, header
 
-from lab.background.program_connections import KEPT_BYTES, ProgramConnections, relevant_texts
+from lab.background.host_connections import peer_addresses, program_with_port
+from lab.background.program_connections import KEPT_BYTES, ProgramConnections, relevant_texts, with_program
 from lab.systems.kafka import programs as kafka
 from lab.systems.nats import programs as nats
 from lab.systems.rabbitmq import programs as rabbitmq
@@ -121,7 +125,7 @@ def test_a_connection_may_be_cut_anywhere_or_speak_another_protocol(system):
 
 
 def test_a_connection_is_kept_in_order_up_to_its_first_gap():
-    connections = ProgramConnections()
+    connections = ProgramConnections(lambda host, port: f"shop-{port}")
 
     def add(number, payload=b"", flags=0x10, *, port=1, is_outgoing=True):
         ports = (port, 9)[:: 1 if is_outgoing else -1]
@@ -134,7 +138,34 @@ def test_a_connection_is_kept_in_order_up_to_its_first_gap():
         add(number, payload)
     add(71, bytes(KEPT_BYTES + 1), is_outgoing=False)
     add(5, b"of a connection whose beginning was not seen", port=2)
-    assert connections.beginnings() == [(b"abcd", bytes(KEPT_BYTES))]
+    assert connections.beginnings() == [("shop-1", b"abcd", bytes(KEPT_BYTES))]
+
+
+def test_a_weak_acknowledgement_is_named_with_its_program():
+    (habit,) = READERS["kafka"](*produce(1, 7))
+    assert with_program(habit, "shop-1").text.startswith("shop-1 sent with acks=1")
+    assert with_program(habit, "") == habit
+
+
+def test_a_connection_belongs_to_the_program_that_has_its_socket():
+    with (
+        subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other,
+        socket.create_server(("127.0.0.1", 0)) as server,
+        socket.create_connection(server.getsockname()) as client,
+    ):
+        port = client.getsockname()[1]
+        assert program_with_port({"other": other.pid, "shop": os.getpid()}, port) == "shop"
+        assert program_with_port({"other": other.pid}, port) == ""
+        assert "127.0.0.1" in peer_addresses(os.getpid())
+
+
+@pytest.mark.parametrize(
+    ("client", "words"), [(b"rdkafka", ["store"]), (b"shop (segmentio/kafka-go)", ["Fetch"]), (b"shop", [])]
+)
+def test_advice_has_the_options_of_the_library_that_a_consumer_names(client, words):
+    request = struct.pack(">hhih", kafka.FETCH, 11, 1, len(client)) + client
+    texts = relevant_texts(READERS["kafka"](struct.pack(">i", len(request)) + request, b""), ["orders"], [])
+    assert [word for word in ("store", "Fetch") for text in texts["commits"] if word in text] == words
 
 
 def test_variables_have_the_logins():

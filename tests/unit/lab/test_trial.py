@@ -7,18 +7,20 @@ from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 from click.testing import CliRunner
 
-from lab.background import handling, trial, trial_faults
-from lab.background.loss_explanation import FaultTimes
+from lab.background import handling, trial, trial_faults, trial_start
+from lab.background.fault_play import FaultPlay, Half, PlayState, chained
 from lab.background.program_output import Acknowledged
 from lab.commands.cli import main
-from lab.errors import PlanError, UnprovenError
+from lab.generator.faults import FaultPlan
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan
 from lab.show import Plain
 from nodes import proxy
+from tests.servers import server_or_skip
 
 S = 1_000_000_000
 NEVER = 200
@@ -41,7 +43,7 @@ class Clock:
 class Program:
     """Prints the key N at second N, for each of the ``seconds``. It ends by itself at ``ends`` with ``code``."""
 
-    output, killed, pid = "sent 1\nsent 2", False, 0
+    output, pid, exits, keys_of_processes = "sent 1\nsent 2", 0, 0, Counter()
 
     def __init__(self, seconds=range(NEVER), *, ends=NEVER, code=0, late=()):
         self.printed = sorted([*((second, str(second)) for second in seconds), *late])
@@ -75,14 +77,50 @@ class Program:
         return self.code
 
 
+class Background:
+    """Plays faults one after the other, in place of the background process; tests/model has the real scheduler."""
+
+    def __init__(self, cluster, faults):
+        self.cluster, self.clock, self.remaining, self.open = cluster, cluster.clock, list(faults), None
+        self.due_ns = self.clock.monotonic_ns() + faults[0].plan.at_ns
+
+    def ask(self, command):
+        if command["do"] == "play":
+            return {}
+        is_over = command["stops"] or not (self.remaining or self.open)
+        state = PlayState([], [], "", is_over)
+        if not is_over and self.clock.monotonic_ns() >= self.due_ns:
+            state = self.heal() if self.open else self.inject(command["released"])
+        return msgspec.to_builtins(state)
+
+    def inject(self, released):
+        fault = self.remaining[0]
+        if fault.awaits_programs and released != fault.plan.id:
+            return PlayState([], [], fault.plan.id, False)
+        self.open = self.remaining.pop(0).plan
+        self.cluster.hit.append((fault.action or fault.plan.spec, *fault.programs))
+        return self.half(self.open, False, self.open.heal_ns - self.open.at_ns)
+
+    def heal(self):
+        healed, self.open = self.open, None
+        return self.half(healed, True, self.remaining[0].plan.delay_ns if self.remaining else 0)
+
+    def half(self, fault, is_healing, next_in_ns):
+        now_ns = self.clock.monotonic_ns()
+        self.due_ns = now_ns + next_in_ns
+        half = Half(fault.id, fault.spec, "done", is_healing, False, now_ns, now_ns, now_ns, self.cluster.refused)
+        return PlayState([half], [], "", False)
+
+
 class Cluster:
     """Its topic has each key once, except the ``lost`` ones and the ``copies``."""
 
     clients, resume_s, began_ns, topic, is_never_complete = ("client-1", "client-2"), 35, 0, "orders", False
 
-    def __init__(self, producer, *consumers, lost=(), copies=(), refused=None, creates=()):
+    def __init__(self, producer, *consumers, lost=(), copies=(), refused="", creates=(), sends=()):
         self.programs, self.missing, self.copies = [*consumers, producer], list(lost), dict(copies)
         self.refused, self.creates, self.failed, self.hit, self.opened = refused, creates, False, [], []
+        self.sends, self.report, self.losses = sends, None, [SimpleNamespace(explained="the loss")] * bool(lost)
 
     def open(self, plan, topics, out):
         self.plan, self.topics, self.unstarted = getattr(plan, "plan", plan), topics, list(self.programs)
@@ -94,13 +132,8 @@ class Cluster:
         program.name, program.host, program.clock = name, host, self.clock
         return program
 
-    def fault(self, spec, *programs):
-        if self.refused:
-            raise self.refused
-        names = tuple(program.name for program in programs)
-        self.hit.append((spec, *names))
-        times = FaultTimes(f"f{len(self.hit)}", spec, "done", False, self.clock.monotonic_ns(), programs=names)
-        return SimpleNamespace(times=times, heal=lambda: setattr(times, "healed_ns", self.clock.monotonic_ns()))
+    def play(self, faults, producer, consumers):
+        return FaultPlay(Background(self, faults).ask, [], faults, producer, consumers)
 
     def last_copies(self, keys):
         return {key: self.copies.get(key, 1) for key in keys if key not in self.missing}
@@ -111,7 +144,7 @@ class Cluster:
         return list(self.copies)
 
     def habits(self):
-        return {"sends": [], "creates": self.creates}
+        return {"sends": self.sends, "receives": [], "creates": self.creates}
 
     def new_differences(self):
         return ["the property TTL: Apache's proxy refuses the send"]
@@ -132,7 +165,9 @@ class Cluster:
     def nodes(self, own_words):
         return {}
 
-    last_keys = are_shared = heal = end_programs = note = store_doubts = handling_advice = lambda self, *arguments: []
+    last_keys = are_shared = heal = end_programs = note = note_handling = store_doubts = handling_advice = (
+        lambda self, *arguments: []
+    )
 
 
 @pytest.fixture
@@ -141,7 +176,7 @@ def tried(monkeypatch, tmp_path):
 
     def run(cluster, faults=("pause:leader", RESTART), second_at=8.5, **demands):
         cluster.clock = Clock()
-        for module in (trial, trial_faults, handling):
+        for module in (trial_start, trial_faults, handling):
             monkeypatch.setattr(module, "time", cluster.clock)
         monkeypatch.setattr(trial, "Cluster", cluster.open)
         steps = [{"kind": kind, "at": f"{at}s", "for": "2s"} for kind, at in zip(faults, (2.5, second_at), strict=True)]
@@ -150,7 +185,7 @@ def tried(monkeypatch, tmp_path):
         application = trial.Application(["true"], "(.+)", "orders", None, consumers, "(.+)" if consumers else None,
                                         **demands)  # fmt: skip
         plan, output = check_plan(build_plan(tables, "the test's plan")), io.StringIO()
-        result = trial.try_program(plan, application, tmp_path, Plain(output))
+        cluster.result = result = trial.try_program(plan, application, tmp_path, Plain(output))
         assert "warning: the property TTL: Apache's proxy refuses the send\n" in output.getvalue()
         return f"{result.verdict}: {result.explanation}"
 
@@ -173,8 +208,7 @@ def tried(monkeypatch, tmp_path):
         (Program([], ends=1), {}, "unknown: the program ended before anything was acknowledged"),
         (Program([]), {}, "unknown: nothing was acknowledged within 60 s: --acknowledged finds nothing in 2 lines"),
         (Program(ends=6), {}, "unknown: the program ended 6.0 s after its first acknowledged message, before kill"),
-        (Program(), {"refused": UnprovenError("it was not hit")}, "unknown: it was not hit"),
-        (Program(), {"refused": PlanError("nobody leads")}, "unknown: nobody leads"),
+        (Program(), {"refused": "it was not hit"}, "unknown: it was not hit"),
     ],
 )
 def test_only_a_program_that_went_on_after_each_fault_is_valid(tried, producer, others, beginning):
@@ -202,8 +236,8 @@ def test_no_further_fault_can_wake_up_a_program_that_hangs(tried, target, second
         ("kill:consumer", 2, ("kill", "env")),
         ("pause:consumers", 2, ("pause", "env", "env")),
         ("pause:client-1", 1, ("pause", "true")),
-        ("partition:isolate-consumer", 1, ("partition", "env")),
-        ("partition:isolate-client", 1, ("partition", "true")),
+        ("partition:isolate-consumer", 1, ("partition:isolate:client-2", "env")),
+        ("partition:isolate-client", 1, ("partition:isolate:client-1", "true")),
         ("partition:[[consumer],[leader]]", 1, ("partition:[[client-2],[leader]]",)),
         ("hold:consumer", 0, ("hold:client-1",)),
     ],
@@ -218,24 +252,74 @@ WITHOUT_5 = [second for second in range(NEVER) if second != 5]
 
 
 @pytest.mark.parametrize(
-    ("consumer", "others", "once", "beginning", "is_kept"),
+    ("consumer", "others", "once", "beginning"),
     [
-        (Program(), {}, (), "valid: all 16 acknowledged keys were handled\nthe story", False),
-        (Program(WITHOUT_5, late=[(80, "5")]), {}, (), "valid", False),
-        (Program(WITHOUT_5), {}, (), "invalid: 1 of 16 acknowledged keys were never handled", True),
-        (Program(WITHOUT_5), {"lost": ["5"]}, (), "invalid: the story\nto repeat it", True),
-        (Program(range(9)), {}, (), f"unknown: env stalled after {RESTART} (f2): 7 of 16", True),
-        (Program([]), {}, (), "unknown: nothing was handled within 60 s", True),
-        (Program(late=[(6, "5")]), {}, ("stored",), "valid: all 16 acknowledged keys were handled\n1 of 16", True),
-        (Program(late=[(6, "5")]), {}, ("handled",), "invalid: 1 of 16 acknowledged keys was handled more", True),
-        (Program(), {"copies": {"5": 2}}, (), "valid: all 16 acknowledged keys were handled\n1 of 16", True),
-        (Program(), {"copies": {"5": 2}}, ("stored",), "invalid: 1 of 16 acknowledged keys was stored more", True),
+        (
+            Program(),
+            {},
+            (),
+            "valid: all 16 acknowledged keys were handled\nThe consumers handled nothing for up to 1.0 s.\nthe story",
+        ),
+        (Program(WITHOUT_5, late=[(80, "5")]), {}, (), "valid"),
+        (Program(WITHOUT_5), {}, (), "invalid: 1 of 16 acknowledged keys were never handled"),
+        (Program(WITHOUT_5), {"lost": ["5"]}, (), "invalid: the loss\n"),
+        (Program(range(9)), {}, (), f"unknown: env stalled after {RESTART} (f2): 7 of 16"),
+        (Program([]), {}, (), "unknown: nothing was handled within 60 s"),
+        (Program(late=[(6, "5")]), {}, ("stored",), "valid: all 16 acknowledged keys were handled\n1 of 16"),
+        (Program(late=[(6, "5")]), {}, ("handled",), "invalid: 1 of 16 acknowledged keys was handled more"),
+        (Program(), {"copies": {"5": 2}}, (), "valid: all 16 acknowledged keys were handled\n1 of 16"),
+        (Program(), {"copies": {"5": 2}}, ("stored",), "invalid: 1 of 16 acknowledged keys was stored more"),
     ],
 )
-def test_consumers_must_handle_every_key(tried, consumer, others, once, beginning, is_kept):
+def test_consumers_must_handle_every_key(tried, consumer, others, once, beginning):
     cluster = Cluster(Program(), consumer, **others)
     assert tried(cluster, once=once).startswith(beginning)
-    assert cluster.failed is is_kept
+    assert (cluster.failed, cluster.keeps_folder) == (not beginning.startswith("valid"), True)
+
+
+def test_keys_from_before_the_consumers_start_are_named_apart_and_not_waited_for(tried):
+    cluster = Cluster(Program(), Program(range(2, NEVER)))
+    assert tried(cluster).startswith("invalid: 2 of 18 acknowledged keys were never handled")
+    assert cluster.clock.now < trial.HANDLE_MIN_S
+    assert (cluster.result.tally.skipped_at_start, cluster.result.tally.never_handled) == (["0", "1"], ())
+    cluster = Cluster(Program(), Program(WITHOUT_5[2:]))
+    tried(cluster)
+    assert (cluster.result.tally.skipped_at_start, cluster.result.tally.never_handled) == (["0", "1"], ["5"])
+
+
+@pytest.mark.parametrize(("lost", "verdict"), [([], "valid"), (["5"], "invalid")])
+def test_weak_acknowledgements_are_named_whatever_the_result_is(tried, lost, verdict):
+    result = tried(Cluster(Program(), lost=lost, sends=["shop-1 sent with acks=1."]))
+    assert (result.partition(":")[0], result.count("shop-1 sent with acks=1.")) == (verdict, 1)
+
+
+@pytest.mark.parametrize(("copies", "verdict"), [({}, "unknown"), ({"1": 2}, "valid")])
+def test_a_key_that_comes_again_after_a_restart_needs_a_message_of_its_own(tried, copies, verdict):
+    producer = Program()
+    producer.exits, producer.keys_of_processes = 1, Counter({"1": 2, "2": 1})
+    result = tried(Cluster(producer, copies=copies), restarts=True)
+    assert (result.partition(":")[0], "true exited 1 time, and was started again" in result) == (verdict, True)
+
+
+@pytest.mark.parametrize(
+    ("programs", "stuck"),
+    [
+        ([Program(range(9))], {"true"}),
+        ([Program(ends=12, code=3)], {"true"}),
+        ([Program(), Program(range(9))], {"env"}),
+        ([Program([*range(9), *range(40, 50)])], set()),
+    ],
+)
+def test_a_program_that_never_goes_on_is_named_in_a_value(tried, programs, stuck):
+    tried(cluster := Cluster(*programs))
+    assert {name for finding in cluster.result.findings for name in finding.stuck} == stuck
+
+
+def test_fixed_times_count_from_the_step_before_them():
+    times = {"a": (2, 6), "b": (3, 10), "c": (7, None), "d": (8, 9), "e": (12, 13)}
+    schedule = [FaultPlan(name, "kill:one", at_ns, heal_ns) for name, (at_ns, heal_ns) in times.items()]
+    links = [(fault.after, fault.during, fault.delay_ns) for fault in chained(schedule)]
+    assert links == [("", "", 0), ("", "a", 1), ("a", "", 1), ("", "c", 1), ("b", "", 2)]
 
 
 def test_consumers_are_not_waited_for_with_keys_that_the_cluster_has_lost(tried):
@@ -262,6 +346,24 @@ def test_a_grpc_program_finds_a_proxy_if_the_extra_is_installed(monkeypatch, ins
     monkeypatch.setattr(proxy, "is_installed", lambda: installed)
     result, calls = command_line(monkeypatch)
     assert [checked.plan.cluster.proxies for checked, *_ in calls] == [proxies], result.output
+
+
+def test_by_default_clients_reach_the_isolated_leader_and_the_producers_own_node_is_killed(monkeypatch):
+    result, calls = command_line(monkeypatch)
+    faults = [(step.kind.partition(",window")[0], step.until) for *_, written in calls for step in written.fault]
+    isolation = "partition:isolate:leader,clients=free"
+    assert faults == [("kill:leader", "failover"), (isolation, "failover"), ("kill:connected", "")], result.output
+
+
+def test_a_folder_gives_the_cluster(monkeypatch):
+    folder = Path(__file__).parents[3] / "examples" / "audit" / "valkey"
+    server_or_skip("valkey")
+    calls = []
+    monkeypatch.setattr(trial, "try_program", lambda *arguments: calls.append(arguments) or trial.Trial("valid", ""))
+    options = ["--topic", "orders", "--acknowledged", "(.+)"]
+    result = CliRunner().invoke(main, ["try", str(folder), *options, "--", "true"])
+    found = [(checked.plan.broker["appendfsync"], written.fault[0].until) for checked, *_, written in calls]
+    assert found == [("everysec", "failover")], result.output
 
 
 @pytest.mark.parametrize("fault", ["kill:consumer", "partition:isolate-consumer"])

@@ -1,0 +1,141 @@
+"""The user's side of the faults that the background process plays (`lab.background.played_faults`), and the values that
+the two exchange."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+import msgspec
+
+from checkers.risk import Hit
+from lab.background.loss_explanation import FaultTimes
+from lab.background.program import Program
+from lab.background.program_targets import PARTITION, checked_action, isolation_of, program_fault
+from lab.generator.faults import FaultPlan
+
+SPARED_NODE: Final = "spared-node"
+"""The id of a fault that is left out if an earlier kill has hit a broker to which the producer was connected."""
+SERIES_GAP_NS: Final = 1_000_000_000
+"""Faults with less time between them in the plan are one series, after which the programs must go on."""
+
+
+class AimedFault(msgspec.Struct, frozen=True):
+    """A fault of the plan with the programs that it hits."""
+
+    plan: FaultPlan
+    programs: tuple[str, ...] = ()
+    action: str = ""  # what happens to their processes; empty for a fault of the cluster or of the network
+    begins_series: bool = False  # and others have come before it
+
+    @property
+    def kills_programs(self) -> bool:
+        """Whether its healing gives the programs new processes."""
+        return self.action.startswith("kill")
+
+    @property
+    def awaits_programs(self) -> bool:
+        """Whether it could hide that a program hangs, and so waits for its release."""
+        return self.begins_series or self.kills_programs
+
+
+class Half(msgspec.Struct, frozen=True):
+    """An injection or a healing. Times are of the machine's monotonic clock."""
+
+    id: str
+    spec: str
+    done: str
+    is_healing: bool
+    lasts: bool
+    begun_ns: int
+    done_ns: int
+    proven_ns: int
+    doubt: str  # why it does not count; empty if it is proven
+    hit: str = Hit.BROKERS.name
+    misses_replicas: bool = False
+    seen: dict[str, Any] = {}  # what the scheduler's waits saw: "service" and "reaction"
+
+
+class PlayState(msgspec.Struct, frozen=True):
+    """What has happened since the last exchange."""
+
+    halves: list[Half]
+    failures: list[str]
+    waiting: str  # the id of a fault that waits for its release
+    is_over: bool
+
+
+def aimed_faults(schedule: Sequence[FaultPlan], producer: Program, consumers: Sequence[Program]) -> list[AimedFault]:
+    """Return the faults of a schedule with the programs that they hit. Raises PlanError."""
+    aimed = []
+    for fault in chained(schedule):
+        spec, programs = program_fault(fault.spec, producer, consumers)
+        names, action = tuple(program.name for program in programs), checked_action(spec) if programs else ""
+        if action == PARTITION:
+            spec, action = isolation_of([program.host for program in programs]), ""
+        elif action:
+            spec = f"{action.partition(',')[0]}:{'+'.join(names)}"
+        begins_series = bool(fault.after) and fault.delay_ns >= SERIES_GAP_NS
+        aimed.append(AimedFault(replace(fault, spec=spec), names, action, begins_series))
+    return aimed
+
+
+def chained(schedule: Sequence[FaultPlan]) -> list[FaultPlan]:
+    """Return the schedule with each fixed time counted from the injection or healing that is planned last before it.
+    If a fault has to wait for the programs, all later ones then move with it."""
+    faults: list[FaultPlan] = []
+    unhealed: dict[str, int] = {}  # by id, when their healing is planned
+    for fault in schedule:
+        healed = {fault_id: heal_ns for fault_id, heal_ns in unhealed.items() if heal_ns <= fault.at_ns}
+        if fault.after or fault.during or not faults:
+            faults.append(fault)
+        elif healed:
+            last = max(healed, key=healed.__getitem__)
+            faults.append(replace(fault, after=last, delay_ns=fault.at_ns - healed[last]))
+        else:
+            faults.append(replace(fault, during=faults[-1].id, delay_ns=fault.at_ns - faults[-1].at_ns))
+        unhealed = {fault_id: heal_ns for fault_id, heal_ns in unhealed.items() if fault_id not in healed}
+        if fault.heal_ns is not None:
+            unhealed[fault.id] = fault.heal_ns
+    return faults
+
+
+class FaultPlay:
+    """Faults that have begun to be played. Those that are injected are added to ``injected``."""
+
+    def __init__(
+        self,
+        ask: Callable[[Mapping[str, Any]], dict[str, Any]],
+        injected: list[FaultTimes],
+        faults: Sequence[AimedFault],
+        producer: Program,
+        consumers: Sequence[Program],
+    ) -> None:
+        self._ask, self.injected, self._producer, self._consumers = ask, injected, producer, consumers
+        self._programs_of = {fault.plan.id: fault.programs for fault in faults}
+        self._by_id: dict[str, FaultTimes] = {}
+        self._reported_keys = 0
+        programs = {"producer": producer.name, "has_consumers": bool(consumers)}
+        ask({"do": "play", "faults": msgspec.to_builtins(faults), **programs})
+
+    def exchange(self, released: str = "", *, stops: bool = False) -> PlayState:
+        """Report the programs' keys, and return what the faults have done. The fault with the id ``released`` may
+        begin. With ``stops`` no further one does, and those that are open stay so."""
+        new_ns = self._producer.acknowledged_ns[self._reported_keys :]
+        self._reported_keys += len(new_ns)
+        counts = {"acknowledged_ns": new_ns, "handled": sum(len(consumer.handled_ns) for consumer in self._consumers)}
+        state = msgspec.convert(self._ask({"do": "playing", "released": released, "stops": stops, **counts}), PlayState)
+        for half in state.halves:
+            self._note(half)
+        return state
+
+    def _note(self, half: Half) -> None:
+        if not half.is_healing:
+            programs = self._programs_of.get(half.id, ())
+            times = FaultTimes(half.id, half.spec, half.done, half.lasts, half.done_ns, None, programs, half.begun_ns)
+            times.hit, times.misses_replicas = Hit.CLIENTS if programs else Hit[half.hit], half.misses_replicas
+            times.seen = dict(half.seen)
+            self._by_id[half.id] = times
+            self.injected.append(times)
+        elif half.id in self._by_id:
+            self._by_id[half.id].healed_ns = half.proven_ns
+            self._by_id[half.id].seen |= half.seen

@@ -1,0 +1,76 @@
+"""What the faults of a background cluster have hit, and how far they are proven."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from checkers.risk import Hit
+from checkers.text.passwords import masked_text
+from lab.background.fault_play import Half
+from lab.run.store_evidence import STORE_FAULTS
+from lab.run.testcluster import TestCluster
+from nemesis.effects import Effect, Effects
+from nemesis.fault import Action, Record, Verified
+from nemesis.vocabulary import effects_of
+
+
+class FaultReach:
+    """Takes the record of each injection. ``store_faults`` has those of stores, each with its targets."""
+
+    def __init__(self, cluster: TestCluster) -> None:
+        self._cluster = cluster
+        self._may_have_moved_replicas = False
+        self.store_faults: list[tuple[str, Sequence[str]]] = []
+
+    def of_injection(self, spec: str, record: Record) -> dict[str, Any]:
+        """Note an injection, and return what it has hit, as `FaultTimes` has it."""
+        effects = effects_of(spec)
+        if record.kind in STORE_FAULTS:
+            self.store_faults.append((spec, record.targets))
+        self._may_have_moved_replicas |= effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP)
+        reach = self._reach_of(effects, record.targets)
+        self._may_have_moved_replicas |= effects.has(Effect.LOSES_STORE, Effect.REMOVES_MEMBER)
+        return reach
+
+    def half_of(self, record: Record, start_ns: int) -> Half:
+        """Note an injection or a healing that has just ended, and return it for the user's process. ``start_ns`` is the
+        beginning of the history on the machine's monotonic clock."""
+        spec, is_healing = f"{record.kind}:{record.asked}", record.action is Action.HEAL
+        return Half(
+            id=record.id,
+            spec=masked_text(spec),
+            done=record.done.replace(f"{self._cluster.folder.path}/", ""),
+            is_healing=is_healing,
+            lasts=record.permanent,
+            begun_ns=start_ns + (record.t_begun_ns or record.t_done_ns),
+            done_ns=start_ns + record.t_done_ns,
+            proven_ns=self._cluster.clock.monotonic_ns(),
+            doubt=_doubt_about(masked_text(spec), record),
+            seen={key: record.evidence[key] for key in ("service", "reaction") if key in record.evidence},
+            **({} if is_healing else self.of_injection(spec, record)),
+        )
+
+    def _reach_of(self, effects: Effects, targets: Sequence[str]) -> dict[str, Any]:
+        topology, is_cut = self._cluster.topology, effects.has(Effect.CUTS_NETWORK)
+        brokers = set(topology.brokers)
+        idle = brokers.difference(*map(self._cluster.roles.replicas, topology.groups))
+        hits_brokers = (is_cut or not brokers.isdisjoint(targets)) and not effects.has(Effect.PROMOTES)
+        may_reach_others = is_cut or self._may_have_moved_replicas or effects.has(Effect.RESTARTS_PROCESS)
+        return {
+            "hit": (Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER).name,
+            "misses_replicas": hits_brokers and idle.issuperset(targets) and not may_reach_others,
+        }
+
+
+def proof_text(record: Record) -> str:
+    """Return "proven", or why an injection or a healing is not."""
+    reason = str(record.evidence.get("reason", ""))
+    return "proven" if record.verified is Verified.TRUE else ": ".join(filter(None, ("NOT proven", reason)))
+
+
+def _doubt_about(spec: str, record: Record) -> str:
+    if record.no_effect:
+        return f"{spec} has tested nothing: {record.no_effect}"
+    if record.verified is Verified.TRUE:
+        return ""
+    claim = "to be healed" if record.action is Action.HEAL else "to have taken effect"
+    return f"{spec} ({record.id}) is not proven {claim}: {record.done} ({proof_text(record)})"

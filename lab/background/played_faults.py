@@ -1,0 +1,143 @@
+"""Carries out the faults of a plan in the background process, with the scheduler of `lab run`.
+
+The programs' output is read in the user's process. `lab.background.fault_play` reports it from there, fetches what the
+faults have done, and releases those that wait for the programs.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+import msgspec
+
+from lab.background.fault_play import SPARED_NODE, AimedFault, Half, PlayState
+from lab.background.hosted_programs import HostedPrograms
+from lab.background.program_service import ProgramCounts, ProgramService
+from lab.background.program_targets import with_connected
+from lab.generator.faults import FaultPlan, with_leader
+from lab.recording.journal import Journal
+from lab.run.fault_scheduler import FaultRecorder, FaultScheduler, make_fault
+from lab.run.testcluster import TestCluster
+from lab.workloads.load_clock import LoadClock
+from nemesis.fault import Action, Fault, FaultRun, Record, Verified
+
+POLL_S: Final = 0.02
+
+
+class PlayedFaults(FaultRecorder):
+    """The faults of the command ``play``, and their recorder.
+
+    ``look`` is awaited before a fault of the cluster is injected or healed, and ``describe`` returns what the user's
+    process needs to know of a record.
+    """
+
+    def __init__(
+        self,
+        cluster: TestCluster,
+        programs: HostedPrograms,
+        journal: Journal,
+        command: Mapping[str, Any],
+        look: Callable[[], Awaitable[None]],
+        describe: Callable[[Record], Half],
+    ) -> None:
+        super().__init__(journal, cluster.folder.faults)
+        self._cluster, self._programs, self._look, self._describe = cluster, programs, look, describe
+        self._producer = str(command["producer"])
+        self._aimed = {fault.plan.id: fault for fault in msgspec.convert(command["faults"], list[AimedFault])}
+        self._counts = ProgramCounts(cluster.clock.monotonic_ns, journal.start_ns)
+        self._service = ProgramService(cluster, self._counts, has_consumers=command["has_consumers"])
+        self._clock = LoadClock(cluster.clock.monotonic_ns(), cluster.clock)
+        self._halves: list[Half] = []
+        self._failures: list[str] = []
+        self._healings = 0  # those that are under way
+        self._waiting: list[str] = []  # the ids of the faults that wait for their release
+        self._has_spared_producer = True  # no kill has hit a broker to which it was connected
+        planned = tuple(fault.plan for fault in self._aimed.values())
+        self.scheduler = FaultScheduler(
+            with_leader(planned, cluster.plan.nemesis.first_leader, next(iter(self._leaders()), "")),
+            replace(cluster.world(journal.now), sends=self._counts),
+            self,
+            make=self._fault_of,
+            after_permanent=self._replace_destroyed,
+            service=self._service,
+            may_begin=self._may_begin,
+        )
+        self.task = asyncio.ensure_future(self._play())
+
+    def exchange(self, command: Mapping[str, Any]) -> PlayState:
+        """Take a report of the user's process, and return what has happened since the last one."""
+        self._counts.acknowledged_ns += command["acknowledged_ns"]
+        self._counts.handled = command["handled"]
+        self._waiting = [fault_id for fault_id in self._waiting if fault_id != command["released"]]
+        if command["stops"]:
+            self._clock.stopped.set()
+        state = PlayState(self._halves, self._failures, next(iter(self._waiting), ""), self.task.done())
+        self._halves, self._failures = [], []
+        return state
+
+    async def half(self, incident: FaultRun, action: Action, notes: Mapping[str, object] | None = None) -> Record:
+        """See `FaultRecorder`."""
+        aimed = self._aimed.get(incident.id)  # the steps of a roll are not among them
+        self._healings += action is Action.HEAL
+        try:
+            if aimed is None or not aimed.action:
+                await self._look()
+            connected = self._programs.connected_brokers(self._producer)
+            record = await super().half(incident, action, notes)
+        finally:
+            self._healings -= action is Action.HEAL
+        if record.kind == "kill" and action is Action.INJECT and not set(connected).isdisjoint(record.targets):
+            self._has_spared_producer = False
+        if not record.skipped:
+            self._halves.append(self._describe(record))
+        return record
+
+    def roll(self, record: Record) -> None:
+        """See `FaultRecorder`."""
+        super().roll(record)
+        if record.verified is not Verified.TRUE and not record.skipped:
+            self._failures.append(f"{record.id} {record.kind} has stopped: {record.evidence.get('reason')}")
+
+    async def _play(self) -> None:
+        following = asyncio.ensure_future(self._service.follow_roles())
+        try:
+            await self.scheduler.run(self._clock)
+        except Exception as error:  # the user's process must learn of it, or it would take the faults for complete
+            self._clock.stopped.set()
+            self._failures.append(f"the faults could not be carried out: {error!r}")
+        finally:
+            following.cancel()
+
+    async def _may_begin(self, fault: FaultPlan) -> bool:
+        if fault.id == SPARED_NODE:
+            return await self._await_release(fault) and self._is_connected_to_spared_node()
+        return await self._await_release(fault)
+
+    def _is_connected_to_spared_node(self) -> bool:
+        return self._has_spared_producer and bool(self._programs.connected_brokers(self._producer))
+
+    async def _await_release(self, fault: FaultPlan) -> bool:
+        """Return whether the faults go on."""
+        if self._aimed[fault.id].awaits_programs:
+            while self._healings and await self._clock.rest(POLL_S):
+                pass
+            self._waiting.append(fault.id)
+            while fault.id in self._waiting and await self._clock.rest(POLL_S):
+                pass
+        return not self._clock.stopped.is_set()
+
+    def _fault_of(self, fault: FaultPlan) -> Fault:
+        if action := self._aimed[fault.id].action:
+            return self._programs.fault(action, self._aimed[fault.id].programs)
+        connected, leaders = self._programs.connected_brokers(self._producer), self._leaders()
+        node = min(connected, key=lambda broker: broker not in leaders, default="leader")
+        return make_fault(replace(fault, spec=with_connected(fault.spec, node)))
+
+    def _leaders(self) -> list[str]:
+        views = (self._cluster.last_views(group) for group in self._cluster.topology.groups)
+        return [node for of_group in views for node, view in of_group.items() if view.leads]
+
+    async def _replace_destroyed(self, record: Record) -> None:
+        if record.kind == "promote":
+            await self._cluster.operator.replace_destroyed(self.scheduler.open)

@@ -1,0 +1,78 @@
+"""Tells the scheduler of faults what users' programs do, in place of the reports of the lab's own clients."""
+
+import asyncio
+from bisect import bisect_right
+from collections.abc import Callable, Collection, Sequence
+from itertools import pairwise
+from typing import Final
+
+from lab.background.standstill import RESUME_MIN_S
+from lab.plans.topology import Queue
+from lab.run.service_watch import ServiceWatch
+from lab.run.status_polling import STATUS_EVERY_S
+from lab.run.testcluster import TestCluster
+from lab.workers.messages import Progress
+from nemesis.watching import SendsSeen
+
+LATE_OUTPUT_NS: Final = 30_000_000
+"""A key that is read so soon after a window has opened may have been acknowledged before."""
+PACE_NS: Final = 2_000_000_000
+"""The pace of a producer is that of so long a time before a window."""
+
+
+class ProgramCounts:
+    """When the producer has printed its keys, and how many the consumers have. Implements `nemesis.watching.Sends`.
+
+    Times are of the machine's monotonic clock, and ``start_ns`` is the beginning of the history on it.
+    """
+
+    def __init__(self, monotonic_ns: Callable[[], int], start_ns: int) -> None:
+        self._monotonic_ns = monotonic_ns
+        self._start_ns = start_ns
+        self.acknowledged_ns: list[int] = []
+        self.handled = 0
+
+    def watch(self, groups: Collection[str]) -> Callable[[], SendsSeen]:
+        """See `Sends`. A program does not say when it begins a send, so one counts as begun when it is due after the
+        longest recent pause. A window that is too short for that is opened again."""
+        opened_ns, times_ns = self._monotonic_ns(), self.acknowledged_ns
+        recent_ns = times_ns[bisect_right(times_ns, opened_ns - PACE_NS) :]
+        pauses_ns = [later - earlier for earlier, later in pairwise([opened_ns - PACE_NS, *recent_ns, opened_ns])]
+        due_ns = opened_ns + max(pauses_ns)
+
+        def look() -> SendsSeen:
+            acknowledged = len(times_ns) - bisect_right(times_ns, opened_ns + LATE_OUTPUT_NS)
+            return SendsSeen((due_ns - self._start_ns,), acknowledged)
+
+        return look
+
+
+class ProgramService(ServiceWatch):
+    """The waits of `lab run`, with the counts of programs. Their output names no partition, so each key counts for all
+    of them."""
+
+    resuming_ns = round(RESUME_MIN_S * 1e9)  # a program that knows only the node which is away would wait for ever
+
+    def __init__(self, cluster: TestCluster, counts: ProgramCounts, *, has_consumers: bool) -> None:
+        super().__init__(cluster, self._as_progress, lambda done: None)
+        self._counts = counts
+        self._has_consumers = has_consumers
+
+    async def follow_roles(self) -> None:
+        """Ask the nodes for their roles until this is cancelled, since the waits go by their last answers."""
+        topology = self._cluster.topology
+        observed = {role.name for role in self._cluster.system.declaration.roles if role.is_observed}
+        await asyncio.gather(*(self._follow(node) for node in topology.nodes if topology.role_of(node) in observed))
+
+    async def _follow(self, node: str) -> None:
+        cluster = self._cluster
+        while True:
+            if node in cluster.supervisor.running_pids():
+                await cluster.roles.ask(node)
+            await asyncio.sleep(cluster.plan.poll_pause_s(STATUS_EVERY_S))
+
+    def _as_progress(self) -> Sequence[Progress]:
+        queues = [str(Queue(self._cluster.roles.topic, group.name, 0)) for group in self._cluster.topology.groups]
+        acknowledged = len(self._counts.acknowledged_ns)
+        by_queue = dict.fromkeys(queues, acknowledged), dict.fromkeys(queues, self._counts.handled)
+        return [Progress("", acknowledged, 0, 0, 0, 0, 0, None, *by_queue)]

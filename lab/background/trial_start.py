@@ -1,0 +1,57 @@
+"""Waits until the programs of `lab try` are at work, since its faults count from then."""
+
+import time
+from typing import Final
+
+from checkers.text.formatting import many
+from lab.background.trial_faults import FaultedPrograms
+from lab.errors import ProgramError
+
+START_S: Final = 60.0
+POLL_S: Final = 0.02
+REFUSAL_POLL_S: Final = 1.0
+
+
+class TopicRefusedError(Exception):
+    """The program could not create its topic, because the lab had done so."""
+
+
+def await_first_keys(programs: FaultedPrograms, topic: str) -> None:
+    """Wait until a key is acknowledged and, with consumers, one is handled. Raises ProgramError, and TopicRefusedError
+    unless the programs work with a topic whose settings the user has chosen."""
+    cluster, producer, consumers = programs.cluster, programs.producer, programs.consumers
+    plan, deadline, asked = cluster.plan, time.monotonic() + START_S, time.monotonic()
+    is_chosen = bool(plan.topic) or any(key.startswith("topic.") for key in plan.broker)
+    while True:
+        # Ends are read before keys: a short program may end between the two.
+        ended, have_ended = producer.ended, all(consumer.ended for consumer in consumers)
+        is_ready, problem = False, ""
+        if not producer.acknowledged_ns:
+            if ended:
+                problem = "the program ended before anything was acknowledged"
+            elif time.monotonic() >= deadline:
+                lines = many(len(producer.output.splitlines()), "line")
+                problem = f"nothing was acknowledged within {START_S:g} s: --acknowledged finds nothing in {lines}"
+        elif not consumers or any(consumer.handled_ns for consumer in consumers):
+            is_ready = True
+        elif have_ended:
+            problem = "the consumers ended before anything was handled"
+        elif time.monotonic() >= deadline:
+            lines = many(sum(len(consumer.output.splitlines()) for consumer in consumers), "line")
+            problem = f"nothing was handled within {START_S:g} s: --handled finds nothing in {lines}"
+        if is_ready or problem or time.monotonic() >= asked + REFUSAL_POLL_S:
+            asked = time.monotonic()
+            if cluster.topics and not (is_ready and is_chosen) and (refusals := cluster.habits()["creates"]):
+                cluster.end_programs()
+                for program in (producer, *consumers):
+                    program.wait()  # its failure is expected
+                raise TopicRefusedError(refusals[0])
+        if problem:
+            for program in (producer, *consumers):
+                program.stop()
+            raise ProgramError(problem)
+        if is_ready:
+            break
+        time.sleep(POLL_S)
+    if not cluster.topics and not cluster.follow(topic):
+        cluster.messages(topic).read()  # waits for it, or raises UnprovenError with the topics that exist
