@@ -114,6 +114,7 @@ class Variant:
             self._no_consumers,
             frozenset(self.checked.topology.others if has_leading_roles else ()),
             changed=frozenset(self.changes),
+            consuming_removes=self.claims.consuming_removes,
             cannot_fail_over=NO_FAILOVER in plan.cluster.node_values,
         )
 

@@ -13,8 +13,8 @@ from lab.background.program import Program
 from lab.background.program_targets import PARTITION, checked_action, isolation_of, program_fault
 from lab.generator.faults import FaultPlan
 
-SPARED_NODE: Final = "spared-node"
-"""The id of a fault that is left out if an earlier kill has hit a broker to which the producer was connected."""
+OWN_NODE_FREEZES, OWN_NODE_DIES = OF_OWN_NODE = ("own-node-freezes", "own-node-dies")
+"""The ids of two faults that hit the same broker, and only if the producer is connected to no other."""
 SERIES_GAP_NS: Final = 1_000_000_000
 """Faults with less time between them in the plan are one series, after which the programs must go on."""
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from lab.background.fault_play import SPARED_NODE, AimedFault, Half, PlayState
+from lab.background.fault_play import OF_OWN_NODE, OWN_NODE_FREEZES, AimedFault, Half, PlayState
 from lab.background.hosted_programs import HostedPrograms
 from lab.background.program_service import ProgramCounts, ProgramService
 from lab.background.program_targets import with_connected
@@ -52,7 +52,7 @@ class PlayedFaults(FaultRecorder):
         self._failures: list[str] = []
         self._healings = 0  # those that are under way
         self._waiting: list[str] = []  # the ids of the faults that wait for their release
-        self._has_spared_producer = True  # no kill has hit a broker to which it was connected
+        self._own_node = ""  # the target of the faults `OF_OWN_NODE`
         planned = tuple(fault.plan for fault in self._aimed.values())
         self.scheduler = FaultScheduler(
             with_leader(planned, cluster.plan.nemesis.first_leader, next(iter(self._leaders()), "")),
@@ -83,12 +83,9 @@ class PlayedFaults(FaultRecorder):
         try:
             if aimed is None or not aimed.action:
                 await self._look()
-            connected = self._programs.connected_brokers(self._producer)
             record = await super().half(incident, action, notes)
         finally:
             self._healings -= action is Action.HEAL
-        if record.kind == "kill" and action is Action.INJECT and not set(connected).isdisjoint(record.targets):
-            self._has_spared_producer = False
         if not record.skipped:
             self._halves.append(self._describe(record))
         return record
@@ -110,12 +107,10 @@ class PlayedFaults(FaultRecorder):
             following.cancel()
 
     async def _may_begin(self, fault: FaultPlan) -> bool:
-        if fault.id == SPARED_NODE:
-            return await self._await_release(fault) and self._is_connected_to_spared_node()
-        return await self._await_release(fault)
-
-    def _is_connected_to_spared_node(self) -> bool:
-        return self._has_spared_producer and bool(self._programs.connected_brokers(self._producer))
+        goes_on = await self._await_release(fault)
+        if fault.id == OWN_NODE_FREEZES and len(connected := self._programs.connected_brokers(self._producer)) == 1:
+            self._own_node = connected[0]
+        return goes_on and (fault.id not in OF_OWN_NODE or bool(self._own_node))
 
     async def _await_release(self, fault: FaultPlan) -> bool:
         """Return whether the faults go on."""
@@ -132,7 +127,9 @@ class PlayedFaults(FaultRecorder):
             return self._programs.fault(action, self._aimed[fault.id].programs)
         connected, leaders = self._programs.connected_brokers(self._producer), self._leaders()
         node = min(connected, key=lambda broker: broker not in leaders, default="leader")
-        return make_fault(replace(fault, spec=with_connected(fault.spec, node)))
+        return make_fault(
+            replace(fault, spec=with_connected(fault.spec, self._own_node if fault.id in OF_OWN_NODE else node))
+        )
 
     def _leaders(self) -> list[str]:
         views = (self._cluster.last_views(group) for group in self._cluster.topology.groups)

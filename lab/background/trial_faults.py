@@ -11,7 +11,7 @@ from checkers.text.passwords import masked_text
 from checkers.verdict import Severity
 from lab.background.application_history import Finding
 from lab.background.cluster import Cluster
-from lab.background.fault_play import SPARED_NODE, AimedFault, FaultPlay, PlayState, aimed_faults
+from lab.background.fault_play import OF_OWN_NODE, AimedFault, FaultPlay, PlayState, aimed_faults
 from lab.background.handling import await_handling, unhandled_finding
 from lab.background.loss_explanation import FaultTimes
 from lab.background.program import Program
@@ -97,7 +97,7 @@ class FaultedPrograms:
     def _missed(self, schedule: Sequence[FaultPlan]) -> list[tuple[int, str]]:
         """Return the time and the text of each fault that has not begun."""
         begun = {fault_id for fault in self.faults for fault_id in (fault.id, fault.id.rpartition(".")[0])}
-        return [(fault.at_ns, fault.spec) for fault in schedule if fault.id not in {*begun, SPARED_NODE}]
+        return [(fault.at_ns, fault.spec) for fault in schedule if fault.id not in {*begun, *OF_OWN_NODE}]
 
     def _end_of_time_limit(self, plan: Plan, schedule: Sequence[FaultPlan], began: float) -> float:
         """Return when the time limit is over. It moves with the last fault that has a fixed time."""

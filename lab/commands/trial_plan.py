@@ -5,10 +5,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from lab.assessment.variant import BY_HAND, Variant
+from lab.assessment.variant import BY_HAND, CONSUMERS, Variant
 from lab.background.cluster_arguments import with_proxy
 from lab.background.trial import Application, checked_trial
 from lab.commands.run_and_judge import tables_to_run
+from lab.errors import PlanError
+from lab.events import Target
 from lab.events.faults import Step, duration
 from lab.events.program_steps import default_steps
 from lab.plan_checks.options import RunOptions, apply_options
@@ -54,12 +56,20 @@ def _with_default_faults(
 ) -> dict[str, Any]:
     """The faults last until the cluster has reacted. A time limit that the user has set can only shorten them."""
     checked, _ = checked_trial(tables, source, application)
-    target = Variant(plan_tables(checked.plan)).target
+    target = _target_of(plan_tables(checked.plan))
     steps = default_steps(replace(target, no_consumers="" if application.consumers else "There is no consumer."))
     tables = {**tables, "cluster": {**(BY_HAND if target.needs_operator else {}), **tables.get("cluster", {})}}
     if has_time_limit:
         return tables | {"fault": [_shortened(step, checked.plan.time_limit.s / 2) for step in steps]}
     return tables | {"fault": steps, "time_limit": str(MIN_TIME_LIMIT)}
+
+
+def _target_of(tables: Mapping[str, Any]) -> Target:
+    """Only the claims for a load with consumers say whether those remove messages."""
+    try:
+        return Variant({**tables, "load": {**tables["load"], **CONSUMERS}}).target
+    except PlanError:  # the lab has no consumers for this system
+        return Variant(tables).target
 
 
 def _shortened(step: Step, longest_s: float) -> Step:

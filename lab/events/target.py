@@ -28,6 +28,7 @@ class Target:
     led_roles: frozenset[str] = frozenset()  # the other roles of which one node leads
     holds_fsyncs: bool = True  # the machine can hold them before a power cut
     changed: frozenset[str] = frozenset()  # the settings that advice has changed
+    consuming_removes: bool = False  # for the consumers of the load, of which `claims` know nothing
     cannot_fail_over: bool = False  # by a mistake in the user's files, so a second election is not awaited
 
     def of_group(self, word: str) -> str:

@@ -351,8 +351,17 @@ def test_a_grpc_program_finds_a_proxy_if_the_extra_is_installed(monkeypatch, ins
 def test_by_default_clients_reach_the_isolated_leader_and_the_producers_own_node_is_killed(monkeypatch):
     result, calls = command_line(monkeypatch)
     faults = [(step.kind.partition(",window")[0], step.until) for *_, written in calls for step in written.fault]
+    own_node = [("pause:connected", "own-node-dies"), ("kill:connected", "")]
     isolation = "partition:isolate:leader,clients=free"
-    assert faults == [("kill:leader", "failover"), (isolation, "failover"), ("kill:connected", "")], result.output
+    assert faults == [("kill:leader", "failover"), (isolation, "failover"), *own_node], result.output
+
+
+@pytest.mark.parametrize(("receive", "first"), [("xreadgroup", "kill:leader"), ("blmove", "pause:consumer")])
+def test_consumers_that_would_empty_the_queue_are_frozen_before_the_first_fault(monkeypatch, receive, first):
+    server_or_skip("valkey")
+    options = ["--system", "valkey", "--set", f"receive={receive}", "--consumer", "true", "--handled", "x"]
+    result, calls = command_line(monkeypatch, *options)
+    assert [written.fault[0].kind.partition(",")[0] for *_, written in calls] == [first], result.output
 
 
 def test_a_folder_gives_the_cluster(monkeypatch):
