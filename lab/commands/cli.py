@@ -38,35 +38,30 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
         "search": "Search for lost messages, on real servers or in simulation",
     },
     "Read results": {
-        "runs": "List the runs: what was changed, verdict, losses",
+        "runs": "List the assessments and runs, with their verdicts",
         "show": "All tables of a run, or one check in full",
-        "open": "Show a run's report in the browser",
+        "open": "Show the latest assessment or run in the browser",
         "compare": "What differs between two runs: settings, then results",
         "check": "Judge a run again, or any stored history",
-        "report": "Judge a run again and write its report.html anew",
         "replay": "Run a stored run's plan again, with its seed",
         "shrink": "Find the smallest plan that still fails as a run did",
         "bisect": "Find the first release that fails as a run did",
     },
     "Test your own program": {
         "try": "Run your program while brokers fail, and look for lost messages",
-        "try-system": "Try each method of the file that describes your own message system",
         "audit-log": "Find lost messages: a producer's log against a consumer's",
         "ci": "Run plans in a pipeline: JUnit XML, Markdown, annotations",
     },
     "Break a cluster by hand": {
         "up": "Start a cluster in the background",
         "status": "The nodes with their state and role, and the active faults",
-        "exec": "Run a command on one of its hosts",
+        "exec": "Run a command, such as mqadmin, on one of its hosts",
         "inject": "Inject a fault now",
         "heal": "Heal one fault, or all",
         "promote": "Make a follower the leader of its group",
         "down": "Stop it",
     },
     "For RocketMQ only": {
-        "scenario": "Plans with the verdict that each configuration must reach",
-        "suite": "Which configuration survives which fault, as a table",
-        "admin": "The subcommands of mqadmin, for the cluster of `lab up`",
         "monitor": "Watch a cluster that runs elsewhere; reads only",
     },
     "This machine": {
@@ -76,6 +71,9 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
     },
 }
 """The sections of `lab --help`, in the order in which new users need the commands."""
+
+UNLISTED: Final = {"report": "check", "scenario": "ci", "suite": "ci", "admin": "exec", "try-system": "new"}
+"""The commands that `lab --help` leaves out, each with the listed one whose help names it."""
 
 
 def _print_version(context: click.Context, _: click.Parameter, is_wanted: bool) -> None:

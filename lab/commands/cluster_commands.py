@@ -81,6 +81,7 @@ def exec_(context: click.Context, out: Path, host: str, command: tuple[str, ...]
     """Run a command on a host: lab exec HOST [--] COMMAND. NAMESRV_ADDR leads to the cluster there.
 
     A host has its own network, processes, ~/store, ~/logs and /tmp/rmqstore. What runs there ends with `lab down`.
+    `lab admin` has the subcommands of RocketMQ's mqadmin.
     """
     from lab.commands.background_cluster import exec_in
 

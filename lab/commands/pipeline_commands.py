@@ -143,6 +143,7 @@ def ci(plans: tuple[Path, ...], times: int, to: Path, simulated: bool, out: Path
     """Run plans as tests of a pipeline: JUnit XML, a summary in Markdown, annotations on GitHub.
 
     A plan fails if its verdict is not the expected one (valid by default); unknown never passes.
+    `lab scenario` and `lab suite` do the same with the shipped plans for RocketMQ, in each configuration.
     """
     import os
 

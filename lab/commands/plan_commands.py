@@ -49,7 +49,10 @@ def new(
     mode: str | None,
     example: str | None,
 ) -> None:
-    """Write a commented plan to begin with, or an example deployment. An existing file is never overwritten."""
+    """Write a commented plan to begin with, or an example deployment. An existing file is never overwritten.
+
+    `lab try-system` tries each method of a file that describes your own message system.
+    """
     if example is None:
         _new_plan(file, source, all_keys, listed, system, mode)
     if source or all_keys or listed or system or mode:

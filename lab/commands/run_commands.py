@@ -150,7 +150,7 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
 def check(history: Path, checkers: tuple[str, ...], verbose: bool, as_json: bool, **judging: Any) -> None:
     """Judge a stored history (a file, or a run as `lab runs` names it; by default the latest run).
 
-    With --model a history of any harness.
+    With --model a history of any harness. `lab report` also writes the run's report.html anew.
     """
     code, text = check_any(history, checkers, judging, as_json=as_json, verbose=verbose)
     end(code, text)
