@@ -88,7 +88,7 @@ def _downloaded(system: str, version: str, parts: tuple[str, ...]) -> Path:
     """Download what is missing, with progress, and return the version's folder."""
     show = show_for()
     try:
-        with sigterm_as_interrupt(), reporting_to(show.progress), only_download():
+        with sigterm_as_interrupt(), reporting_to(show), only_download():
             show.line(f"fetching {system} {version}".strip())
             return DOWNLOADS[system].fetch(version, parts)
     finally:

@@ -91,7 +91,7 @@ def published_releases(system: str, like: str) -> list[str]:
             raise SetupError(f"the releases of {system} have never been listed on this machine, and downloads are off")
         return last_answer.read_text().split()
     fetches.show.line(f"asking the registry for the releases of {relative or system}")
-    with reporting_to(fetches.show.progress), only_download():
+    with reporting_to(fetches.show), only_download():
         releases = download.published(like)
         make_folders(last_answer.parent)
         replace_file(last_answer, "\n".join(releases).encode())
@@ -108,7 +108,7 @@ def _obtain(needed: Needed) -> bool:
         raise fetches.failures[needed]
     title = f"{needed.system} {needed.version or download.default_version}"
     try:
-        with _download(title, fetches):
+        with _download(f"{title} ({download.origin})", fetches):
             download.fetch(needed.version, needed.parts)
     except SetupError as error:
         advice = "--version takes another version, or the path of your own server"
@@ -119,6 +119,6 @@ def _obtain(needed: Needed) -> bool:
 
 @contextlib.contextmanager
 def _download(title: str, fetches: Fetches) -> Iterator[None]:
-    fetches.show.line(f"fetching {title}; this happens once")
-    with reporting_to(fetches.show.progress), only_download():
+    fetches.show.line(f"fetching {title}; this happens once, and may take minutes")
+    with reporting_to(fetches.show), only_download():
         yield

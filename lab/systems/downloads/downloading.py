@@ -19,12 +19,13 @@ from typing import Final, Protocol
 from lab.cluster.privileges.permissions import OTHERS_WRITE, make_folders
 from lab.errors import SetupError
 from lab.interrupts import interrupts_deferred
+from lab.show import Live, Show
 
 VERSION: Final = re.compile(r"\d+(\.\d+)+")
 DOWNLOAD_S: Final = 1200.0
 REASON_MAX: Final = 800
 SCRATCH_PREFIX: Final = ".download-"
-_progress: Final[ContextVar[Callable[[str], None] | None]] = ContextVar("progress", default=None)
+_show: Final[ContextVar[Show | None]] = ContextVar("show", default=None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +158,8 @@ def only_download() -> Iterator[None]:
             try:
                 held.enter_context(_locked(cache_root()))
             except BlockingIOError:
-                _report("waiting for the download of another process")
+                if (show := _show.get()) is not None:
+                    show.line("waiting for the download of another process")
                 held.enter_context(_locked(cache_root(), fcntl.LOCK_EX))
             remove_abandoned_downloads()
             yield
@@ -179,18 +181,19 @@ def _locked(folder: Path, operation: int = fcntl.LOCK_EX | fcntl.LOCK_NB) -> Ite
 
 
 @contextlib.contextmanager
-def reporting_to(progress: Callable[[str], None]) -> Iterator[None]:
-    """Give each line that a tool prints to ``progress``."""
-    token = _progress.set(progress)
+def reporting_to(show: Show) -> Iterator[None]:
+    """Show the progress of the downloads within the block. What their tools print is shown only if they fail."""
+    token = _show.set(show)
     try:
         yield
     finally:
-        _progress.reset(token)
+        _show.reset(token)
 
 
-def _report(line: str) -> None:
-    if progress := _progress.get():
-        progress(line)
+def _report_activity(tool: str, lines: int) -> None:
+    """Renew the live line of a terminal. Elsewhere each report would stay as a further line."""
+    if isinstance(show := _show.get(), Live):
+        show.progress(f"{tool} is working{f' (step {lines:,})' if lines else ''}")
 
 
 def __getattr__(name: str) -> object:
@@ -225,10 +228,10 @@ def tool_output(argv: Sequence[str], folder: Path, env: Mapping[str, str] | None
         time_limit.daemon = True
         running.callback(time_limit.cancel)
         time_limit.start()
+        _report_activity(name or Path(argv[0]).name, 0)
         for line in tool.stdout or ():
             lines.append(line)
-            if line.strip():
-                _report(f"{name or Path(argv[0]).name}: {line.strip()}")
+            _report_activity(name or Path(argv[0]).name, len(lines))
         code = tool.wait()
     if code < 0:
         lines.append(f"[ERROR] it was killed, or did not finish within {DOWNLOAD_S:.0f} s")

@@ -5,12 +5,14 @@ import os
 import signal
 import subprocess
 import sys
+from unittest.mock import Mock
 
 import psutil
 import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
+from lab.show import Live, Plain
 from lab.systems import servers
 from lab.systems.downloads import client_libraries
 from lab.systems.downloads.downloading import cache_root, fill_cache, remove_abandoned_downloads, reporting_to, run_tool
@@ -58,11 +60,12 @@ def test_redis_is_fetched_as_itself_although_it_is_also_a_name_for_valkey(go, mo
     assert json.loads(fetch("redis", "7.2.11", "--json").stdout)["system"] == "redis"
 
 
-def test_the_lines_of_a_tool_are_progress(tmp_path):
-    lines = []
-    with reporting_to(lines.append):
-        run_tool(["sh", "-c", "echo one; echo; echo two >&2"], "a shell", tmp_path)
-    assert lines == ["sh: one", "sh: two"]
+@pytest.mark.parametrize(("kind", "last"), [(Live, ["sh is working (step 2)"]), (Plain, [])])
+def test_only_a_live_line_follows_a_tool_and_never_shows_its_output(tmp_path, kind, last):
+    show = Mock(spec=kind)
+    with reporting_to(show):
+        run_tool(["sh", "-c", "echo one; echo two >&2"], "a shell", tmp_path)
+    assert [call.args[0] for call in show.method_calls][-1:] == last
 
 
 @pytest.mark.parametrize(

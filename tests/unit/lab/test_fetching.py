@@ -4,6 +4,7 @@ import hashlib
 import os
 import threading
 import xml.etree.ElementTree as ET
+from unittest.mock import Mock
 
 import pytest
 from click.testing import CliRunner
@@ -82,7 +83,7 @@ def test_a_second_download_waits_for_the_first():
     waits, order = threading.Event(), []
 
     def second():
-        with reporting_to(lambda line: waits.set()), only_download():
+        with reporting_to(Mock(line=lambda text: waits.set())), only_download():
             order.append("second")
 
     thread = threading.Thread(target=second)
