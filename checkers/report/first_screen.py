@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import groupby
+from pathlib import Path
 from typing import Final
 
 from checkers.summary import Summary, outage_text
@@ -33,18 +35,27 @@ _WORDS: Final = {
 }
 
 
-def first_screen(summary: Summary) -> FirstScreen:
-    """Return the texts of the first screen for the summary of a verdict."""
+def first_screen(summary: Summary, folder: Path | None = None) -> FirstScreen:
+    """Return the texts of the first screen for the summary of a verdict. `folder` is that of the run."""
     why = summary.why or (_WORDS[summary.verdict],)
     shown = next((count for count in range(len(why), 1, -1) if sum(map(len, why[1:count])) <= CHARS), 1)
     return FirstScreen(
         first=why[0],
         next=tuple(_paragraphs(why[1:shown])),
         more=why[shown:],
-        advice=summary.advice,
+        advice=tuple(_without_local_path(command, folder) for command in summary.advice),
         figures=tuple(_figures(summary)),
         edits=tuple(tuple(edit.split("`")) for edit in summary.edits),
     )
+
+
+def _without_local_path(command: str, folder: Path | None) -> str:
+    """Return a command without the absolute path of the run's plan, since a page may be forwarded."""
+    if folder is None:
+        return command
+    plan = folder.resolve() / "plan.toml"
+    short = plan.relative_to(Path.cwd()) if plan.is_relative_to(Path.cwd()) else Path("…", *plan.parts[-3:])
+    return command.replace(shlex.quote(str(plan)), shlex.quote(str(short)))
 
 
 def _paragraphs(sentences: Iterable[str]) -> Iterator[str]:

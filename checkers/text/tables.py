@@ -27,6 +27,13 @@ def render_columns(
     If a line would be longer than `width`, its last cell is wrapped below it. A line break within a cell is escaped, so
     that no cell looks like a row.
     """
+    return [line for lines in render_column_rows(rows, right=right, width=width) for line in lines]
+
+
+def render_column_rows(
+    rows: Sequence[Sequence[str]], *, right: Collection[int] = (), width: int | None = None
+) -> list[list[str]]:
+    """Return the same lines as a list for each row."""
     rows = [[visible_line(cell) for cell in row] for row in rows]
     widths = column_widths(rows)
     lines = []
@@ -34,10 +41,10 @@ def render_columns(
         cells = [cell.rjust(widths[n]) if n in right else cell.ljust(widths[n]) for n, cell in enumerate(row)]
         line = GAP.join(cells).rstrip()
         if width is None or len(line) <= width:
-            lines.append(line)
+            lines.append([line])
         else:
-            lines.append(GAP.join(cells[:-1]).rstrip())
-            lines += textwrap.wrap(row[-1], max(width, NARROWEST), initial_indent=BELOW, subsequent_indent=BELOW)
+            below = textwrap.wrap(row[-1], max(width, NARROWEST), initial_indent=BELOW, subsequent_indent=BELOW)
+            lines.append([GAP.join(cells[:-1]).rstrip(), *below])
     return lines
 
 

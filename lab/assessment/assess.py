@@ -33,10 +33,10 @@ from lab.show import Show, Silent
 from lab.sources.preview import configuration_json, configuration_text
 from lab.sources.reading import configuration_of
 from lab.stored.outcome import Outcome
+from lab.stored.run_folders import ASSESSMENT_RUNS
 from lab.systems.fetching import fetch_missing, fetching, may_fetch
 from lab.systems.reading.configuration import Configuration
 
-FILE: Final = "assessment.jsonl"
 MOST_CANDIDATES: Final = 8
 
 
@@ -243,7 +243,9 @@ def carry_out_assessment(
     for candidate in candidates:
         candidate.prepare(Method(request.with_advice, with_latency and request.is_thorough, request.is_thorough, cpus))
         _announce(candidate, show, with_events=on_progress is None)
-    with TableRuns(folder / FILE, "assessment", request.out, request.execution, show, _examination(candidates)) as runs:
+    with TableRuns(
+        folder / ASSESSMENT_RUNS, "assessment", request.out, request.execution, show, _examination(candidates)
+    ) as runs:
         for candidate in candidates:
             candidate.resume(runs)
         at_once = min(runs.jobs, *(runs_at_once(each.users, cpus) for each in candidates))

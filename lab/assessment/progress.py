@@ -34,6 +34,8 @@ class Progress:
 
     rows: tuple[RowProgress, ...]
     left_s: float  # an estimate for the whole assessment, with the runs that the advice will probably need
+    expected_rows: int = 0  # with advice: not yet among `rows`, but probably needed
+    is_measured: bool = True  # False: `left_s` still assumes an idle machine
 
 
 OnProgress = Callable[[Progress], None]

@@ -13,8 +13,9 @@ import msgspec
 
 from checkers.facts.group_outages import GroupOutage
 from checkers.remedy import ChangeKind, Remedy, topology_phrase
-from checkers.summary import VERDICT_EXIT, ExitCode, Interval
+from checkers.summary import VERDICT_EXIT, Cause, ExitCode, Interval
 from lab.events.claimed_advice import Goal as Goal
+from lab.events.event import Victim
 from lab.events.exposures import Exposure as Exposure
 from lab.events.row_evidence import Evidence
 from lab.findings.finding import Finding
@@ -226,6 +227,8 @@ class Row:
     gates_only_loss: bool = False  # no other result of it counts for the exit code, since --only has not named it
     gates_only_if_named: bool = False  # nor does a loss, since the event exceeds a limit that the owner has chosen
     breakdown: Result | None = None  # NO_START or NO_FAILOVER, with the server's log line in `reason`
+    causes: tuple[Cause, ...] = ()  # of the lost messages, the largest first
+    victim: Victim = Victim.PART_OF_CLUSTER  # of its event
 
     @property
     def is_at_risk(self) -> bool:
@@ -412,6 +415,7 @@ class Candidate:
     patches: tuple[Patch, ...] = ()  # how to apply each step to the user's files
     added_by_modes: Mapping[str, tuple[KnownLoss, ...]] = field(default_factory=dict)  # defects, by `compared_modes`
     mode_choice: ModeChoice | None = None
+    groups: int = 1  # of brokers, each with its own `replicas` nodes
 
     @property
     def worse(self) -> dict[str, str]:

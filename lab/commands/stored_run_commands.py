@@ -1,6 +1,7 @@
 """The commands on stored runs: `runs`, `compare`, `open`. The package lab.stored implements them."""
 
 import json
+import os
 import shutil
 import sys
 from pathlib import Path
@@ -15,17 +16,20 @@ SHOWN = 20
 
 @click.command()
 @out_option
-@click.option("--all", "every", is_flag=True, help=f"List all runs on a terminal, not only the newest {SHOWN}.")
+@click.option(
+    "--all", "every", is_flag=True, help=f"Also list the runs of assessments, and on a terminal more than {SHOWN} runs."
+)
 @click.option("--json", "as_json", is_flag=True, help="All runs as JSON on stdout.")
 def runs(out: Path, every: bool, as_json: bool) -> None:
-    """List the runs, newest first, with changed settings, verdict, lost messages and recovery time.
+    """List the assessments and the runs, newest first, with verdict, lost messages and changed settings.
 
     Other commands take a run by the name that is printed here, by its plan's name (the newest run of the plan), or as
     latest or previous. The folder's index.html shows the same with links to the reports.
     """
+    from lab.stored.assessments import stored_assessments
     from lab.stored.index_page import write_index
     from lab.stored.run_folders import folders_without_run
-    from lab.stored.text_tables import runs_json, runs_text
+    from lab.stored.text_tables import assessments_text, runs_json, runs_text
 
     stored_runs = write_index(out)
     if other_folders := folders_without_run(out):
@@ -38,11 +42,16 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
     if as_json:
         end(ExitCode.VALID, runs_json(stored_runs, out))
     prefix = "" if out == RUNS else f"{out}/"
-    width = _terminal_width()
-    end(
-        ExitCode.VALID,
-        runs_text(stored_runs, out, name_prefix=prefix, width=width, limit=None if every or not width else SHOWN),
-    )
+    width, assessments = _terminal_width(), stored_assessments(out)
+    folded = set() if every else {name for assessment in assessments for name in assessment.runs}
+    shown = [run for run in stored_runs if run.name not in folded]
+    parts = [assessments_text(assessments, name_prefix=prefix, width=width)] if assessments else []
+    if shown or not assessments:
+        limit = SHOWN if sys.stdout.isatty() and not every else None
+        parts.append(runs_text(shown, out, name_prefix=prefix, width=width, limit=limit))
+    if len(shown) < len(stored_runs):
+        parts.append("`lab open NAME` shows a page; `lab runs --all` lists the runs of assessments.")
+    end(ExitCode.VALID, "\n\n".join(parts))
 
 
 @click.command()
@@ -72,15 +81,21 @@ def compare(first: str, second: str, page: Path | None, as_json: bool) -> None:
 
 
 @click.command("open")
-@click.argument("run", default="latest")
-def open_(run: str) -> None:
-    """Show a run's report in the browser (by default the latest run's); without a browser, print its path."""
-    from lab.stored.browser import show_report
+@click.argument("name", metavar="[RUN|ASSESSMENT]", required=False)
+def open_(name: str | None) -> None:
+    """Show a run's report or an assessment's page in the browser; without a browser, print its path.
+
+    By default it is the latest run, or the assessment that this run belongs to.
+    """
+    from lab.stored.assessments import assessment_page
+    from lab.stored.browser import show_assessment, show_report
     from lab.stored.run_folders import require_run
 
-    end(ExitCode.VALID, show_report(require_run(run, RUNS)))
+    if (page := assessment_page(name, RUNS)) is not None:
+        end(ExitCode.VALID, show_assessment(page))
+    end(ExitCode.VALID, show_report(require_run(name or "latest", RUNS)))
 
 
 def _terminal_width() -> int | None:
-    """Return the width of the terminal. None if stdout is no terminal: then lines are not wrapped."""
-    return shutil.get_terminal_size().columns if sys.stdout.isatty() else None
+    """Return the width of the terminal, or that of COLUMNS. None without either: then lines are not wrapped."""
+    return shutil.get_terminal_size().columns if sys.stdout.isatty() or "COLUMNS" in os.environ else None

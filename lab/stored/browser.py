@@ -1,4 +1,4 @@
-"""Opens the report of a run in the user's browser, or says which command does."""
+"""Opens the report of a run or the page of an assessment in the user's browser, or says which command does."""
 
 import getpass
 import os
@@ -32,11 +32,22 @@ def show_report(folder: RunDir) -> str:
         if owner is not None and owner.alive():
             raise PlanError(f"{folder.path} still runs; its report is written at the end")
         raise PlanError(f"{folder.path} has no report; create one with: lab report {shlex.quote(str(folder.path))}")
+    return _show_page(folder.report)
+
+
+def show_assessment(page: Path) -> str:
+    """Do the same for the page of an assessment."""
+    if not page.is_file():
+        raise PlanError(f"{page.parent} has no page yet; `lab assess` writes it at the end")
+    return _show_page(page.resolve())
+
+
+def _show_page(page: Path) -> str:
     reason = _reason_against_browser(os.geteuid(), os.environ)
-    if not reason and webbrowser.open(folder.report.as_uri()):
-        return f"{folder.report}"
-    where, command = _command_that_shows(folder.report, os.environ)
-    return f"{folder.report}\n{reason or 'no browser was found'}; to see the page, type this {where}:\n  {command}"
+    if not reason and webbrowser.open(page.as_uri()):
+        return f"{page}"
+    where, command = _command_that_shows(page, os.environ)
+    return f"{page}\n{reason or 'no browser was found'}; to see the page, type this {where}:\n  {command}"
 
 
 def _reason_against_browser(uid: int, environment: Mapping[str, str]) -> str:

@@ -12,6 +12,8 @@ from lab.errors import PlanError
 from lab.recording.rundir import LATEST, UP, RunDir
 
 PREVIOUS: Final = "previous"
+ASSESSMENT_RUNS: Final = "assessment.jsonl"
+"""A folder with this file is that of an assessment, whose runs have folders of their own."""
 RELATIVE_NAMES: Final = (LATEST, PREVIOUS)
 _STAMP: Final = re.compile(r"(\d{8}T\d{6})Z(?:-(\d+))?")
 _LONG_AGO: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -60,7 +62,7 @@ def folders_without_run(runs: Path) -> list[str]:
     """Return folders among the runs that contain no run, so that users do not miss results there."""
     folders = []
     for folder in _folders(runs):
-        if folder.name == UP or holds_run(folder):
+        if folder.name == UP or holds_run(folder) or os.path.isfile(folder / ASSESSMENT_RUNS):
             continue
         subfolders = list(_folders(folder))
         without_run = [subfolder for subfolder in subfolders if not _is_run(subfolder, folder.name)]

@@ -1,6 +1,7 @@
 """Renders stored runs for the terminal: a list with a line for each run, or a comparison of two runs in columns."""
 
 import json
+import math
 import textwrap
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -9,7 +10,8 @@ from pathlib import Path
 from typing import Final
 
 from checkers.text.escaping import visible, visible_line
-from checkers.text.tables import column_widths, render_columns
+from checkers.text.tables import GAP, column_widths, render_column_rows, render_columns
+from lab.stored.assessments import StoredAssessment
 from lab.stored.comparison import Comparison
 from lab.stored.formatting import NOTHING, ago, count, recovery
 from lab.stored.index_page import INDEX
@@ -17,6 +19,7 @@ from lab.stored.listing import StoredRun
 from lab.stored.settings import settings_text
 
 HEAD: Final = ("run", "when", "verdict", "lost", "RTO", "changed")
+ASSESSMENTS_HEAD: Final[tuple[str, ...]] = ("assessment", "when", "verdict", "runs", "result")
 RIGHT: Final = (3, 4)
 
 
@@ -44,7 +47,27 @@ def runs_json(runs: Sequence[StoredRun], folder: Path) -> str:
 def table(runs: Sequence[StoredRun], now: datetime, *, name_prefix: str = "", width: int | None = None) -> str:
     """Render a line for each run. `above` precedes each name; text beyond `width` continues on further lines."""
     rows = [HEAD, *(_cells(run, now, name_prefix) for run in runs)]
-    return "\n".join(render_columns(rows, right=RIGHT, width=width))
+    return "\n".join(_named_rows(rows, RIGHT, width))
+
+
+def assessments_text(assessments: Sequence[StoredAssessment], *, name_prefix: str = "", width: int | None) -> str:
+    """Render a line for each assessment, with the first sentence of its page."""
+    rows, now = [ASSESSMENTS_HEAD], datetime.now(UTC)
+    for each in assessments:
+        verdict, text = (each.headline.verdict, each.headline.text) if each.headline else (NOTHING, "")
+        rows.append((f"{name_prefix}{each.folder.name}", ago(each.changed, now), verdict, count(len(each.runs)), text))
+    return "\n".join(_named_rows(rows, (3,), width))
+
+
+def _named_rows(rows: Sequence[Sequence[str]], right: Sequence[int], width: int | None) -> list[str]:
+    """Render rows that begin with a name. A name that leaves no room for the next columns gets a line of its own, so
+    that it can be copied."""
+    widths = column_widths([[*map(visible_line, row[1:-1])] for row in rows])
+    room = math.inf if width is None else width - sum(len(GAP) + each for each in widths)
+    long_names = [visible_line(row[0]) if len(visible_line(row[0])) > room else "" for row in rows]
+    short_rows = [("" if name else row[0], *row[1:]) for row, name in zip(rows, long_names, strict=True)]
+    rendered = render_column_rows(short_rows, right=right, width=width)
+    return [line for name, lines in zip(long_names, rendered, strict=True) for line in (name, *lines) if line]
 
 
 def comparison_text(comparison: Comparison, width: int | None = None) -> str:

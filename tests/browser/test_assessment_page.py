@@ -20,14 +20,17 @@ def test_losses_and_advice_can_be_read_without_scrolling_sideways(open_page, tmp
     file = write_page(assessment(one), tmp_path / "assessment.html")
     page = open_page(file, viewport={"width": width, "height": 800}, java_script_enabled=False)
     page.emulate_media(media=media)
-    expect(page.locator(".cluster")).to_be_in_viewport()
-    expect(page.locator(".events .result").first).to_be_in_viewport()
+    for line in page.locator(".brief dd").all():
+        expect(line).to_be_in_viewport(ratio=1)
+    expect(page.locator(".brief dd")).to_contain_text(["1,630 of 4,020", "acks=all", "4.2 ms"])
+    if width == 1280:
+        expect(page.locator(".diff").first).to_be_in_viewport(ratio=1)
     expect(page.locator(".events .result").first).to_contain_text("loses 1,630")
-    assert len(page.locator("header").inner_text().split()) <= 60
     losing = page.locator(".events tbody", has_text=LOSING.title)
     expect(losing.locator(".lane-lost")).to_be_visible()
+    expect(losing.get_by_text(LOSING.reason)).to_be_visible()
     if media == "screen":
-        expect(losing.get_by_text(LOSING.reason)).to_be_hidden()
+        expect(losing.get_by_text(LOSING.command).first).to_be_hidden()
     losing.locator("summary").click()
     for text in ("loses 412 of 4,020", "8.9–9.0 s", "12.2–12.4 s", LOSING.command):
         expect(losing.get_by_text(text).first).to_be_visible()

@@ -2,8 +2,20 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 
-from lab.assessment.result import Row
+from lab.assessment.result import CONSUMERS, PRODUCERS, Result, Row
+from lab.events import Victim
+
+
+class Stop(Enum):
+    """How the service failed to resume by itself, the worst first."""
+
+    ENDLESS = auto()  # clients still waited when the run ended
+    PRODUCERS = auto()  # until the lab ended the fault, as the next
+    CONSUMERS = auto()
+    OPERATOR = auto()  # until the lab promoted a follower
+    ONE_GROUP = auto()  # until either; other groups went on acknowledging
 
 
 @dataclass(frozen=True, slots=True)
@@ -14,6 +26,24 @@ class Downtime:
     endless: list[Row]  # clients still waited when the run ended
     until_healed: list[Row]
     longest: tuple[float, Row] | None  # of the other rows: the highest upper bound in seconds, with its row
+
+
+def stop_of(row: Row) -> Stop | None:
+    """Return how the service stopped in a row; None if it resumed by itself.
+
+    No cluster serves while all its brokers or the only consumer are down, so that wait does not count.
+    """
+    if row.result is Result.ENDLESS_DOWNTIME:
+        return Stop.ENDLESS
+    if row.victim is not Victim.PART_OF_CLUSTER:
+        return None
+    if PRODUCERS in row.waited_for_healing and not row.groups_down:
+        return Stop.PRODUCERS
+    if CONSUMERS in row.waited_for_healing:
+        return Stop.CONSUMERS
+    if row.groups_down:
+        return Stop.ONE_GROUP if row.needs_promotion or PRODUCERS in row.waited_for_healing else None
+    return Stop.OPERATOR if row.needs_promotion else None
 
 
 def downtime_of(rows: Sequence[Row], who: str) -> Downtime:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from enum import Enum, auto
 
+from lab.assessment.conclusions.downtime import stop_of
 from lab.assessment.conclusions.known_losses import added_by_upgrade
 from lab.assessment.conclusions.table import Table
 from lab.assessment.result import INVALID, UNKNOWN, VALID, Assessment, Candidate
@@ -42,6 +43,7 @@ class Headline:
     excepted_events: int  # of a valid assessment: the excused, accepted or inapplicable ones that its ground refers to
     risky_upgrades: tuple[str, ...]  # of a valid assessment: the versions that add a known loss
     safe_only_with_advice: tuple[str, ...]  # the names of those, if all of several candidates are unsafe as they are
+    stopping_events: int  # of a valid assessment: those in which the service did not resume by itself
 
 
 def headline_of(assessment: Assessment) -> Headline:
@@ -50,7 +52,8 @@ def headline_of(assessment: Assessment) -> Headline:
     risky = [each.upgrade_to for each in candidates if assessment.verdict == VALID and added_by_upgrade(each)]
     are_all_unsafe = len(candidates) > 1 and all(Table(each.rows).is_unsafe for each in candidates)
     cured = [each.name for each in candidates if are_all_unsafe and Table(each.advised_rows).is_safe]
-    return Headline(*_ground(assessment), tuple(dict.fromkeys(risky)), tuple(cured))
+    stopping = {row.event for row in assessment.rows if stop_of(row)} if assessment.verdict == VALID else set()
+    return Headline(*_ground(assessment), tuple(dict.fromkeys(risky)), tuple(cured), len(stopping))
 
 
 def standing_of(candidate: Candidate) -> Standing:

@@ -1,9 +1,8 @@
 """Shows an assessment: `render_text` for the screen, `render_markdown`, and `write_page` for the files to forward."""
 
-import os
 from pathlib import Path
-from typing import Final
 
+import msgspec
 from markupsafe import Markup, escape
 
 from checkers.safe_files import replace_file
@@ -14,48 +13,57 @@ from lab.assessment.rendering import (
     differences,
     drawings,
     first_screen,
+    folding,
     known_losses,
     phrases,
     steps,
     summary,
     tradeoffs,
 )
+from lab.assessment.rendering.causes import cause_line
 from lab.assessment.rendering.comparison import CHOICE, comparisons, mode_choices
 from lab.assessment.rendering.markdown import markdown_text
-from lab.assessment.rendering.privacy import forwardable
+from lab.assessment.rendering.privacy import forwardable, report_command
 from lab.assessment.rendering.screen import render_row, render_text
+from lab.assessment.rendering.three_lines import three_lines
 from lab.assessment.result import Assessment
 from lab.errors import SetupError
+from lab.stored.assessments import HEADLINE, PAGE, Headline
 from lab.stored.html_pages import render_page
 from lab.version import VERSION
 
 __all__ = ["PAGE", "render_html", "render_markdown", "render_row", "render_text", "write_page"]
 
-PAGE: Final = "assessment.html"
-
 
 def write_page(assessment: Assessment, path: Path) -> Path:
-    """Write the page to `path`, and the same as Markdown beside it; return `path`. Raises SetupError."""
+    """Write the page to `path`, and the same as Markdown beside it, and the headline for `lab runs`; return `path`.
+    Raises SetupError."""
+    headline = Headline(assessment.verdict, first_screen.one_sentence(assessment))
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        replace_file(path.with_suffix(".md"), render_markdown(assessment, path.parent).encode())
-        replace_file(path, render_html(assessment, path.parent))
+        replace_file(path.with_suffix(".md"), render_markdown(assessment).encode())
+        replace_file(path, render_html(assessment))
+        replace_file(path.with_name(HEADLINE), msgspec.json.encode(headline))
     except OSError as error:
         raise SetupError(f"cannot write {path}: {error.strerror}") from None
     return path
 
 
-def render_markdown(assessment: Assessment, folder: Path = Path()) -> str:
-    """Return the assessment as a Markdown document whose links are relative to `folder`."""
-    return markdown_text(forwardable(assessment), _links(assessment, folder))
+def render_markdown(assessment: Assessment) -> str:
+    """Return the assessment as a Markdown document that links to no file."""
+    return markdown_text(forwardable(assessment))
 
 
-def render_html(assessment: Assessment, folder: Path = Path()) -> bytes:
-    """Return the assessment as one page that loads nothing, with links relative to `folder`."""
+def render_html(assessment: Assessment) -> bytes:
+    """Return the assessment as one page that loads nothing and links to no file, so that it can be forwarded."""
     return render_page(
         "assessment/rendering/page.html.j2",
         assessment=forwardable(assessment),
-        links=_links(assessment, folder),
+        three_lines=three_lines,
+        cause_line=cause_line,
+        folding=folding,
+        has_advice=any(map(steps_of, assessment.candidates)),
+        report_command=report_command,
         phrases=phrases,
         first_screen=first_screen,
         drawings=drawings,
@@ -73,18 +81,6 @@ def render_html(assessment: Assessment, folder: Path = Path()) -> bytes:
         sentence=sentence,
         version=VERSION,
     )
-
-
-def _links(assessment: Assessment, folder: Path) -> dict[Path | None, str]:
-    """Return the relative path of each report that exists, unless that path would spell out the absolute one."""
-    advised = (row for candidate in assessment.candidates for step in steps_of(candidate) for row in step.rows)
-    rows = [*assessment.rows, *advised]
-    reports = [*(row.report for row in rows), *(row.advice.report for row in rows if row.advice)]
-    return {
-        report: os.path.relpath(report, folder)
-        for report in reports
-        if report and report.exists() and os.path.commonpath([report.absolute(), folder.absolute()]) != os.sep
-    }
 
 
 def _prose(text: str) -> Markup:

@@ -27,6 +27,17 @@ def hunks_of(change: Change) -> list[Hunk]:
     return [Hunk("; ".join(wheres), removed, added) for (removed, added), wheres in places.items()]
 
 
+def merged_hunks(changes: Sequence[Change]) -> list[Hunk]:
+    """Return the diff of several changes, in which new lines for the same place follow each other."""
+    hunks: list[Hunk] = []
+    for hunk in (hunk for change in changes for hunk in hunks_of(change)):
+        if hunks and hunks[-1].where == hunk.where and not (hunks[-1].removed or hunk.removed):
+            hunks[-1] = Hunk(hunk.where, "", f"{hunks[-1].added}\n{hunk.added}")
+        else:
+            hunks.append(hunk)
+    return hunks
+
+
 def _line(place: Location, value: str) -> str:
     if place.file.suffix.lower() != ".toml":
         return f"{place.key}={value}"

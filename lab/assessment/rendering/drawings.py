@@ -16,6 +16,7 @@ LANES: Final = {
     "lost": "acknowledged, then lost",
 }
 NODE_STEP: Final = 34
+GROUP_GAP: Final = 18
 NODES_DRAWN: Final = 7  # of one role
 ROLE_NAMES: Final = {"namesrv": "name server"}
 
@@ -66,7 +67,14 @@ def cluster_tiers(candidate: Candidate) -> list[Tier]:
     """Return the lines of a cluster's drawing, the brokers first."""
     tiers: list[Tier] = []
     for role, nodes in candidate.roles.items():
-        drawn, copies = min(nodes, NODES_DRAWN), 0 if tiers else candidate.replicas
-        label = many(nodes, ROLE_NAMES.get(role, role)) + (f", {many(copies, 'replica')}" if copies else "")
-        tiers.append(Tier(label, tuple((number - (drawn - 1) / 2) * NODE_STEP for number in range(drawn)), copies))
+        drawn, label = min(nodes, NODES_DRAWN), many(nodes, ROLE_NAMES.get(role, role))
+        replicas = 0 if tiers else candidate.replicas
+        groups = candidate.groups if candidate.groups * replicas == nodes else 1
+        if groups > 1:
+            label = f"{groups} groups of {many(replicas, ROLE_NAMES.get(role, role))}"
+        elif replicas:
+            label += f", {many(replicas, 'replica')}"
+        gaps = (number // replicas if groups > 1 else 0 for number in range(drawn))
+        centres = [number * NODE_STEP + gap * GROUP_GAP for number, gap in enumerate(gaps)]
+        tiers.append(Tier(label, tuple(centre - centres[-1] / 2 for centre in centres), groups * replicas))
     return tiers

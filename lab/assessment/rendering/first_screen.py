@@ -1,30 +1,48 @@
-"""What a reader sees first, on the page and in the terminal: one sentence, what it depends on, and the worst rows."""
+"""What a reader sees first, on the page and in the terminal: one sentence, its colour, and what it depends on."""
 
 from collections.abc import Sequence
 from typing import Final
 
 from checkers.text.formatting import capitalized, listed, many, sentence
-from lab.assessment.conclusions.table import Result, Table, result_of
+from lab.assessment.conclusions.risks import Level, findings_beyond_runs, level_of, risks_of
+from lab.assessment.conclusions.table import Table
 from lab.assessment.conclusions.verdict import Ground, headline_of
 from lab.assessment.rendering import summary
-from lab.assessment.result import Assessment, Candidate, Row
+from lab.assessment.rendering.phrases import Tone
+from lab.assessment.result import VALID, Assessment, Candidate
 
-WORDS_ABOVE_TABLE: Final = 34
-"""For the sentence and the cautions. With the title and the audit's line, a page has at most 60 before its table."""
-_MILDEST_LAST: Final = (
-    Result.ENDLESS_DOWNTIME, Result.AT_RISK, Result.UNDECIDED, Result.NOT_TRIED, Result.UNPROMISED, Result.PROMISED,
-    Result.NOT_APPLICABLE,
-)  # fmt: skip
+WORDS_ABOVE_ADVICE: Final = 34
+"""For the sentence and the cautions, so that the first change is still on the first screen of a page."""
+_TONES: Final[dict[Level, Tone]] = {
+    Level.FAILS: "invalid",
+    Level.STOPS: "stopped",
+    Level.UNKNOWN: "unknown",
+    Level.UNPROMISED: "unpromised",
+    Level.SAFE: "valid",
+}
+
+
+def headline_tone(assessment: Assessment) -> Tone:
+    """Return the colour of the headline. It is green only if every event was tried, promised and served."""
+    return _TONES[level_of(assessment)]
+
+
+def candidate_tone(assessment: Assessment, candidate: Candidate) -> Tone:
+    """Return the same for one of several candidates."""
+    return _TONES[risks_of(candidate, assessment.omitted_events).level]
 
 
 def one_sentence(assessment: Assessment) -> str:
     """Return the verdict. It names no event, since the table follows."""
     ground, table = headline_of(assessment).ground, Table(assessment.rows)
-    if ground is Ground.LOSS:
-        return f"Messages were lost {_share_of_losses(assessment.candidates)}."
+    if table.losing:
+        excuse = "" if ground is Ground.LOSS else ", which the exit code ignores"
+        return f"Messages were lost {_share_of_losses(assessment.candidates)}{excuse}."
     text = summary.headline(assessment) if len(assessment.candidates) == 1 else summary.reason_text(assessment)
     if ground in (Ground.VALID, Ground.VALID_BUT_INAPPLICABLE) and table.lucky:
         text += f", but {many(len(table.lucky), 'result is', 'results are')} not guaranteed"
+    if assessment.verdict == VALID and assessment.omitted_events:
+        text += f"; {many(len(assessment.omitted_events), 'event was', 'events were')} not tried"
     return sentence(capitalized(text))
 
 
@@ -53,25 +71,17 @@ def _cautions_of_candidates(assessment: Assessment) -> dict[str, str]:
             surprises.append(f"Another run of {listed(repeated)} had a different verdict; see the row's details.")
         if resumed := sum(row.is_resumed for row in candidate.rows):
             surprises.append(f"{many(resumed, 'row is', 'rows are')} from an interrupted call; --fresh starts over.")
-        first = (*candidate.configuration.topic_lines, *_beyond_runs(candidate))
+        beyond_runs = (f"{finding.where}: {finding.sentence}" for finding in findings_beyond_runs(candidate))
+        first = (*candidate.configuration.topic_lines, *beyond_runs)
         for text in filter(None, dict.fromkeys((*first, *summary.conditions_of(candidate), *surprises))):
             owners.setdefault(text, []).append(candidate.name)
     everyone = len(assessment.candidates)
     return {text: text if len(names) >= everyone else f"{listed(names)}: {text}" for text, names in owners.items()}
 
 
-def _beyond_runs(candidate: Candidate) -> list[str]:
-    """Return a sentence for each rule of the audit whose harm the lab's own cluster cannot show."""
-    contradicting = [finding for row in candidate.rows for finding in row.contradicted_by]
-    texts: dict[str, str] = {}
-    for finding in (*contradicting, *(one for one in candidate.findings if one.is_beyond_runs)):
-        texts.setdefault(finding.kind, f"{finding.where}: {finding.sentence}")
-    return [*texts.values()]
-
-
 def split_cautions(assessment: Assessment) -> tuple[list[str], list[str]]:
-    """Return the `cautions` for which there is room above the table, and those that go below it."""
-    room = WORDS_ABOVE_TABLE - len(one_sentence(assessment).split())
+    """Return the `cautions` for which there is room above the advice, and those that go below the table."""
+    room = WORDS_ABOVE_ADVICE - len(one_sentence(assessment).split())
     above, below = [], cautions(assessment)
     topic_lines = {line for candidate in assessment.candidates for line in candidate.configuration.topic_lines}
     of_topics = [shown for text, shown in _cautions_of_candidates(assessment).items() if text in topic_lines]
@@ -80,8 +90,7 @@ def split_cautions(assessment: Assessment) -> tuple[list[str], list[str]]:
     while below and (room := room - len(below[0].split())) >= 0:
         above.append(below.pop(0))
     if not above:  # there is always room for the name of what the runs cannot show
-        findings = [finding for row in assessment.rows for finding in row.contradicted_by]
-        findings += [one for candidate in assessment.candidates for one in candidate.findings if one.is_beyond_runs]
+        findings = [finding for candidate in assessment.candidates for finding in findings_beyond_runs(candidate)]
         above = [f"Audit: {finding.problem}." for finding in findings[:1]]
     return [*of_topics, *above], below
 
@@ -90,23 +99,3 @@ def audit_counts(assessment: Assessment) -> str:
     """Return how many findings of each level the audit has: "1 error, 2 notes"; empty without any."""
     levels = [finding.level for candidate in assessment.candidates for finding in candidate.findings]
     return ", ".join(many(levels.count(level), level) for level in ("error", "warning", "note") if level in levels)
-
-
-def worst_first(rows: Sequence[Row]) -> list[Row]:
-    """Return the failures by the number of lost messages, then the doubtful rows, then the others by their downtime."""
-
-    def mildness(row: Row) -> tuple[int, bool, int, float]:
-        result = result_of(row)
-        rank = _MILDEST_LAST.index(result) if result in _MILDEST_LAST else -1
-        return rank, row.is_accepted, -(row.lost or 0), -(row.producers_down_s or (0.0,))[0]
-
-    return sorted(rows, key=mildness)
-
-
-def rows_by_event(columns: Sequence[Sequence[Row]]) -> list[tuple[Row, list[Row | None]]]:
-    """Return the worst row of each event with the event's row in each column, in the order of `worst_first`."""
-    worst: dict[str, Row] = {}
-    for row in worst_first([row for rows in columns for row in rows]):
-        worst.setdefault(row.event, row)
-    by_event = [{row.event: row for row in rows} for rows in columns]
-    return [(row, [column.get(event) for column in by_event]) for event, row in worst.items()]

@@ -14,14 +14,20 @@ from rich.text import Text
 from checkers.text.escaping import visible_line
 from lab.assessment.progress import Progress, RowProgress, Stage
 from lab.assessment.rendering.phrases import MARKS
-from lab.assessment.rendering.screen import HEAD, render_row, row_cells
+from lab.assessment.rendering.screen import render_row
+from lab.assessment.rendering.screen_table import HEAD, row_cells
 from lab.assessment.rendering.steps import LABELS
 from lab.assessment.rendering.terminal_text import screen_width, table_lines, wrapped
 from lab.show import can_redraw
 from nodes.terminal import unprotected
 
 QUIET_S: Final = 30.0  # without a terminal, the time left is printed at least so often
-COLOURS: Final = {MARKS["valid"]: "green", MARKS["invalid"]: "bold red", MARKS["unknown"]: "yellow"}
+COLOURS: Final = {
+    MARKS["valid"]: "green",
+    MARKS["invalid"]: "bold red",
+    MARKS["unknown"]: "yellow",
+    MARKS["stopped"]: "yellow",
+}
 
 
 class LiveTable:
@@ -90,7 +96,8 @@ def status_text(progress: Progress) -> str:
     """Return how many rows are done, and the time left."""
     done, seconds = sum(each.stage is Stage.DONE for each in progress.rows), progress.left_s
     left = f"{round(seconds / 60)} min" if seconds > 90 else f"{max(1, math.ceil(seconds / 10)) * 10} s"
-    return f"{done} of {len(progress.rows)} rows done; about {left} left"
+    total = f"{'about ' if progress.expected_rows else ''}{len(progress.rows) + progress.expected_rows}"
+    return f"{done} of {total} rows done; {'about' if progress.is_measured else 'at least'} {left} left"
 
 
 def _label(each: RowProgress, progress: Progress) -> str:

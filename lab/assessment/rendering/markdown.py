@@ -1,8 +1,6 @@
 """Renders an assessment as a Markdown document, in which text from the user's files cannot become markup."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from pathlib import Path
-from urllib.parse import quote
+from collections.abc import Iterable, Iterator, Sequence
 
 from checkers.text.escaping import markdown_cell, visible_line
 from checkers.text.tables import render_markdown
@@ -11,35 +9,36 @@ from lab.assessment.rendering import differences, phrases, steps, summary
 from lab.assessment.rendering import tradeoffs as costs
 from lab.assessment.rendering.comparison import comparisons, mode_choices
 from lab.assessment.rendering.differences import differing_settings
-from lab.assessment.rendering.first_screen import worst_first
+from lab.assessment.rendering.folding import worst_first
 from lab.assessment.rendering.known_losses import known_losses
-from lab.assessment.result import AdviceStep, Assessment, Candidate, Change, Goal, Row
+from lab.assessment.rendering.privacy import report_command
+from lab.assessment.rendering.three_lines import three_lines
+from lab.assessment.result import AdviceStep, Assessment, Candidate, Change, Row
 from lab.patches.patch import Patch
 from lab.stored.formatting import NOTHING
 
-Links = Mapping[Path | None, str]
 
-
-def markdown_text(assessment: Assessment, links: Links) -> str:
-    """Return the document. `links` has the relative path of each report."""
+def markdown_text(assessment: Assessment) -> str:
+    """Return the document."""
     candidates = assessment.candidates
     is_alone = len(candidates) == 1
     blocks = [
         f"# {markdown_cell(phrases.page_title(candidates))}",
         f"**{markdown_cell(summary.headline(assessment))}**",
-        _prose(summary.incompleteness(assessment)),
     ]
+    for candidate in candidates:
+        blocks += [] if is_alone else [f"**{markdown_cell(f'{candidate.name}: {phrases.heading(candidate)}')}**"]
+        lines = three_lines(assessment, candidate)
+        blocks.append("\n".join(f"* **{line.label}:** {_prose(line.text)}" for line in lines))
+        cautions = (*summary.open_questions(candidate), *summary.own_notes(assessment, candidate))
+        blocks += [f"> {_prose(text)}" for text in cautions]
+    blocks.append(_prose(summary.incompleteness(assessment)))
     if not is_alone and (differing := differing_settings(candidates)):
         blocks.append(_table(("what differs", *(each.name for each in candidates)), differing))
     for title, texts in comparisons(assessment).items():
         blocks += [f"**{markdown_cell(title)}**", _items(texts)]
     if not is_alone and (tradeoffs := costs.tradeoffs(candidates)):
         blocks += [f"**{costs.TITLE}**", _table(costs.head(candidates), tradeoffs), costs.method(candidates)]
-    for candidate in candidates:
-        blocks += [] if is_alone else [f"**{markdown_cell(f'{candidate.name}: {phrases.heading(candidate)}')}**"]
-        blocks.append(_items(summary.three_answers(candidate, is_interrupted=assessment.is_interrupted)))
-        cautions = (*summary.open_questions(candidate), *summary.own_notes(assessment, candidate))
-        blocks += [f"> {_prose(text)}" for text in cautions]
     for question, answer in mode_choices(assessment).items():
         blocks += [f"**{markdown_cell(question)}**", _prose(answer)]
     for title, texts in summary.closing_lists(assessment).items():
@@ -53,7 +52,7 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
         blocks.append(_table(("event", *(candidate.name for candidate in candidates)), rows))
     for candidate in candidates:
         blocks += [] if is_alone else [f"## {markdown_cell(candidate.name)}"]
-        blocks += _candidate(candidate, links, "##" if is_alone else "###")
+        blocks += _candidate(candidate, "##" if is_alone else "###")
     for name, losses, text in known_losses(assessment):
         known = [(loss.what, loss.versions, loss.avoided_by, f"`lab run {loss.run}`", loss.source) for loss in losses]
         blocks += [f"## Known losses of {markdown_cell(name)}", _prose(text)]
@@ -62,15 +61,16 @@ def markdown_text(assessment: Assessment, links: Links) -> str:
     return "\n\n".join(filter(None, blocks)) + "\n"
 
 
-def _candidate(candidate: Candidate, links: Links, level: str) -> Iterator[str]:
-    yield from _rows(candidate.rows, links)
+def _candidate(candidate: Candidate, level: str) -> Iterator[str]:
     if advice := steps_of(candidate):
         yield f"{level} What to change"
         for step in advice:
             yield f"{level}# {steps.title(candidate, step)}"
-            yield from _step(candidate, step, links)
+            yield from _step(candidate, step)
         yield from map(_prose, steps.closing_remarks(candidate))
     yield from (patch_markdown(patch, level) for patch in candidate.patches)
+    losses, standstills, _ = summary.three_answers(candidate)
+    yield from (f"{level} The events", _items((losses, standstills)), *_rows(candidate.rows))
     for title, rows in phrases.CAUTIONS.items():
         if texts := [f"{event}: {text}" for event, text in rows(candidate)]:
             yield from (f"{level} {title}", _items(texts))
@@ -104,7 +104,7 @@ def _diffs(changes: Sequence[Change]) -> Iterator[str]:
         yield "\n".join(f"    {visible_line(row)}" for row in hunk.rows)
 
 
-def _step(candidate: Candidate, step: AdviceStep, links: Links) -> Iterator[str]:
+def _step(candidate: Candidate, step: AdviceStep) -> Iterator[str]:
     changes = [
         (
             steps.changes_text([change]),
@@ -122,13 +122,11 @@ def _step(candidate: Candidate, step: AdviceStep, links: Links) -> Iterator[str]
     ]
     if of_application:
         yield from (f"**{differences.IN_APPLICATION}**", *of_application)
-    if step.goal is Goal.SERVERS_ALONE:  # the first lines have the effects of the others
-        yield _prose(steps.effect_text(candidate, step))
-    yield _items(steps.remarks(candidate, step))
-    yield from _rows([row for row in step.rows if not row.is_skipped], links)
+    yield _items((*steps.effects(candidate, step), *steps.remarks(candidate, step)))
+    yield from _rows([row for row in step.rows if not row.is_skipped])
 
 
-def _rows(rows: Sequence[Row], links: Links) -> Iterator[str]:
+def _rows(rows: Sequence[Row]) -> Iterator[str]:
     """Yield the table, and below it what its cells have no room for."""
     cells, remarks = [], []
     if shared := phrases.shared_promise(rows):
@@ -136,8 +134,7 @@ def _rows(rows: Sequence[Row], links: Links) -> Iterator[str]:
     for shown in map(phrases.shown_row, worst_first(rows)):
         row = shown.row
         result = f"**{shown.marked}**" if shown.tone == "invalid" else shown.marked
-        run = [f"[report]({quote(links[row.report], errors='surrogateescape')})"] if row.report in links else []
-        run += [_code(row.command, in_table=True)] if row.command else []
+        run = [_code(command, in_table=True) for command in (report_command(row.report), row.command) if command]
         cells.append((markdown_cell(row.title), result, *map(markdown_cell, shown.figures), " ".join(run)))
         if text := " ".join(each for each in (*shown.remarks, phrases.advice_text(row)) if each not in ("", shared)):
             remarks.append(f"* **{markdown_cell(row.title)}.** {_prose(text)}")

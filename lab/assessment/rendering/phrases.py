@@ -8,15 +8,17 @@ from typing import Final, Literal
 from checkers.facts.group_outages import GroupOutage
 from checkers.summary import Interval
 from checkers.text.formatting import listed, many, sentence
-from lab.assessment.conclusions.downtime import downtime_of
+from lab.assessment.conclusions.downtime import Stop, downtime_of, stop_of
 from lab.assessment.conclusions.table import Result, Table, excludes_loss, result_of
 from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Assessment, Candidate, Change, Row
 from lab.findings.forecast import SERVICE_TEXT, Forecast
 from lab.stored.formatting import NOTHING, cell, count
 
-Tone = Literal["valid", "unpromised", "unknown", "untried", "invalid"]
+Tone = Literal["valid", "unpromised", "stopped", "unknown", "untried", "invalid"]
 """The colour of a row. Only `valid` is green."""
-MARKS: Final[dict[Tone, str]] = {"valid": "✓", "unpromised": "~", "unknown": "?", "untried": "–", "invalid": "✗"}
+MARKS: Final[dict[Tone, str]] = {
+    "valid": "✓", "unpromised": "~", "stopped": "!", "unknown": "?", "untried": "–", "invalid": "✗",
+}  # fmt: skip
 RESULTS: Final[dict[Result, tuple[Tone, str]]] = {
     Result.LOSS: ("invalid", "loses messages"),
     Result.NO_START: ("invalid", "does not start"),
@@ -32,19 +34,22 @@ RESULTS: Final[dict[Result, tuple[Tone, str]]] = {
     Result.UNPROMISED: ("unpromised", "no loss, may be luck"),
     Result.PROMISED: ("valid", "no loss, as promised"),
 }
+STOPS: Final = {
+    Stop.PRODUCERS: "sends stop",
+    Stop.CONSUMERS: "consumers stop",
+    Stop.OPERATOR: "needs an operator",
+    Stop.ONE_GROUP: "a group stops",
+}
 FIGURES: Final = ("lost", "oldest lost", "duplicates", "producers down", "consumers down")
 NAMED: Final = 3
 """The most events or settings that one sentence names."""
 PROMISE: Final = "What the settings promise:"
-BY_PROMOTION: Final = (
-    "the loss needs the lab's own promotion of a follower, which gives up the old leader's intact store"
-)
 LEGEND: Final = (
     "Lost messages had been acknowledged to their producer; the age of the oldest is the time from its "
-    "acknowledgement to the event. Duplicates are messages that are stored twice. Consumers are down only while "
-    "messages wait for them. A downtime “until healed” ended only after the lab had ended the fault. "
-    "Each figure is that of one run, and the times in a cause "
-    "count from the beginning of that run. A range or “≤” gives the bounds that the recording of the run allows. "
+    "acknowledgement to the event. Duplicates are messages that are stored twice, or delivered to consumers again. "
+    "Consumers are down only while messages wait for them. A downtime “until healed” ended only after the lab had "
+    "ended the fault. Each figure is that of one run, and the times in a cause count from the beginning of that run. "
+    "A range or “≤” gives the bounds that the recording of the run allows. "
     "Runs differ in length, so compare how many messages they lost, and not which share."
 )
 
@@ -97,6 +102,8 @@ def shown_row(row: Row) -> ShownRow:
         result = "no loss, but see the audit"
     elif result_of(row) is Result.UNPROMISED and row.has_waited_in_window:
         result = "no loss, not promised"
+    if result_of(row).is_survived and (stop := stop_of(row)):
+        tone, result = "stopped", f"{'no loss,' if tone == 'valid' else f'{result};'} {STOPS[stop]}"
     figures = (
         _lost(row),
         NOTHING if not row.lost else "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s"),
@@ -133,15 +140,11 @@ def _group_text(outage: GroupOutage) -> str:
     )
 
 
-def leading_remark(row: Row) -> str:
-    """Return the one of a row's remarks that a page shows without unfolding: what was at risk, or why there is no
-    result. It may be empty."""
-    if row.breakdown or result_of(row) in (Result.NOT_TRIED, Result.NOT_APPLICABLE, Result.UNDECIDED):
-        return sentence(row.reason)
-    if row.contradicted_by and row.promise:
-        return sentence(row.promise)
-    evidence = row.evidence.text if row.evidence else ""
-    return f"{evidence} {sentence(BY_PROMOTION)}".strip() if row.lost_by_promotion else evidence
+def duplicates_text(row: Row) -> str:
+    """Return the duplicates of a row as a phrase; empty if it has none."""
+    counts = {"stored twice": row.second_copies, "delivered again": row.redelivered}
+    found = ", ".join(f"{number:,} {what}" for what, number in counts.items() if number)
+    return found and f"duplicates: {found}"
 
 
 def forecast_text(forecast: Forecast) -> str:

@@ -1,5 +1,6 @@
 """Takes absolute paths and passwords out of an assessment, since its page and its Markdown are made to be forwarded."""
 
+import os
 import re
 import shlex
 from collections.abc import Mapping
@@ -31,8 +32,32 @@ def forwardable(assessment: Assessment) -> Assessment:
     for folder in sorted({folder for folder in folders if folder.is_absolute()}, key=lambda path: len(path.parts)):
         if folder.name and not any(f"{folder}/".startswith(known) for known in short):
             short[f"{folder}/"] = "…/" if folder == Path.home() else f"…/{folder.name}/"
-    cleaned: Assessment = _cleaned(assessment, short)
+    cleaned: Assessment = _cleaned(assessment, _detours_to_patches(assessment) | short)
     return cleaned
+
+
+def _detours_to_patches(assessment: Assessment) -> dict[str, str]:
+    """Return a short form for each relative path in a command that applies a patch, if that path leaves the current
+    folder. It would spell out the folders above."""
+    short = {}
+    for patch in (patch for candidate in assessment.candidates for patch in candidate.patches):
+        if patch.path is None:
+            continue
+        folder = Path(os.path.abspath(patch.path.parent))
+        harmless = {"..", *(folder.relative_to(Path.cwd()).parts if folder.is_relative_to(Path.cwd()) else ())}
+        for path in map(Path, shlex.split(patch.command)):
+            if path.name == patch.path.name and not path.is_absolute() and not harmless >= {*path.parent.parts}:
+                short[f"{path.parent}/"] = f"…/{folder.name}/"
+    return short
+
+
+def report_command(report: Path | None) -> str:
+    """Return the command that shows the report of a run. Unlike a link, it does not break when a page is forwarded."""
+    if report is None:
+        return ""
+    run = report.absolute().parent
+    name = run.relative_to(Path.cwd()) if run.is_relative_to(Path.cwd()) else Path(*run.parts[-2:])
+    return shlex.join(["lab", "open", str(name)])
 
 
 def _cleaned(value: Any, short: Mapping[str, str]) -> Any:

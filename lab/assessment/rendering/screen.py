@@ -1,25 +1,24 @@
-"""Renders an assessment for a terminal. The table, the advice and the page's path come last, to stay visible."""
+"""Renders an assessment for a terminal. The three lines and the page's path come last, to stay visible."""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
+from checkers.remedy import ChangeKind
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import joined
 from lab.assessment.conclusions.advice import steps_of
-from lab.assessment.conclusions.table import Table, result_of
+from lab.assessment.conclusions.table import result_of
 from lab.assessment.rendering import differences, first_screen, phrases, steps, summary
 from lab.assessment.rendering import tradeoffs as costs
 from lab.assessment.rendering.comparison import CHOICE, comparisons, mode_choices
 from lab.assessment.rendering.known_losses import known_losses
 from lab.assessment.rendering.patches import patch_lines
+from lab.assessment.rendering.screen_table import events_table
 from lab.assessment.rendering.terminal_text import INDENT, screen_width, table_lines, titled_items, wrapped
-from lab.assessment.result import CONSUMERS, PRODUCERS, AdviceStep, Assessment, Candidate, Change, Row
-from lab.stored.formatting import NOTHING, cell
+from lab.assessment.rendering.three_lines import LABELS, three_lines
+from lab.assessment.result import AdviceStep, Assessment, Candidate, Change, Row
 
-HEAD: Final = ("event", "result", "producers down", "consumers down")
-UNTIL_HEALED: Final = "*"
-ONE_GROUP: Final = "†"
 FILES_NAMED: Final = 6
 
 Block = list[str]
@@ -34,34 +33,23 @@ def render_row(row: Row) -> str:
 
 def render_text(assessment: Assessment, width: int | None = None, *, verbose: bool = True) -> str:
     """Return the assessment in lines that fit `width`, apart from commands and paths. With `verbose`, all that the page
-    says stands before the table."""
+    says stands before the advice, and no row is folded."""
     width, candidates = screen_width(width), assessment.candidates
     blocks = [*_background(assessment, width)] if verbose else []
     if len(candidates) > 1 and (differing := differences.differing_settings(candidates)):
         blocks.append(table_lines(("what differs", *(each.name for each in candidates)), differing, width))
     for question, answer in mode_choices(assessment).items():
         blocks.append([*wrapped(question, width), *wrapped(answer, width, "  ")])
-    blocks.append(titled_items("Note", first_screen.cautions(assessment), width))
     for candidate in candidates:
-        blocks += [_heading(candidate, width), _table(candidate.rows, width), [*_advice(candidate, assessment, width)]]
+        blocks += [_heading(candidate, width), [*_advice(candidate, width)]]
         blocks += [[*patch_lines(patch, width)] for patch in candidate.patches]
+        blocks.append(events_table(candidate.rows, width, candidate.configuration.settings, folds=not verbose))
+    blocks.append(titled_items("Note", first_screen.cautions(assessment), width))
+    blocks += ([*_three_lines(assessment, candidate, width)] for candidate in candidates)
     blocks.append(titled_items(CHOICE, comparisons(assessment).get(CHOICE, ()), width))
     page = [f"page: {_near(assessment.page)}"] if assessment.page else []
     blocks.append([*wrapped(summary.verdict_text(assessment), width), *page])
     return "\n\n".join("\n".join(map(visible_line, block)) for block in blocks if block)
-
-
-def row_cells(row: Row) -> tuple[str, str, str]:
-    """Return the result and the two downtimes of a row, as short as a table of 80 columns needs them."""
-    return phrases.shown_row(row).headline, _downtime(row, PRODUCERS), _downtime(row, CONSUMERS)
-
-
-def _downtime(row: Row, who: str) -> str:
-    if (interval := row.down_s(who)) is None:
-        return NOTHING
-    marks = UNTIL_HEALED if who in row.waited_for_healing else ""
-    marks += ONE_GROUP if who == PRODUCERS and row.groups_down else ""
-    return f"{cell(interval, ' s')} {marks}".strip()
 
 
 def _heading(candidate: Candidate, width: int) -> Block:
@@ -70,56 +58,46 @@ def _heading(candidate: Candidate, width: int) -> Block:
     return wrapped(f"{candidate.name}: {phrases.heading(candidate)}{read}", width)
 
 
-def _table(rows: Sequence[Row], width: int) -> Block:
-    """Return the table, and below it the reasons of the rows that neither passed nor lost messages."""
-    lines = table_lines(HEAD, [(row.event, *row_cells(row)) for row in first_screen.worst_first(rows)], width)
-    if any(row.waited_for_healing for row in rows):
-        lines.append(f"{UNTIL_HEALED} until the lab ended the fault")
-    if any(row.groups_down for row in rows):
-        lines.append(f"{ONE_GROUP} one group was down, and another went on acknowledging")
-    if promoted := [row.event for row in rows if row.lost_by_promotion]:
-        lines += wrapped(f"{', '.join(promoted)}: {phrases.BY_PROMOTION}.", width, INDENT, first="")
-    events_by_reason: dict[str, list[str]] = {}
-    for row in Table(rows).applicable:
-        if row.reason and not row.lost:
-            events_by_reason.setdefault(row.reason, []).append(row.event)
-    for reason, events in events_by_reason.items():
-        lines += wrapped(f"{', '.join(events)}: {reason}", width, INDENT, first="")
-    return lines
+def _three_lines(assessment: Assessment, candidate: Candidate, width: int) -> Iterator[str]:
+    if len(assessment.candidates) > 1:
+        yield from wrapped(f"{candidate.name}:", width)
+    indent = " " * (max(map(len, LABELS)) + len(": "))
+    for line in three_lines(assessment, candidate):
+        yield from wrapped(line.text, width, indent, first=f"{line.label}:".ljust(len(indent)))
 
 
-def _advice(candidate: Candidate, assessment: Assessment, width: int) -> Iterator[str]:
+def _advice(candidate: Candidate, width: int) -> Iterator[str]:
     if not steps_of(candidate):
-        yield from wrapped(summary.what_to_do(candidate, is_interrupted=assessment.is_interrupted), width)
         return
     yield "What to change:"
     for step in steps_of(candidate):
         yield from wrapped(f"{steps.title(candidate, step)}:", width)
         yield from _changes(step, width)
-        for text in (steps.effect_text(candidate, step), *steps.remarks(candidate, step)):
-            yield from wrapped(text, width, "  ")
+        for text in (*steps.effects(candidate, step), *steps.remarks(candidate, step)):
+            yield from wrapped(text, width, INDENT, first="  * ")
     for text in steps.closing_remarks(candidate):
         yield from wrapped(text, width)
 
 
 def _changes(step: AdviceStep, width: int) -> Iterator[str]:
-    for change in differences.changes_of_cluster(step):
-        yield from _change(change, width)
+    yield from _diff(differences.changes_of_cluster(step), width)
     settings, needs = differences.changes_of_application(step), differences.needs_of_clients(step)
     if settings or needs:
         yield f"  {differences.IN_APPLICATION}:"
     for text in needs:
         yield from wrapped(text, width, f"{INDENT}  ", first="    + ")
-    for change in settings:
-        yield from (f"  {line}" for line in _change(change, width - 2))
+    yield from (f"  {line}" for line in _diff(settings, width - 2))
 
 
-def _change(change: Change, width: int) -> Iterator[str]:
-    hunks = differences.hunks_of(change)
-    for hunk in hunks:
+def _diff(changes: Sequence[Change], width: int) -> Iterator[str]:
+    """Yield the changes of the topology, the lines of the settings, and the edits that no line shows."""
+    for change in (change for change in changes if change.kind is ChangeKind.TOPOLOGY):
+        yield from wrapped(change.edit, width, INDENT, first="  + ")
+    for hunk in differences.merged_hunks(changes):
         yield from wrapped(hunk.where, width, "  ")
         yield from (f"  {row}" for row in hunk.rows)
-    yield from wrapped(change.edit, width, INDENT, first=INDENT if hunks else "  + ")
+    for change in (change for change in changes if change.kind is not ChangeKind.TOPOLOGY):
+        yield from wrapped(change.edit, width, INDENT)
 
 
 def _background(assessment: Assessment, width: int) -> Iterator[Block]:
@@ -146,7 +124,8 @@ def _of_candidate(candidate: Candidate, width: int) -> Iterator[Block]:
     yield titled_items("Audit", (f"{each.level} {each.kind}: {each.sentence}" for each in candidate.findings), width)
     yield [line for row in candidate.rows for line in _details(row, width)]
     for step in steps_of(candidate):
-        yield [f"{steps.title(candidate, step)}:", *_table([row for row in step.rows if not row.is_skipped], width)]
+        tried = [row for row in step.rows if not row.is_skipped]
+        yield [f"{steps.title(candidate, step)}:", *events_table(tried, width, folds=False)]
         yield [*wrapped(phrases.skipped_text(step.rows), width)]
     for title, rows in phrases.CAUTIONS.items():
         yield titled_items(title, (f"{event}: {text}" for event, text in rows(candidate)), width)

@@ -4,9 +4,10 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.remedy import ChangeKind
-from checkers.text.formatting import capitalized, listed, sentence
+from checkers.text.formatting import capitalized, listed, many, sentence
 from lab.assessment.conclusions.advice import Remainder, effect_of_advice, remainders_of, steps_of
 from lab.assessment.conclusions.known_losses import avoided_by_advice
+from lab.assessment.conclusions.tradeoff import Duplicates, added_duplicates
 from lab.assessment.rendering.known_losses import step_texts
 from lab.assessment.rendering.phrases import NAMED, advice_text, named_events, quoted, when
 from lab.assessment.result import NOT_TRIED, AdviceStep, Candidate, Change, Goal, Row
@@ -56,7 +57,12 @@ def changes_text(changes: Sequence[Change]) -> str:
 
 
 def effect_text(candidate: Candidate, step: AdviceStep) -> str:
-    """Return what the runs with a step have shown, and nothing that they have not."""
+    """Return the `effects` of a step as a paragraph."""
+    return " ".join(effects(candidate, step))
+
+
+def effects(candidate: Candidate, step: AdviceStep) -> list[str]:
+    """Return what the runs with a step have shown, and nothing that they have not. The first text is about losses."""
     changes, effect = step.changes, effect_of_advice(candidate, step)
     what = changes_text(changes) if len(changes) <= NAMED else f"{len(changes)} changes"
     what += " as well" if step.goal is Goal.POWER_CUT and len(steps_of(candidate)) > 1 else ""
@@ -64,15 +70,19 @@ def effect_text(candidate: Candidate, step: AdviceStep) -> str:
         losses = named_events(effect.still_losing, lambda row: _instead_of(candidate, row))
         clauses = [f"With {what}, messages were still lost {losses}"]
     elif effect.valid:
-        where = f" {named_events(effect.valid)}" if effect.unconfirmed or effect.skipped else ""
+        had_lost = {row.event for row in candidate.rows if row.needs_advice}
+        cured_first = sorted(effect.valid, key=lambda row: row.event not in had_lost)
+        where = f" {named_events(cured_first)}" if effect.unconfirmed or effect.skipped else ""
         clauses = [f"With {what}, no message was lost{where}"]
     elif not step.rows and any(change.edit for change in changes):
-        return f"The lab advises {what}, but cannot edit your files to try it."
+        return [f"The lab advises {what}, but cannot edit your files to try it."]
     else:
-        return f"The lab advises {what}, but no run with all of the advice has confirmed it."
+        return [f"The lab advises {what}, but no run with all of the advice has confirmed it."]
     if effect.unconfirmed:
         clauses.append(f"the advice is not confirmed {named_events(effect.unconfirmed)}")
     sentences = [f"{'; '.join(clauses)}.", *_how_worse(step, effect.worse)]
+    if duplicates := added_duplicates(candidate.rows, step.rows):
+        sentences.append(duplicates_text(duplicates))
     if step.latency_cost is not None:
         sentences.append(sentence(step.latency_cost.summary))
     if effect.resumed_within_s is not None:
@@ -83,7 +93,14 @@ def effect_text(candidate: Candidate, step: AdviceStep) -> str:
         sentences.append(f"This only reduces the risk{where}. {step.limit}".strip())
     sentences += (f"About `{change.setting}`: {change.vendor}" for change in changes if change.vendor)
     sentences += [_decision(candidate, effect.only_needed_for)] if effect.only_needed_for else []
-    return " ".join(sentences)
+    return sentences
+
+
+def duplicates_text(duplicates: Duplicates) -> str:
+    """Return a sentence about the duplicates that came with the advice."""
+    before = "" if duplicates.without is None else f" instead of {duplicates.without or 'none'}"
+    stored = many(duplicates.with_advice, "message was", "messages were")
+    return f"{stored} stored twice{before}, so consumers must tolerate duplicates."
 
 
 def remarks(candidate: Candidate, step: AdviceStep) -> list[str]:
@@ -156,5 +173,5 @@ def _decision(candidate: Candidate, helped: Row) -> str:
     """Return what the reader has to weigh, if advice with a drawback serves a single event."""
     text = f"These runs needed the change only {when(helped)}"
     if known := quoted(loss.what.rstrip(".") for loss in avoided_by_advice(candidate)):
-        return f"{text}. In other tests it avoids these losses: {known}. Apply it unless you accept all of them."
+        return f"{text}. In other tests it also avoids these losses: {known}."
     return f"{text}: apply it if your messages must survive that."

@@ -1,4 +1,4 @@
-"""The first lines of an assessment: three answers for a reader who reads no table, and what was not found out."""
+"""An assessment in sentences: its verdict, the losses and stalls of all rows, and what was not found out."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -90,6 +90,8 @@ def _reason(assessment: Assessment, found: Headline) -> str:
         Ground.VALID_BUT_INAPPLICABLE: f"no message was lost, and this cluster cannot have {many(excepted, 'event')}",
         Ground.VALID: f"no message was lost{limit}",
     }[found.ground]
+    if found.stopping_events:
+        reason += f"; but the service stopped in {many(found.stopping_events, 'event')}"
     risky = listed(found.risky_upgrades)
     return f"{reason}; but the upgrade to {risky} adds a known loss" if risky else reason
 
@@ -113,7 +115,7 @@ def _where_lost(candidates: Sequence[Candidate]) -> str:
 def three_answers(candidate: Candidate, *, is_interrupted: bool = False) -> tuple[str, str, str]:
     """Return what was lost, how long the service stalled, and what to do."""
     return (
-        _losses(Table(candidate.rows)),
+        losses_text(Table(candidate.rows)),
         _standstills(candidate.rows),
         what_to_do(candidate, is_interrupted=is_interrupted),
     )
@@ -184,11 +186,12 @@ def _shared_notes(assessment: Assessment) -> list[str]:
     return [text for text in notes[0] if all(text in each for each in notes)] if len(notes) > 1 else []
 
 
-def _losses(table: Table) -> str:
+def losses_text(table: Table) -> str:
+    """Return a sentence about the losses of a table, which claims no more than its rows have shown."""
     decided = len(table.failures) + len(table.valid)
     events = "one event" if decided == 1 else many(decided, "event")
     events += " with a result" if decided < len(table.applicable) else " tried"
-    failed = _failures_without_loss(table)
+    failed = failures_without_loss(table)
     if losing := sorted(table.losing, key=lambda row: -(row.lost or 0)):
         share = f"{len(losing) if len(losing) < decided else 'each'} of " if decided > 1 else ""
         where = "; ".join(filter(None, (named_events(losing, _damage), failed)))
@@ -208,7 +211,8 @@ def _losses(table: Table) -> str:
     return f"{text}, but that may have been luck{where}: the settings do not promise it."
 
 
-def _failures_without_loss(table: Table) -> str:
+def failures_without_loss(table: Table) -> str:
+    """Return a clause about the invalid rows that have lost nothing; empty if there are none."""
     check = "another check" if table.losing or table.unrecovered else "a check"
     clauses = {
         "the cluster did not start": table.unstarted,
@@ -222,7 +226,7 @@ def _failures_without_loss(table: Table) -> str:
 def _damage(row: Row) -> str:
     if row.lost:
         missed = " that consumers missed" if harm_of(row) is Harm.MISSED_BY_CONSUMERS else ""
-        promotion = ", by the lab's promotion" if row.lost_by_promotion == row.lost else ""
+        promotion = ", only if you promote a follower" if row.lost_by_promotion == row.lost else ""
         return f" ({many(row.lost, 'message')}{missed}{promotion})"
     return f" ({row.findings[0]})" if row.findings and not row.never_recovered else ""
 

@@ -1,6 +1,7 @@
 """Fits sentences and tables into the width of a terminal."""
 
 import io
+import itertools
 import shutil
 import textwrap
 from collections.abc import Iterable, Sequence
@@ -39,13 +40,20 @@ def titled_items(title: str, texts: Iterable[str], width: int) -> list[str]:
 
 def table_lines(head: Sequence[str], rows: Iterable[Sequence[str]], width: int) -> list[str]:
     """Return the lines of a table in which a cell that is too wide continues within its column."""
+    return [line for lines in table_rows(head, rows, width) for line in lines]
+
+
+def table_rows(head: Sequence[str], rows: Iterable[Sequence[str]], width: int) -> list[list[str]]:
+    """Return the same lines as a list for the head and one for each row."""
     from rich.console import Console
     from rich.table import Column, Table
     from rich.text import Text
 
-    table = Table(*(Column(Text(visible_line(name)), overflow="fold") for name in head), box=None, pad_edge=False)
+    columns = (Column(Text(visible_line(name)), overflow="fold") for name in head)
+    table = Table(*columns, box=None, pad_edge=False, padding=(0, 1, 1, 1))  # an empty line ends each row
     for cells in rows:
         table.add_row(*(Text(visible_line(cell)) for cell in cells))
     output = io.StringIO()
     Console(file=output, width=width, height=1, color_system=None, force_terminal=False).print(table)
-    return [line.rstrip() for line in output.getvalue().splitlines()]
+    lines = (line.rstrip() for line in output.getvalue().splitlines())
+    return [[*of_row] for has_text, of_row in itertools.groupby(lines, key=bool) if has_text]

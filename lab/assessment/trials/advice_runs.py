@@ -75,6 +75,22 @@ class AdviceRuns:
         is_open = event.name not in self.searches and not event.is_promised(self._users.claims)
         return is_open and bool(self._claimed[goal_of(event)])
 
+    def expected_rows(self) -> list[tuple[Goal, Event]]:
+        """Return the events that will probably be run with each step, while the advice is not final."""
+        if self.is_final or self._is_thorough:
+            return []
+        undecided = (event for event in self._tried if event.name not in self._rows)
+        losing = [*filter(self.expects_trial_of, undecided), *(self.searches[name].event for name in self._trials)]
+        goals = {*self.steps, *map(goal_of, losing)}
+        if goals and self._claimed[Goal.ONE_NODE]:
+            goals.add(Goal.ONE_NODE)
+        in_turn = [goal for goal in (Goal.ONE_NODE, Goal.POWER_CUT) if goal in goals]
+        names = {goal: (*COST_OF_DISK, *(COST_OF_COPIES if goal is in_turn[0] else ())) for goal in in_turn}
+        if Goal.ONE_NODE in goals and self._on_servers_alone(self._claimed[Goal.ONE_NODE]):
+            names[Goal.SERVERS_ALONE] = OF_SERVERS_ALONE
+        of_cost = [(goal, event) for goal in names for event in self._tried if event.name in names[goal]]
+        return [*((goal_of(event), event) for event in losing), *(row for row in of_cost if not _is_among(row, losing))]
+
     def advance(self, runs: TableRuns) -> None:
         """Take in the runs that have ended: begin a search for each row that has lost, and let the searches go on."""
         self._is_table_complete = True
@@ -228,6 +244,11 @@ class AdviceRuns:
             return self._users.changed(kept | bound).changes if bound else {}
         except PlanError:  # only an edit changes the servers of a compose file
             return {}
+
+
+def _is_among(row: tuple[Goal, Event], losing: Sequence[Event]) -> bool:
+    goal, event = row
+    return goal is goal_of(event) and any(other.name == event.name for other in losing)
 
 
 def _trial_of(row: RowRuns) -> Trial:

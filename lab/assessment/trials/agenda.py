@@ -1,7 +1,7 @@
 """The runs that an assessment needs next, in the order in which they should start, and how far it has come."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -20,7 +20,11 @@ REPORT_EVERY_S: Final = 1.0
 ENDING_S: Final = 5.0
 """What is left of a run that takes longer than expected."""
 PRIOR_S: Final = 60.0
-"""The estimate begins as if runs of this length had taken just as long as expected, with the expected parallelism."""
+"""The estimate begins as if runs of this length had taken just as long as expected."""
+PRIOR_FULL_S: Final = 3.0
+"""It assumes the parallelism of an idle machine for only so long, since a busy one has room for far fewer runs."""
+MEASURED_S: Final = 15.0
+"""Before a run has ended, or runs have waited for room for so long, the estimate is a lower bound."""
 
 Key = tuple[str, str]
 
@@ -45,9 +49,10 @@ class AssessmentAgenda:
         self._known: dict[Key, tuple[CandidateRuns, EventCell]] = {}
         self._entries: list[_Entry] = []
         self._needed: dict[Key, EventCell] = {}
+        self._expected: list[EventCell] = []  # the user's cell of each row to come with advice
         self._began_s: dict[Key, float] = {}  # of the runs that go on
         self._expected_s = self._taken_s = PRIOR_S  # of the runs that have ended
-        self._full_s, self._run_s_while_full = PRIOR_S, PRIOR_S * at_once  # while runs waited for room
+        self._full_s, self._run_s_while_full = PRIOR_FULL_S, PRIOR_FULL_S * at_once  # while runs waited for room
         self._noted_s = time.monotonic()
         self._reported: tuple[float, tuple[RowProgress, ...]] = (0.0, ())
 
@@ -58,6 +63,7 @@ class AssessmentAgenda:
             candidate.advice.advance(self._runs)
             for cell, needed in candidate.wanted(self._runs):
                 self._add(candidate, cell, needed)
+        self._expected = [*self._expected_rows()] if self._on_progress is not None else []
         order = list(self._needed.values())
         if self._runs.jobs > 1:
             order.sort(key=lambda each: (not each.cell.is_alone, -self._with_advice_s(each)))
@@ -89,7 +95,8 @@ class AssessmentAgenda:
         )
         if rows != self._reported[1] or time.monotonic() >= self._reported[0] + REPORT_EVERY_S:
             self._reported = (time.monotonic(), rows)
-            self._on_progress(Progress(rows, self._left_s()))
+            is_measured = self._expected_s > PRIOR_S or self._full_s > MEASURED_S
+            self._on_progress(Progress(rows, self._left_s(), len(self._expected), is_measured))
 
     def plan_of(self, cell: Cell, seed: int, _rate: int) -> Plan:
         """The `CellPlan` of the cells."""
@@ -125,10 +132,28 @@ class AssessmentAgenda:
         candidate, _ = self._known[cell.cell.key]
         return cell.expected_s * (2 if candidate.expects_trial_after(cell) else 1)
 
+    def _expected_rows(self) -> Iterator[EventCell]:
+        listed = {(entry.progress.candidate, entry.progress.step, entry.progress.event) for entry in self._entries}
+        for candidate in self._candidates:
+            for goal, event in candidate.advice.expected_rows():
+                if (candidate.name, goal, event.name) not in listed:
+                    yield candidate.cell(event, candidate.users)
+
     def _left_s(self) -> float:
+        """The rows to come with advice wait for the runs that decide on that advice."""
         pace, now_s = self._taken_s / self._expected_s, time.monotonic()
         work = [each for candidate in self._candidates for each in candidate.later_work()]
+        deciding_s = 0.0
         for key, cell in self._needed.items():
             own_s = max(ENDING_S, pace * cell.expected_s - (now_s - self._began_s.get(key, now_s)))
-            work.append(Work(own_s + pace * (self._with_advice_s(cell) - cell.expected_s), cell.cell.is_alone))
+            trial_s = pace * (self._with_advice_s(cell) - cell.expected_s)
+            work.append(Work(own_s + trial_s, cell.cell.is_alone))
+            if (trial_s or cell.variant.changes) and not cell.cell.is_alone:
+                deciding_s = max(deciding_s, own_s + trial_s)
+        counted = {key for key, cell in self._needed.items() if self._known[key][0].expects_trial_after(cell)}
+        for cell in self._expected:
+            if cell.cell.key in counted:
+                counted.remove(cell.cell.key)
+            else:
+                work.append(Work(pace * cell.expected_s, cell.cell.is_alone, deciding_s))
         return time_left_s(work, self._run_s_while_full / self._full_s)

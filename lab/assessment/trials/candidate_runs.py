@@ -21,7 +21,7 @@ from lab.assessment.trials.native_lines import native_hunks
 from lab.assessment.trials.row_runs import RowRun, RowRuns
 from lab.assessment.trials.rows import row_of, row_of_runs, untried_row
 from lab.assessment.trials.shared_clusters import SharedCluster, shared_cluster_named, shared_clusters
-from lab.assessment.trials.worsening import new_copies_text, worsenings_of
+from lab.assessment.trials.worsening import worsenings_of
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell
@@ -188,7 +188,7 @@ class CandidateRuns:
         advised_rows = _with_last_step(in_turn)
         changes: Changes = {} if self.advice.advised is None else self.advice.advised.changes
         title, version = _title_and_version(plan)
-        notes = [*users.claims.caveats, *self._notes, self.advice.conflict, new_copies_text(rows, advised_rows)]
+        notes = [*users.claims.caveats, *self._notes, self.advice.conflict]
         candidate = Candidate(
             self.configuration,
             self.name,
@@ -212,6 +212,7 @@ class CandidateRuns:
             topology=tuple(self._change(key, value) for key, value in changes.items() if is_of_topology(key)),
             compared_modes=self._compared_modes(),
             replicas=users.claims.replicas,
+            groups=max(1, len(plan.cluster.nodes)),
             roles=users.checked.topology.role_counts,
             exposures=exposures_of(self._as_given, changes, self._upgrade_to),
             added_by_modes={

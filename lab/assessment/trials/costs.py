@@ -78,10 +78,12 @@ class Work:
 
     seconds: float
     is_alone: bool = False
+    waits_s: float = 0.0  # for other runs, before it can begin
 
 
 def time_left_s(work: Sequence[Work], at_once: float) -> float:
     """Return how long all this work takes if so many runs go on at a time."""
-    side_by_side = [each.seconds for each in work if not each.is_alone]
+    side_by_side = [each for each in work if not each.is_alone]
     alone_s = sum(each.seconds for each in work if each.is_alone)
-    return alone_s + max([sum(side_by_side) / at_once, *side_by_side])
+    ends_s = (each.waits_s + each.seconds for each in side_by_side)
+    return alone_s + max([sum(each.seconds for each in side_by_side) / at_once, *ends_s])

@@ -34,8 +34,7 @@ class LatencyCost:
         """The cost as a clause for a sentence about the advice."""
         median = self.differences[0]
         if median.finding == "too few runs" and median.is_rough and median.first.values and median.second.values:
-            medians = f"{milliseconds(median.second.median)} ms instead of {milliseconds(median.first.median)} ms"
-            return f"the runs were too few to tell the cost in latency from the noise (median {medians})"
+            return "the runs were too few to tell the cost in latency from the noise; --thorough measures it"
         if median.finding == "too few runs":
             return "the cost in latency could not be measured"
         found = [each for each in self.differences if each.finding in ("slower", "faster")]

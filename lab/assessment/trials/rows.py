@@ -190,6 +190,8 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         overload=" ".join(texts_of(outcome.sentences_of(SentenceKind.OVERLOAD))),
         timeline=timeline_of(outcome),
         evidence=evidence,
+        causes=tuple(outcome.causes),
+        victim=event.victim,
         gates_only_loss=event.gates_only_loss,
         gates_only_if_named=event.gates_only_if_named,
         fault_s=max((fault.lasted_s for fault in lasting), default=0.0),

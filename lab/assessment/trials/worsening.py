@@ -38,12 +38,3 @@ def what_got_worse(before: Row, after: Row) -> Worsening | None:
 
 def _is_much_longer(standstill_s: float, other: Interval) -> bool:
     return other[1] is not None and standstill_s > WORSE_FACTOR * other[1] + WORSE_MARGIN_S
-
-
-def new_copies_text(rows: Sequence[Row], advised_rows: Sequence[Row]) -> str:
-    """Return a sentence if messages were stored twice only with the advice. A single row has too few to tell."""
-    before, after = (sum(row.second_copies or 0 for row in table) for table in (rows, advised_rows))
-    had_some_in_shared_run = any(row.shared_with and row.second_copies is None for row in rows)
-    if before or had_some_in_shared_run or not after:
-        return ""
-    return f"Only with the advice were messages stored twice, {after:,} in all events. Consumers must tolerate that."

@@ -55,6 +55,21 @@ def test_each_step_runs_only_on_its_losing_rows_and_on_those_that_show_its_cost(
     assert [each.finding for each in candidate.latency_cost.differences] == ["slower", "within the noise"]
 
 
+def test_the_first_estimate_has_the_rows_and_the_time_of_the_advice(runs):
+    def progress_of(with_advice):
+        seen = []
+        request = Request(("kill-leader", "power-all", "slow-disk"), with_advice=with_advice)
+        candidates = read_candidates([Path("now.toml")], None, None, [], None)
+        carry_out_assessment(candidates, request, Silent(), seen.append)
+        return seen[0], seen[-1]
+
+    runs.outcome_of = in_sync_system
+    (first, last), (without_advice, _) = progress_of(True), progress_of(False)
+    assert (len(first.rows), first.is_measured, without_advice.expected_rows) == (3, False, 0)
+    assert (len(first.rows) + first.expected_rows, last.expected_rows) == (len(last.rows), 0)
+    assert first.left_s > 2 * without_advice.left_s
+
+
 def test_a_row_that_still_loses_adds_to_the_advice_of_all(runs):
     def outcome_of(plan):
         lacks_flush = plan.name == "isolate-leader" and plan.broker["acks"] == "all" and "flush" not in plan.broker

@@ -217,7 +217,12 @@ def test_files_to_forward_have_no_absolute_path_and_no_password(tmp_path, monkey
     page = write_page(result, tmp_path / "assessment" / "page.html")
     for text in (page.read_text(), page.with_suffix(".md").read_text()):
         assert [word for word in ("alice", "hunter2", str(tmp_path), "secret-project") if word in text] == []
-        for kept in ("lab run assessment/plans/x.toml", "runs/one/report.html", "app.yml, line 3", "200 sends/s"):
+        for kept in (
+            "lab run assessment/plans/x.toml",
+            "lab open assessment/runs/one",
+            "app.yml, line 3",
+            "200 sends/s",
+        ):
             assert kept in text
 
 
@@ -247,7 +252,7 @@ def test_advice_with_a_drawback_names_the_only_event_that_needs_it():
     one = three_answers(older)[2]
     assert "needed the change only when all nodes lose power" in one
     older = replace(older, exposures=(exposure("kafka", "kafka-power", is_remedied_by_advice=True),))
-    assert "when the last in-sync replica loses power”. Apply it unless" in three_answers(older)[2]
+    assert "when the last in-sync replica loses power”." in three_answers(older)[2]
 
 
 def test_the_first_lines_say_how_several_events_got_worse():

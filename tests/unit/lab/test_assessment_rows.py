@@ -11,7 +11,7 @@ from lab.assessment.rendering.phrases import shown_row
 from lab.assessment.result import Worse
 from lab.assessment.trials.advice import Trial
 from lab.assessment.trials.rows import row_of
-from lab.assessment.trials.worsening import new_copies_text, what_got_worse
+from lab.assessment.trials.worsening import what_got_worse
 from lab.errors import PlanError
 from lab.events import EVENTS, Target
 from lab.events.faults import OPERATOR
@@ -97,12 +97,6 @@ def test_a_row_with_a_failed_check_is_decided_only_if_all_other_checks_are(doubt
     failed = replace(SURVIVED, verdict="invalid", why=("One check fails.",))
     assert row(outcome=failed).is_decided
     assert not row(outcome=replace(failed, **doubt)).is_decided
-
-
-def test_second_copies_are_named_if_only_the_advice_brings_them():
-    doubled = replace(row(), second_copies=2)
-    assert "twice, 4 in all events" in new_copies_text([row(), row()], [doubled, doubled])
-    assert not new_copies_text([doubled, row()], [doubled, doubled])
 
 
 def test_the_finding_of_a_check_ends_as_a_sentence():

@@ -10,6 +10,7 @@ from lab.assessment.conclusions.advice import AdviceState, advice_state
 from lab.assessment.progress import Progress, RowProgress, Stage
 from lab.assessment.rendering import first_screen, render_markdown, render_text
 from lab.assessment.rendering.differences import Hunk, differing_settings, hunks_of
+from lab.assessment.rendering.folding import worst_first
 from lab.assessment.rendering.live import LiveTable, progress_lines
 from lab.assessment.rendering.opening import opening_lines
 from lab.assessment.result import Timeline
@@ -35,22 +36,21 @@ from tests.assessments import (
 
 
 @pytest.mark.parametrize("verbose", [False, True])
-def test_the_result_fits_80_columns_and_ends_with_table_advice_and_page(verbose):
+def test_the_result_fits_80_columns_and_ends_with_advice_table_three_lines_and_page(verbose):
     wide = replace(
         LOSING, event="lag-then-lose-leader", is_accepted=True, waited_for_healing=("producers", "consumers")
     )
     result = assessment(candidate(wide, name="other"), advised(), page=Path("runs/assessment.html"))
     text = render_text(result, 80, verbose=verbose)
     assert max(map(len, text.splitlines())) <= 80
-    assert (
-        text.rfind("Known losses") < text.rindex("loses 412 of 4,020") < text.index("+ spring.kafka.producer.acks=all")
-    )
+    parts = ("Known losses", "+ spring.kafka.producer.acks=all", "loses 412 of 4,020", "Risk:", "Change:", "Cost:")
+    assert [*map(text.rfind, parts)] == sorted(map(text.rfind, parts))
     assert text.endswith("page: runs/assessment.html")
     assert ("Known losses" in text) == verbose
 
 
 def test_the_worst_row_comes_first():
-    assert first_screen.worst_first(advised().rows) == [UNSYNCED, LOSING, UNDECIDED, UNTRIED, LUCKY, SAFE]
+    assert worst_first(advised().rows) == [UNSYNCED, LOSING, UNDECIDED, UNTRIED, LUCKY, SAFE]
 
 
 def test_the_sentence_does_not_pass_a_result_without_a_guarantee_for_safe():

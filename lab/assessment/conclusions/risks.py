@@ -1,0 +1,77 @@
+"""What can be lost or stopped with the user's settings, and what the runs leave open."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+
+from lab.assessment.conclusions.downtime import Stop, downtime_of, stop_of
+from lab.assessment.conclusions.table import Result, Table, result_of
+from lab.assessment.result import CONSUMERS, PRODUCERS, Assessment, Candidate, Row
+from lab.findings.finding import Finding
+
+
+class Level(Enum):
+    """The worst that is known of a cluster, whatever the exit code ignores. The worst comes first."""
+
+    FAILS = auto()
+    STOPS = auto()
+    UNKNOWN = auto()  # some event has no result
+    UNPROMISED = auto()
+    SAFE = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Risks:
+    """The rows of one cluster by their harm. Accepted rows count like the others."""
+
+    table: Table
+    stops: dict[Stop, list[Row]]  # in the order of `Stop`
+    longest_outage_s: float | None  # of the rows without a stop; None if none was measured
+    untried: int  # events that the cluster can have, with those that --only has left out
+    beyond_runs: list[Finding]  # of the audit: harm that the lab's own cluster may not show, one of each kind
+
+    @property
+    def level(self) -> Level:
+        """The worst of all this."""
+        if self.table.failures or self.table.too_slow:
+            return Level.FAILS
+        if self.stops:
+            return Level.STOPS
+        if self.untried or self.table.undecided or not self.table.valid:
+            return Level.UNKNOWN
+        return Level.UNPROMISED if self.table.lucky or self.beyond_runs else Level.SAFE
+
+
+def risks_of(candidate: Candidate, omitted_events: Sequence[str] = ()) -> Risks:
+    """Return the risks of a candidate. `omitted_events` are those of its assessment."""
+    rows = candidate.rows
+    untried = sum(result_of(row) is Result.NOT_TRIED for row in rows) + len(omitted_events)
+    return Risks(Table(rows), rows_by_stop(rows), _longest_outage_s(rows), untried, findings_beyond_runs(candidate))
+
+
+def level_of(assessment: Assessment) -> Level:
+    """Return the worst level of all candidates."""
+    levels = {risks_of(candidate, assessment.omitted_events).level for candidate in assessment.candidates}
+    return next((level for level in Level if level in levels), Level.UNKNOWN)
+
+
+def rows_by_stop(rows: Sequence[Row]) -> dict[Stop, list[Row]]:
+    """Return the rows in which the service did not resume by itself."""
+    grouped = {stop: [row for row in rows if stop_of(row) is stop] for stop in Stop}
+    return {stop: stopped for stop, stopped in grouped.items() if stopped}
+
+
+def _longest_outage_s(rows: Sequence[Row]) -> float | None:
+    """Return the longest downtime of producers or consumers that ended by itself."""
+    resumed = [row for row in rows if stop_of(row) is None and PRODUCERS not in row.waited_for_healing]
+    longest = (downtime_of(resumed, who).longest for who in (PRODUCERS, CONSUMERS))
+    return max((found[0] for found in longest if found), default=None)
+
+
+def findings_beyond_runs(candidate: Candidate) -> list[Finding]:
+    """Return a finding of each kind whose harm the lab's own cluster cannot show."""
+    contradicting = [finding for row in candidate.rows for finding in row.contradicted_by]
+    by_kind: dict[str, Finding] = {}
+    for finding in (*contradicting, *(finding for finding in candidate.findings if finding.is_beyond_runs)):
+        by_kind.setdefault(finding.kind, finding)
+    return [*by_kind.values()]

@@ -1,0 +1,73 @@
+"""The table of events for a terminal."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from checkers.text.formatting import listed
+from lab.assessment.conclusions.table import Table
+from lab.assessment.rendering import phrases
+from lab.assessment.rendering.causes import cause_line
+from lab.assessment.rendering.folding import Folded, folded_rows, passed_text, worst_first
+from lab.assessment.rendering.terminal_text import INDENT, table_rows, wrapped
+from lab.assessment.result import CONSUMERS, PRODUCERS, Row
+from lab.settings.sentences import ShownSetting
+from lab.stored.formatting import NOTHING, cell
+
+HEAD: Final = ("event", "result", "producers down", "consumers down")
+UNTIL_HEALED: Final = "*"
+ONE_GROUP: Final = "†"
+
+
+def events_table(rows: Sequence[Row], width: int, settings: Sequence[ShownSetting] = (), *, folds: bool) -> list[str]:
+    """Return the table with the cause and the duplicates under each row. `settings` are those of the runs. If it
+    `folds`, the events that have passed or do not apply are only named."""
+    parts = folded_rows(rows, can_unfold=False) if folds else Folded(worst_first(rows), [], [])
+    head, *bodies = table_rows(HEAD, [(row.event, *row_cells(row)) for row in parts.shown], width)
+    lines = head if bodies else []
+    remarks = _events_by_remark(parts.shown, settings)
+    for row, body in zip(parts.shown, bodies, strict=True):
+        cause = cause_line(row, settings) if _is_red(row) else ""
+        lines += [*body, *wrapped(cause, width, "  "), *wrapped(phrases.duplicates_text(row), width, "  ")]
+    texts = [*_footnotes(parts.shown), *(f"{', '.join(events)}: {remark}" for remark, events in remarks.items())]
+    return lines + [line for text in (*texts, *_folded(parts)) for line in wrapped(text, width, INDENT, first="")]
+
+
+def row_cells(row: Row) -> tuple[str, str, str]:
+    """Return the result and the two downtimes of a row, as short as a table of 80 columns needs them."""
+    return phrases.shown_row(row).headline, _downtime(row, PRODUCERS), _downtime(row, CONSUMERS)
+
+
+def _downtime(row: Row, who: str) -> str:
+    if (interval := row.down_s(who)) is None:
+        return NOTHING
+    marks = UNTIL_HEALED if who in row.waited_for_healing else ""
+    marks += ONE_GROUP if who == PRODUCERS and row.groups_down else ""
+    return f"{cell(interval, ' s')} {marks}".strip()
+
+
+def _is_red(row: Row) -> bool:
+    return phrases.shown_row(row).tone == "invalid"
+
+
+def _events_by_remark(rows: Sequence[Row], settings: Sequence[ShownSetting]) -> dict[str, list[str]]:
+    """Return why rows have no result. That is often the same for many, so it stands once below the table."""
+    events: dict[str, list[str]] = {}
+    for row in Table(rows).applicable:
+        if row.reason and not _is_red(row):
+            events.setdefault(cause_line(row, settings), []).append(row.event)
+    return events
+
+
+def _footnotes(rows: Sequence[Row]) -> Iterator[str]:
+    if any(row.waited_for_healing for row in rows):
+        yield f"{UNTIL_HEALED} until the lab ended the fault"
+    if any(row.groups_down for row in rows):
+        yield f"{ONE_GROUP} one group was down, and another went on acknowledging"
+
+
+def _folded(parts: Folded) -> Iterator[str]:
+    if parts.passed:
+        events = ", ".join(row.event for row in parts.passed)
+        yield f"{phrases.MARKS['valid']} {passed_text(parts.passed)} (--verbose shows them): {events}"
+    if parts.inapplicable:
+        yield f"{phrases.MARKS['untried']} This cluster cannot have {listed(row.event for row in parts.inapplicable)}."
