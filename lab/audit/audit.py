@@ -64,6 +64,8 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
         findings += version_findings([group.judged.subject for group in groups])
     system, version = Path(plan.cluster.system).name, product_of(plan).version(plan)
     size = "" if inventory.has_stand_in else topology_of(plan).size_text()
+    lacks_nodes = any(group.judged.subject.unbuilt.lacks_nodes for group in groups)
+    without_effect = () if lacks_nodes else configuration.without_effect  # it would quote the lowered values
     return Audit(
         merged(findings),
         () if inventory.has_stand_in else tuple(groups),
@@ -72,7 +74,7 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
         version,
         inventory.noun,
         configuration.files,
-        [*configuration.topic_lines, *configuration.conditions, *configuration.without_effect],
+        [*configuration.topic_lines, *configuration.conditions, *without_effect],
         omissions=tuple(dict.fromkeys((*omissions, *of_settings))),
         cluster_omissions=(*inventory.omissions, *judge.client_omissions),
         nodes=inventory.nodes,

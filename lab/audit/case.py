@@ -2,17 +2,20 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import Any
 
-from checkers.remedy import Remedy
+from checkers.remedy import MODE, Remedy
 from checkers.text.formatting import listed
 from lab.events.added_defects import with_caveat
 from lab.events.subject import Subject
 from lab.findings.finding import Basis, Location
 from lab.findings.forecast import Forecast
 from lab.findings.rule import Match
+from lab.settings.assignments import Layer, slot_of
 from lab.settings.declared import Scope
+from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import Place, places_text
-from lab.systems.reading.inventory import Guess
+from lab.systems.reading.inventory import Guess, TopicId
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,9 +39,26 @@ def at_setting(subject: Subject, problem: str, setting: str = "", remedy: Mappin
     where, location = subject.place_of(setting)
     phrases = [*Remedy(topology=change.topology).phrases(), *map(str, fixes)]
     usable_fixes = () if change.needs_other_members else fixes
-    advice = with_caveat(listed(phrases), subject.plan, change)
+    verb = "run " if change.needs_other_members and MODE not in change.topology else ""
+    advice = with_caveat(verb + listed(phrases), subject.plan, change)
     text = "; ".join(filter(None, (advice, subject.needs_of_clients(change)))) if change else ""
-    return Match(problem, where, location=location, basis=basis_of(subject, setting), change=text, fixes=usable_fixes)
+    places, basis = _places_of(subject, setting, location), basis_of(subject, setting)
+    return Match(problem, where, location=location, places=places, basis=basis, change=text, fixes=usable_fixes)
+
+
+def _places_of(subject: Subject, setting: str, location: Location | None) -> tuple[Place, ...]:
+    """Return the line that gives a setting or the nodes, or else the part of a file that lacks the setting."""
+    inventory, value = subject.configuration.inventory, subject.values.in_force(setting) if setting else None
+    if not setting or (value is not None and value.is_given):
+        if location is None or not location.line or (value is not None and value.origin.layer > Layer.FILE):
+            return ()
+        key = location.key or (slot_of(setting)[1] if setting else "")
+        return (Place(inventory.name_of(location.file), location.file, location.line, key),)
+    lacking = [(holder.part, holder.spelled) for holder in subject.holders.get(subject.name_of(setting), ())]
+    described = inventory.descriptions.get(TopicId(subject.topic))
+    if described is not None and subject.values.declared.scope_of(setting) is Scope.TOPIC:
+        lacking.append((described.part, slot_of(setting)[1]))
+    return tuple(replace(part.file.place(), key=key, default_of="the vendor") for part, key in lacking[:1])
 
 
 def basis_of(subject: Subject, setting: str) -> Basis:
@@ -57,11 +77,23 @@ def at_places(problem: str, places: Iterable[Place], key: str = "") -> Match:
     """Return a match at these lines of the user's files."""
     first, *others = places
     location = Location(first.path, first.line or None, first.key or key)
-    return Match(problem, places_text(map(str, (first, *others))), location=location)
+    places = tuple(replace(place, key=place.key or key) for place in (first, *others))
+    return Match(problem, places_text(map(str, (first, *others))), location=location, places=places)
+
+
+def at_fact(problem: str, fact: Fact[Any]) -> Match:
+    """Return a match at the line that states a fact, or at the resource that leaves it to a default."""
+    match = at_places(problem, [fact.place])
+    if not fact.default_of:
+        return match
+    return replace(match, basis=Basis.VENDOR_DEFAULT, places=(replace(fact.place, key="", default_of=fact.default_of),))
 
 
 def as_assumed(match: Match, subject: Subject, setting: str) -> Match:
     """Return the match with its condition, if it rests on a setting that no file shows."""
     if not setting or not subject.is_assumed(setting):
         return match
+    if subject.values.declared.scope_of(setting) is Scope.TOPIC:
+        noun, default = subject.configuration.inventory.noun, subject.shown(setting).removeprefix("topic.")
+        return replace(match, condition=f"if your {noun}s keep the default {default}")
     return replace(match, condition=f"if {subject.shown(setting)}, which is assumed")

@@ -13,6 +13,8 @@ from lab.audit.case import Case
 from lab.audit.measures import measures_of
 from lab.audit.omission_rules import omission_findings
 from lab.audit.result import Judged
+from lab.audit.rules.replication import ONE_COPY
+from lab.audit.rules.service import QUORUM_RULES
 from lab.audit.version_rules import known_defect, open_defects
 from lab.errors import PlanError
 from lab.events import Event, NotApplicableError, Target, events_of
@@ -26,9 +28,11 @@ from lab.findings.forecast import Failure, Forecast
 from lab.findings.hazards import limits_of_absence
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.findings.rule import Rule, rules_in
+from lab.findings.setup_mistakes import MistakeKind
 from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
 from lab.settings.declared import Scope
+from lab.settings.deployment import BROKER
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place, places_text
 from lab.systems.product import Product
@@ -138,6 +142,7 @@ class Judge:
             subject.claims.outlook.sources,
         )
         common = [finding for rule in common_rules() for finding in rule.findings(case, sources=sources)]
+        common = _with_lack_of_nodes_as_cause(common)
         omissions = (*_unjudged_settings(subject), *_dropped_settings(subject))
         findings = _joined(self._node_findings, _as_warnings(common, self._product.warning_rules))
         findings += omission_findings(omissions)
@@ -192,6 +197,18 @@ def _client_omission(client: Client, reason: str) -> Omission:
 
 def _as_warnings(findings: Sequence[Finding], rules: Collection[str]) -> list[Finding]:
     return [replace(finding, is_error=False) if finding.rule in rules else finding for finding in findings]
+
+
+def _with_lack_of_nodes_as_cause(findings: Sequence[Finding]) -> list[Finding]:
+    """Give the findings about copies and quorums the cause and the fix of too few nodes, if the cluster has that."""
+    lack = next((finding for finding in findings if finding.rule == MistakeKind.TOO_FEW_NODES), None)
+    following = {MistakeKind.TOO_FEW_NODES, *(rule.id for rule in QUORUM_RULES.values())}
+    return [
+        replace(finding, cause=ONE_COPY, change=lack.change, fixes=())
+        if lack and finding.role == BROKER and (finding.rule in following or finding.cause == ONE_COPY)
+        else finding
+        for finding in findings
+    ]
 
 
 def _joined(of_nodes: Sequence[Finding], common: Sequence[Finding]) -> list[Finding]:

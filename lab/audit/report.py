@@ -1,92 +1,113 @@
 """Renders an audit for a terminal and as Markdown. Names from the user's files can add no markup to either."""
 
 import textwrap
-from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
 from typing import Final
 
 from checkers.text.escaping import printable
-from checkers.text.formatting import listed, many
+from checkers.text.formatting import many
 from checkers.text.tables import render_markdown
 from lab.audit.result import Audit, Audits, Group
-from lab.errors import ExitCode
-from lab.findings.finding import SEVERITY_TEXT, Counted, Finding, Severity
-from lab.findings.forecast import SERVICE_TEXT, Forecast
+from lab.audit.screen import summary
+from lab.audit.screen.entries import Entry, Selection, cache_sign, selection_of
+from lab.audit.screen.entry_text import NOT_JUDGED, Style, entry_lines
+from lab.audit.screen.forecast_text import all_outcome_lines, harmful_outcome_lines, is_harmful
+from lab.audit.screen.source_lines import SourceLines
+from lab.audit.screen.wrapping import wrapped
+from lab.findings.finding import Finding, Severity
+from lab.findings.forecast import SERVICE_TEXT
 from lab.settings.formats.text_files import places_text
-from lab.systems.reading.inventory import Guess, TopicId
+from lab.systems.reading.inventory import TopicId
 
-WIDTH: Final = 80
 GROUPS_SHOWN: Final = 12
-SHOWN_OF_A_RULE: Final = 8
 OPENING_FINDINGS: Final = 8
 REASON_WIDTH: Final = 160
-NOT_JUDGED: Final = "not judged"
-_OF_TOPOLOGY: Final = (Guess.MODE, Guess.NODES, Guess.COORDINATORS)
 _MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#&~@"})
 
 
-def audits_text(audits: Audits, *, as_markdown: bool = False) -> str:
-    """Return the audit of the worst cluster, and after it one line for each cluster if there are several."""
-    text = audit_markdown(audits.worst) if as_markdown else audit_text(audits.worst)
+def audits_text(
+    audits: Audits, source: Path | None = None, *, as_markdown: bool = False, shows_all: bool = False
+) -> str:
+    """Return the audit of the worst cluster of a source, and after it the result of each if there are several."""
+    worst = audits.worst
+    text = audit_markdown(worst, shows_all=shows_all) if as_markdown else audit_text(worst, source, shows_all=shows_all)
     if len(audits.clusters) == 1:
         return text
     heading = f"There are {many(len(audits.clusters), 'cluster')}; the one above gives the exit code:"
     if as_markdown:
         rows = [[*map(marked, (audit.title, _summary(audit), audit.command))] for audit in audits.clusters]
         table = render_markdown(("cluster", "result", "its audit"), rows)
-        return "\n\n".join([f"## {marked(audits.worst.title)}", text, heading, table])
-    lines = (f"  {audit.command or audit.title}  # {_summary(audit)}" for audit in audits.clusters)
-    return "\n".join([printable(audits.worst.title), text, "", heading, *map(printable, lines)])
+        return "\n\n".join([f"## {marked(worst.title)}", text, heading, table])
+    return "\n".join([*wrapped(worst.title), text, "", heading, *_cluster_lines(audits, shows_all=shows_all)])
 
 
-def audit_text(audit: Audit) -> str:
-    """Return the audit of one cluster for a terminal. It ends with the verdict."""
-    lines = []
-    for title, sentences in _judged_and_assumed(audit).items():
-        lines += [f"{title}:", *(line for text in sentences for line in wrapped(text, "  "))]
-    shown, hidden = limited(audit.findings)
-    for title in (*SEVERITY_TEXT.values(), NOT_JUDGED):
-        if findings := [finding for finding in shown if _section(finding) == title]:
-            lines += ["", f"{title}:", *(line for finding in findings for line in finding_lines(finding, audit.noun))]
+def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = False) -> str:
+    """Return the audit of one cluster for a terminal. It ends with the verdict. ``shows_all`` folds nothing."""
+    selection = selection_of(audit, shows_all=shows_all)
+    topics = frozenset(str(topic) for group in audit.groups for topic in group.topics)
+    style = Style(SourceLines(source), audit.noun, topics, shows_all)
+    judged = summary.judged_sentences(audit) if shows_all else [summary.cluster_sentence(audit)]
+    assumed = summary.assumed_sentences(audit, shows_all=shows_all)
+    paragraphs = [
+        _lines_of(judged),
+        [] if shows_all else wrapped(summary.cache_sentence(audit, selection), hanging=0),
+        *entry_paragraphs(selection.entries, style),
+        *(_full_forecasts(audit) if shows_all else _short_forecast(audit)),
+        [*(wrapped(f"Assumed: {' '.join(assumed)}") if assumed else []), *_lines_of(_foot(audit, selection))],
+    ]
+    return "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
+
+
+def entry_paragraphs(entries: Sequence[Entry], style: Style) -> list[list[str]]:
+    """Return the lines of each entry, and last those of all that was not judged."""
+    paragraphs = [[*entry_lines(entry, style)] for entry in entries if not entry.is_omission]
+    return [*paragraphs, [line for entry in entries if entry.is_omission for line in entry_lines(entry, style)]]
+
+
+def audit_markdown(audit: Audit, *, shows_all: bool = False) -> str:
+    """Return the audit of one cluster for a document or a pull request. It folds what the terminal folds."""
+    selection, parts = selection_of(audit, shows_all=shows_all), []
+    assumed = summary.assumed_sentences(audit, shows_all=shows_all)
+    for title, sentences in (("Judged", summary.judged_sentences(audit)), ("Assumed", assumed)):
+        parts += [f"### {title}", "\n".join(f"* {marked(text)}" for text in sentences)] if sentences else []
+    parts.append(marked(summary.cache_sentence(audit, selection)))
+    for title, is_omission in (("Findings", False), (NOT_JUDGED.capitalize(), True)):
+        if table := findings_table([entry for entry in selection.entries if entry.is_omission is is_omission]):
+            parts += [f"### {title}", table]
     for group in audit.groups[:GROUPS_SHOWN]:
-        lines += ["", *wrapped(_title(audit, group)), *wrapped(", ".join(group.settings), "  ")]
-        lines += _forecast_lines(group.judged.forecasts, WIDTH)
-    lines += ["", *(line for text in _foot(audit, hidden) for line in wrapped(text))]
-    return "\n".join(lines)
-
-
-def audit_markdown(audit: Audit) -> str:
-    """Return the audit of one cluster for a document or a pull request."""
-    parts = []
-    for title, sentences in _judged_and_assumed(audit).items():
-        parts += [f"### {title.capitalize()}", "\n".join(f"* {marked(text)}" for text in sentences)]
-    shown, hidden = limited(audit.findings)
-    for title, is_omission in (("findings", False), (NOT_JUDGED, True)):
-        if table := findings_table([finding for finding in shown if (_section(finding) == NOT_JUDGED) is is_omission]):
-            parts += [f"### {title.capitalize()}", table]
-    for group in audit.groups[:GROUPS_SHOWN]:
+        forecasts = [forecast for forecast in group.judged.forecasts if shows_all or is_harmful(forecast)]
         rows = [
             (one.event, marked(one.loss_text), SERVICE_TEXT[one.service], marked(", ".join(one.conditions)))
-            for one in group.judged.forecasts
+            for one in forecasts
         ]
         parts += [f"### {marked(_title(audit, group))}", marked(", ".join(group.settings))]
-        parts.append(render_markdown(("event", "possible loss", "service", "if"), rows))
-    return "\n\n".join(filter(None, [*parts, *map(marked, _foot(audit, hidden))]))
+        parts += [render_markdown(("event", "possible loss", "service", "if"), rows)] if rows else []
+        if harmless := len(group.judged.forecasts) - len(forecasts):
+            parts.append(f"No loss in {many(harmless, 'other event' if rows else 'event')}.")
+    foot = [*_further_groups(audit), *_foot(audit, selection)]
+    return "\n\n".join(filter(None, [*parts, *map(marked, foot)]))
 
 
 def opening_lines(audit: Audit, tried: TopicId | None, width: int) -> Iterator[str]:
-    """Yield the short form with which an assessment begins: the findings that are no mere facts, and the forecast."""
-    serious = [finding for finding in audit.findings if finding.severity is not Severity.FACT]
-    for finding in serious[:OPENING_FINDINGS]:
+    """Yield the short form with which an assessment begins: the findings that the audit does not fold, and the
+    forecast."""
+    selection = selection_of(audit)
+    errors_of_cache = [Entry((finding,)) for finding in selection.of_cache if finding.is_error]
+    entries = [entry for entry in (*selection.entries, *errors_of_cache) if entry.first.severity is not Severity.FACT]
+    for entry in entries[:OPENING_FINDINGS]:
+        finding = entry.first
         topics = f" in {places_text(finding.topics, 2)}" if finding.topics and audit.groups[1:] else ""
-        text = f"{finding.level} {finding.kind}{topics} ({finding.where}): {finding.sentence}"
+        text = f"{entry.level} {entry.ids}{topics} ({finding.where}): {finding.sentence}"
         yield from wrapped(text + (f" Fix: {finding.change}." if finding.is_error else ""), "", width)
-    if more := len(audit.findings) - len(serious[:OPENING_FINDINGS]):
-        yield f"`lab audit` shows {many(more, 'further finding')}."
+    if more := len(audit.findings) - sum(len(entry.findings) for entry in entries[:OPENING_FINDINGS]):
+        yield f"`lab audit --all` shows {many(more, 'further finding')}."
     yield from wrapped(topic_choice(audit, tried), "", width)
     if (group := audit.group_of(tried)) is not None:
         yield "Forecast (not measured):"
-        yield from _forecast_lines(group.judged.forecasts, width)
+        yield from harmful_outcome_lines(group.judged, width)
+        conditions = dict.fromkeys(value for forecast in group.judged.forecasts for value in forecast.conditions)
+        yield from wrapped(f"This assumes {', '.join(conditions)}.", "  ", width) if conditions else ()
 
 
 def topic_choice(audit: Audit, tried: TopicId | None) -> str:
@@ -107,123 +128,89 @@ def marked(text: str) -> str:
     return printable(text).translate(_MARKED)
 
 
-def _judged_and_assumed(audit: Audit) -> dict[str, list[str]]:
-    """Return the sentences of the first two parts of a result by their titles, without a part that has none."""
-    topics = len({topic.name for group in audit.groups for topic in group.topics})
-    judged = [*audit.overview, *([many(topics, audit.noun)] if topics else [])]
-    judged += [f"read: {places_text(audit.files, 8)}"] if audit.files else []
-    assumed = [*audit.conditions, *_guess_sentences(audit.guesses)]
-    return {title: texts for title, texts in (("judged", judged), ("assumed", assumed)) if texts}
+def findings_table(entries: Sequence[Entry]) -> str:
+    """Return entries as a Markdown table; nothing without any."""
+    rows = []
+    for entry in entries:
+        first, findings = entry.first, entry.findings
+        where = places_text(finding.where for finding in findings)
+        topics = places_text(topic for finding in findings for topic in finding.topics)
+        sentences = " ".join(dict.fromkeys(finding.sentence for finding in findings))
+        rows.append([*map(marked, (entry.level, entry.ids, where, topics, sentences, first.change, first.command))])
+    return render_markdown(("severity", "id", "where", "affects", "finding", "fix", "see it"), rows) if rows else ""
 
 
-def _guess_sentences(guesses: Mapping[Guess, str]) -> Iterator[str]:
-    """Yield what the lab has chosen for the files. The version has a sentence of its own among the conditions."""
-    if sizes := [f"the {what} ({guesses[what]})" for what in _OF_TOPOLOGY if what in guesses]:
-        yield f"The lab has guessed {listed(sizes)}."
-    if undescribed := [f"a {what}" for what in (Guess.TOPIC, Guess.CLIENT) if what in guesses]:
-        yield f"No file describes {listed(undescribed, 'or')}, so defaults are judged."
-    if Guess.ADMISSION in guesses:
-        yield "The nodes admit each other, unless a finding says otherwise."
+def _lines_of(sentences: Iterable[str]) -> list[str]:
+    return [line for sentence in sentences for line in wrapped(sentence)]
 
 
-def _section(finding: Finding) -> str:
-    return NOT_JUDGED if finding.counted is Counted.AS_OMISSION else SEVERITY_TEXT[finding.severity]
+def _cluster_lines(audits: Audits, *, shows_all: bool) -> Iterator[str]:
+    """Yield the command and the result of each cluster. Several caches beside the shown cluster share one line."""
+    worst = audits.worst
+    caches = [audit for audit in audits.clusters if audit is not worst and not shows_all and _is_judged_cache(audit)]
+    folded = {*map(id, caches)} if caches[1:] else set()
+    for audit in (audit for audit in audits.clusters if id(audit) not in folded):
+        yield printable(f"  {audit.command or audit.title}  # {_summary(audit)}")
+    if folded:
+        errors = _error_ids(finding for audit in caches for finding in audit.findings)
+        result = f"fail with {errors}" if errors else "have no error"
+        yield from wrapped(f"{len(caches)} caches, which {result}; --all lists them", "  ")
+
+
+def _is_judged_cache(audit: Audit) -> bool:
+    return not any(finding.is_undecided for finding in audit.findings) and bool(cache_sign(audit))
+
+
+def _error_ids(findings: Iterable[Finding]) -> str:
+    return ", ".join(
+        dict.fromkeys(finding.kind for finding in findings if finding.is_error and not finding.is_accepted)
+    )
 
 
 def _summary(audit: Audit) -> str:
     """Return the result of one of several clusters in a few words, with the ids of its errors."""
-    counting = [finding for finding in audit.findings if not finding.is_accepted]
-    errors = dict.fromkeys(finding.kind for finding in counting if finding.is_error)
-    parts = [f"fails with {', '.join(errors)}"] if errors else []
+    parts = [f"fails with {errors}"] if (errors := _error_ids(audit.findings)) else []
     if audit.configuration is None and audit.omissions:  # the last one says why it was refused
         parts.append(f"{NOT_JUDGED}: {textwrap.shorten(audit.omissions[-1].what, REASON_WIDTH, placeholder=' …')}")
     else:
-        parts = parts or ["no error"]
-        parts += ["not all was judged"] if any(finding.is_undecided for finding in counting) else []
+        parts = [*(["a cache"] if cache_sign(audit) else []), *(parts or ["no error"])]
+        is_undecided = any(finding.is_undecided and not finding.is_accepted for finding in audit.findings)
+        parts += ["not all was judged"] if is_undecided else []
     if not audit.decides:
         parts.append("counts only with this command" if audit.command else "does not count")
     return "; ".join(parts)
 
 
-def _foot(audit: Audit, hidden: Sequence[str]) -> Iterator[str]:
-    yield from hidden
+def _short_forecast(audit: Audit) -> Iterator[list[str]]:
+    """Yield the harmful events of the worst group. A cache has no messages to forecast."""
+    if not audit.groups or cache_sign(audit):
+        return
+    worst, *others = audit.groups
+    count = many(sum(len(group.topics) for group in others), f"other {audit.noun}")
+    rest = f"This is the worst; --all also forecasts {count}." if others else ""
+    yield [*wrapped(f"{_title(audit, worst)}:"), *harmful_outcome_lines(worst.judged), *wrapped(rest, "  ")]
+
+
+def _full_forecasts(audit: Audit) -> Iterator[list[str]]:
+    for group in audit.groups[:GROUPS_SHOWN]:
+        settings = wrapped(", ".join(group.settings), "  ")
+        yield [*wrapped(f"{_title(audit, group)}:"), *settings, *all_outcome_lines(group.judged.forecasts)]
+    yield _lines_of(_further_groups(audit))
+
+
+def _further_groups(audit: Audit) -> Iterator[str]:
     if more := audit.groups[GROUPS_SHOWN:]:
         yield f"{many(len(more), 'further group')}, none of them worse: --json lists all, and --topic shows one."
+
+
+def _foot(audit: Audit, selection: Selection) -> Iterator[str]:
+    yield from summary.hidden_sentences(selection)
     yield from (f"note: {note}" for note in audit.notes)
-    if not audit.omissions:
-        yield f"{NOT_JUDGED}: nothing that the lab has recognized"
-    levels = Counter(finding.level for finding in audit.findings if not finding.is_accepted)
-    counts = ", ".join(many(levels[level], level) for level in ("error", "warning", "note"))
-    if audit.exit_code is ExitCode.INVALID:
-        yield f"{counts}. --accept ID excuses a finding."
-    elif audit.exit_code is ExitCode.UNKNOWN:
-        yield f"{counts}. What was not judged may lose messages; --accept ID excuses it."
-    elif any(finding.severity <= Severity.DOUBT for finding in audit.findings):
-        yield f"{counts}."
-    else:
-        yield f"{counts}: no single point of failure was found in what was judged."
-
-
-def limited(findings: Sequence[Finding]) -> tuple[list[Finding], list[str]]:
-    """Return the findings to show, and sentences about the others."""
-    counts: Counter[str] = Counter()
-    shown = []
-    for finding in (finding for finding in findings if not finding.is_accepted):
-        counts[finding.kind] += 1
-        if counts[finding.kind] <= SHOWN_OF_A_RULE:
-            shown.append(finding)
-    more = {kind: count - SHOWN_OF_A_RULE for kind, count in counts.items() if count > SHOWN_OF_A_RULE}
-    hidden = [f"{count:,} more of {kind}: --json lists all." for kind, count in more.items()]
-    if accepted := dict.fromkeys(finding.kind for finding in findings if finding.is_accepted):
-        hidden.append(f"accepted: {', '.join(accepted)}")
-    return shown, hidden
-
-
-def finding_lines(finding: Finding, noun: str) -> Iterator[str]:
-    """Yield one finding for a terminal. ``noun`` is what its system calls a topic."""
-    yield printable(f"  {finding.level} [{finding.kind}] {finding.where}")
-    yield from wrapped(finding.sentence, "    ", hanging=0)
-    if finding.topics:
-        yield from wrapped(f"{noun}: {places_text(finding.topics)}", "    ")
-    if finding.severity is not Severity.FACT:
-        yield from wrapped(f"fix: {finding.change}", "    ")
-    if finding.command:
-        yield printable(f"    {'next' if _section(finding) == NOT_JUDGED else 'see it'}: {finding.command}")
-
-
-def findings_table(findings: Sequence[Finding]) -> str:
-    """Return findings as a Markdown table; nothing without any."""
-    rows = [
-        [*map(marked, (one.level, one.kind, one.where, places_text(one.topics), one.sentence, one.change, one.command))]
-        for one in findings
-    ]
-    return render_markdown(("severity", "id", "where", "affects", "finding", "fix", "see it"), rows) if rows else ""
+    yield summary.verdict(audit, selection)
 
 
 def _title(audit: Audit, group: Group) -> str:
     if not group.topics:
         return "Forecast (not measured)"
-    return f"Forecast (not measured) for {many(len(group.topics), audit.noun)}: {group.names}"
-
-
-def _forecast_lines(forecasts: Sequence[Forecast], width: int) -> Iterator[str]:
-    """Yield each outcome with its events, the worst first."""
-    alike: dict[str, list[str]] = {}
-    for one in sorted(forecasts, key=lambda one: (-one.loss, -one.service)):
-        alike.setdefault(f"{one.loss_text}, service {SERVICE_TEXT[one.service]}", []).append(one.event)
-    for outcome, events in alike.items():
-        yield from wrapped(f"{outcome}: {', '.join(events)}", "  - ", width, hanging=0)
-    if conditions := dict.fromkeys(condition for one in forecasts for condition in one.conditions):
-        yield from wrapped(f"This assumes {', '.join(conditions)}.", "  ", width)
-
-
-def wrapped(text: str, indent: str = "", width: int = WIDTH, hanging: int = 2) -> list[str]:
-    """Return a text as printable lines."""
-    return textwrap.wrap(
-        printable(text),
-        width,
-        initial_indent=indent,
-        subsequent_indent=" " * (len(indent) + hanging),
-        break_long_words=False,
-        break_on_hyphens=False,
-    )
+    count = f"{many(len(group.topics), audit.noun)} ({group.names})"
+    return f"Forecast (not measured) for {count if group.topics[1:] else f'the {audit.noun} {group.names}'}"

@@ -191,4 +191,5 @@ def _merged(equal: Sequence[Finding]) -> Finding:
     affected = frozenset(name for one in equal for name in one.extent.affected)
     extent = Extent(affected, equal[0].extent.spared - affected)
     place = places_text(one.where for one in equal)
-    return replace(equal[0], place=place, topics=topics, fixes=tuple(fixes), extent=extent)
+    places = tuple(dict.fromkeys(place for one in equal for place in one.places))
+    return replace(equal[0], place=place, places=places, topics=topics, fixes=tuple(fixes), extent=extent)

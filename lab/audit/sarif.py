@@ -18,7 +18,9 @@ _NO_LINKS: Final = str.maketrans({"[": "\\[", "]": "\\]", "\\": "\\\\", "{": "{{
 
 def sarif_of(findings: Sequence[Finding], fallback: Path | None) -> dict[str, Any]:
     """Return the log of one audit. Paths are relative to the current folder where they are below it. A finding without
-    a file gets ``fallback``, since GitHub refuses one without a location."""
+    a file gets ``fallback``, since GitHub refuses one without a location. Accepted findings are left out, since GitHub
+    opens an alert even for a suppressed result."""
+    findings = [finding for finding in findings if not finding.is_accepted]
     known, first = rules_by_id(), {finding.kind: finding for finding in reversed(findings)}
     rules = [_described(finding, known[finding.rule]) for _, finding in sorted(first.items())]
     tool = {"driver": {"name": "brokerlab", "version": VERSION, "rules": rules}}
@@ -52,8 +54,6 @@ def _result(finding: Finding, fallback: Path | None) -> dict[str, Any]:
     if path is not None:
         place = {"artifactLocation": {"uri": _uri(path)}, "region": {"startLine": line or 1}}
         result["locations"] = [{"physicalLocation": place}]
-    if finding.is_accepted:
-        result["suppressions"] = [{"kind": "external", "justification": "--accept"}]
     return result
 
 

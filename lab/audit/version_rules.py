@@ -10,7 +10,7 @@ from lab.audit.case import at_places, at_setting
 from lab.events.added_defects import with_caveat
 from lab.events.exposures import Exposure, exposures_of
 from lab.events.subject import Subject
-from lab.findings.finding import Counted, Finding, Severity
+from lab.findings.finding import Basis, Counted, Finding, Severity
 from lab.findings.rule import Match, Rule
 from lab.systems.interface.known_losses import Promise
 from lab.systems.registry import product_of
@@ -33,6 +33,7 @@ _PROMISES: Final = {
     severity=BREAKS_PROMISE,
     milder="a note if it breaks no promise of these settings, and all versions may have it",
     change=_NO_REMEDY,
+    is_general=True,
     counted=Counted.IF_VERSION_CHANGED,
 )
 def known_defect(subject: Subject) -> Iterator[Match]:
@@ -43,6 +44,8 @@ def known_defect(subject: Subject) -> Iterator[Match]:
         yield replace(
             placed,
             suffix=name,
+            places=placed.places if version else (),
+            basis=Basis.STATED if exposure.remedies else Basis.VENDOR_DEFAULT,  # else no owner can avoid it
             severity=_severity(exposure),
             cost=loss.what.rstrip("."),
             change=_change(subject, exposure),

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     "--zones", metavar="N|ZONE,…", help="The number of availability zones, or the zone of each broker: a,a,b."
 )
 @click.option("--topic", metavar="NAME", help="Only this topic, stream or queue.")
+@click.option("--all", "shows_all", is_flag=True, help="Fold nothing: also show defaults, notes and all events.")
 @click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 @click.option("--markdown", "as_markdown", is_flag=True, help="Print the result as Markdown.")
 @click.option("--sarif", type=click.Path(path_type=Path), metavar="FILE", help="Also write the findings as SARIF.")
@@ -85,10 +86,10 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
         )
         findings, code = [*comparison.regressions, *comparison.not_compared], comparison.exit_code
         further |= comparison.to_json()
-        text = baseline_text(comparison, audits, as_markdown=as_markdown)
+        text = baseline_text(comparison, audits, source, as_markdown=as_markdown, shows_all=asked["shows_all"])
     else:
         findings, code = audits.findings, _exit_code(result, rows)
-        text = audits_text(audits, as_markdown=as_markdown)
+        text = audits_text(audits, source, as_markdown=as_markdown, shows_all=asked["shows_all"])
     if rows:
         from lab.audit.proof.rendering import proof_text
 

@@ -1,9 +1,10 @@
 """One topic of a user's cluster: its settings with their places, and its claims. No server is needed."""
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -29,10 +30,12 @@ from lab.settings.resolved import Resolved
 from lab.settings.sentences import EMPTY, shown_text
 from lab.systems.interface.modes import mode_named
 from lab.systems.reading.configuration import Configuration
-from lab.systems.reading.editing import Changing
+from lab.systems.reading.editing import Changing, Editing, Spelling
 from lab.systems.reading.inventory import Client, Holder, Location, TopicId, Unbuilt
 from lab.systems.reading.unwrapping import Form
 from lab.systems.registry import product_of
+
+_VARIABLE: Final = re.compile(r"[A-Z][A-Z0-9]*_[A-Z0-9_]+")
 
 
 @dataclass(frozen=True)
@@ -186,12 +189,33 @@ class Subject:
         return tuple(Fix(key, value, self.locations(key), self._typed(key, value)) for key, value in settings.items())
 
     def _typed(self, setting: str, value: str) -> str:
-        """Return a setting as native files take it; nothing for other files, and for a setting of one role."""
-        editing = product_of(self.shape).editing()
-        if editing is None or self.configuration.form is not Form.NATIVE or role_and_key(setting)[0]:
+        """Return a setting as the user's files take it; nothing for a dump, and for a setting of one role."""
+        editing, form = product_of(self.shape).editing(), self.configuration.form
+        if editing is None or form in (None, Form.DUMP) or role_and_key(setting)[0]:
             return ""
-        typed = editing.as_typed(Changing(self.name_of(setting), value, None, self.values))
+        change = Changing(self.name_of(setting), value, None, self.values)
+        typed = editing.as_typed(change)
+        if form is not Form.NATIVE:
+            typed = self._in_deployment(editing, change) or typed
         return f"{typed.line} in {typed.within}" if typed.within else typed.line
+
+    def _in_deployment(self, editing: Editing, change: Changing) -> Spelling | None:
+        """Return a setting as an operator's resource or a container takes it, if that is not as in a native file."""
+        terms = next((nodes.operator_terms for nodes in self.configuration.deployment.with_role()), None)
+        if change.scope is Scope.TOPIC and terms:
+            for member in editing.members(terms.topic_kind, change) if terms.topic_kind else ():
+                *outer, key = member.path
+                return Spelling(f"{key}: {member.text}", f"the {terms.topic_kind}'s {'.'.join(outer)}")
+        if change.scope is not Scope.SERVER or editing.spelling(change):
+            return None
+        if terms and terms.settings:
+            return Spelling(f"{change.key}{terms.separator or editing.separator}{change.value}", terms.settings)
+        own = [place.key for place in self.locations(change.name) if place.line]
+        keys = own or [place.key for places in self.origins.values() for place in places if place.line]
+        if variables := [key for key in keys if _VARIABLE.fullmatch(key)]:
+            name = variables[0] if own else editing.variable(change.key, variables)
+            return Spelling(f"{name}={change.value}") if name else None
+        return None
 
     def needs_of_clients(self, remedy: Remedy) -> str:
         """Return what the application must change if a remedy has another mode, as a clause."""

@@ -8,6 +8,10 @@ from typing import Any, Final
 
 from lab.findings.forecast import Failure, Service
 from lab.settings.deployment import BROKER
+from lab.settings.formats.text_files import Place
+
+ONE_HOST_CAUSE: Final = "one host"
+"""The `Finding.cause` of nodes that are known to share a host, whatever their roles and rules."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +31,7 @@ class Where:
     file: str = ""
     line: int = 0
     is_unset: bool = False  # the problem is that a setting or a broker is missing, which an unread file may disprove
+    parts: tuple["Where", ...] = ()  # if it stands for several places
 
     def __str__(self) -> str:
         return self.text
@@ -131,6 +136,12 @@ class Finding:
     basis: Basis = Basis.STATED
     extent: Extent = Extent()  # empty if it is about the cluster as a whole
     location: Location | None = None  # the first of its places
+    places: tuple[Place, ...] = ()  # for the screen, which quotes their lines
+    about: str = ""  # as of its rule
+    cause: str = ""  # findings with the same one have one entry on the screen
+    is_general: bool = False  # every cluster that keeps the vendor's defaults has it
+    marks_key: bool = False  # the screen marks the whole setting in its line, and not only the value
+    effects: tuple[str, ...] = ()  # the parts of `cost`, if it has several
     fixes: tuple[Fix, ...] = ()  # the part of `change` that settings can make
     event: str = ""  # of an assessment, which shows the harm with the user's own settings
     command: str = ""  # shows the harm on real servers
@@ -212,4 +223,5 @@ def joined_places(places: Iterable[Where]) -> Where:
     """Return one or more places as one, which lies in the first file and `is_unset` if any of them is."""
     distinct = [*dict.fromkeys(places)]
     text = ", ".join(dict.fromkeys(map(str, distinct)))
-    return replace(distinct[0], text=text, is_unset=any(place.is_unset for place in distinct))
+    parts = tuple(part for place in distinct for part in place.parts or [place])
+    return replace(distinct[0], text=text, is_unset=any(place.is_unset for place in distinct), parts=parts)

@@ -10,6 +10,7 @@ from typing import Any, Generic, TypeVar
 from lab.findings.finding import Basis, Counted, Extent, Finding, Fix, Location, Severity, Where, level_of
 from lab.findings.forecast import Failure, Service
 from lab.settings.deployment import BROKER
+from lab.settings.formats.text_files import Place
 
 T = TypeVar("T")
 Check = Callable[[T], Iterable["Match"]]
@@ -23,6 +24,8 @@ class Match:
     place: Where | str
     _: KW_ONLY
     location: Location | None = None  # if `place` does not tell it
+    places: tuple[Place, ...] = ()  # likewise
+    cause: str = ""
     severity: Severity | None = None
     basis: Basis = Basis.STATED
     cost: str = ""
@@ -56,6 +59,9 @@ class Rule(Generic[T]):
     source: str = ""  # in the vendor's documentation or code
     about: str = ""  # for a rule of all systems: the key of its source in `Outlook.sources`
     replaces: str = ""  # the id of the common rule that would report the same problem
+    cause: str = ""  # for a match that names none: findings with the same one have one entry on the screen
+    is_general: bool = False  # a match that rests on a vendor's default says nothing about one cluster, and is folded
+    marks_key: bool = False  # as of a `Finding`
     counted: Counted = Counted.IF_NEW
     harmed_by: tuple[frozenset[Failure], ...] = ()  # for its matches that lose messages
     is_always_error: bool = False  # also for a severity that is a warning otherwise
@@ -95,6 +101,11 @@ class Rule(Generic[T]):
             basis=match.basis,
             extent=match.extent,
             location=location,
+            places=match.places or _places_of(match.place, paths or {}),
+            about=self.about,
+            marks_key=self.marks_key,
+            cause=match.cause or self.cause,
+            is_general=self.is_general and match.basis is Basis.VENDOR_DEFAULT,
             fixes=match.fixes,
             event=match.event,
             command=match.command,
@@ -115,6 +126,16 @@ class Rule(Generic[T]):
     def is_error(self, severity: Severity) -> bool:
         """Return whether a finding of this rule with this severity fails the audit."""
         return self.is_always_error or severity <= Severity.OUTAGE
+
+
+def _places_of(place: Where | str, paths: Mapping[str, Path]) -> tuple[Place, ...]:
+    """Return the parts of a place that lie in the user's files. One without a line is named by its whole text."""
+    parts = (place.parts or (place,)) if isinstance(place, Where) else ()
+    return tuple(
+        Place(part.file if part.line else part.text, paths[part.file], part.line)
+        for part in parts
+        if part.file in paths
+    )
 
 
 def rules_in(package: str) -> tuple[Rule[Any], ...]:

@@ -18,6 +18,7 @@ class MistakeKind(StrEnum):
     READ_ONLY_FILE = "read-only-file"
     FORCED_BOOT = "forced-boot"
     DELAYED_EXCHANGE = "delayed-exchange"
+    TOO_FEW_NODES = "too-few-nodes"
 
 
 class Damage(Enum):
@@ -25,6 +26,7 @@ class Damage(Enum):
 
     NO_CLUSTER = auto()  # too few nodes join for one of them to fail
     FEWER_NODES = auto()  # some nodes are of no use, and enough others remain
+    MISSING_REPLICAS = auto()  # a topic asks for more replicas than there are nodes
     NO_FAILOVER = auto()
     NO_RETURN = auto()  # a replaced leader cannot follow the new one
     ONE_STORE = auto()

@@ -98,6 +98,29 @@ class ReplicaList(NamedTuple):
     place: Place
 
 
+class OperatorTerms(NamedTuple):
+    """Where the resource of an operator takes what a fix asks for, as phrases."""
+
+    volume: str  # what gives the nodes a persistent volume
+    pod: str  # the member that takes affinities and spread constraints
+    settings: str = ""  # the member that takes the servers' settings
+    separator: str = ""  # between key and value there, unless it is that of the native file
+    topic_kind: str = ""  # of the resources that describe topics
+
+
+class Volumes(NamedTuple):
+    """The folders of a container whose store lies in no durable volume."""
+
+    store: str
+    mounts: tuple[Fact[str], ...] = ()  # the targets of its durable volumes
+
+    @property
+    def phrase(self) -> str:
+        """Both kinds of paths, as the end of a clause."""
+        targets = " and ".join(mount.value for mount in self.mounts[:2])
+        return f"it writes to {self.store}" + (f", and its volume is at {targets}" if targets else "")
+
+
 @dataclass(frozen=True, slots=True)
 class NodeSet:
     """Nodes that are deployed alike, such as the pods of a StatefulSet. Each of them has all of the ``roles``, so
@@ -129,6 +152,10 @@ class NodeSet:
     claims: tuple[Fact[Claim], ...] | None = None
     scaling_deletes: Fact[bool] | None = None  # the claims of the pods that it removes
     budget: Fact[DisruptionBudget] | None = None
+    operator_terms: OperatorTerms | None = None
+    profiles: tuple[str, ...] | None = None  # of Compose
+    missed_volumes: Volumes | None = None
+    idle_selectors: tuple[Fact[str], ...] | None = None  # of spread constraints, each with the pods' own label
 
     @property
     def waits_for_each_pod(self) -> bool:

@@ -28,7 +28,8 @@ def apply_storage(reading: Reading) -> None:
         if emptied and size:
             count = _share(size, [nodes for nodes, _ in emptied], sets)
             cluster.setdefault("ephemeral", {})[role] = count
-            reading.conditions.append(_sentence(role, *emptied[0], count=count if count < size else 0))
+            if reading.builds:  # an audit has a finding instead
+                reading.conditions.append(_sentence(role, *emptied[0], count=count if count < size else 0))
 
 
 def _is_emptied(nodes: NodeSet, storage: Fact[Storage]) -> bool:

@@ -24,7 +24,8 @@ _OF_NODES: Final = (Counted.IF_NEW, Counted.IF_NEW_WITH_REPLICAS, Counted.BY_MEA
 def differences(new: Audit, old: Audit, now: Judged, before: Judged) -> Iterator[Finding]:
     """Yield what counts of the differences between two versions of a topic, which belong to these audits."""
     if lesser := _lesser(now, before):
-        causes = _causes(new, old, now, before, lesser)
+        lacks_nodes = now.subject.unbuilt.lacks_nodes
+        causes = {} if lacks_nodes else _causes(new, old, now, before, lesser)  # the lab has lowered their values
         yield from (_of_setting(setting, now, before, titles) for setting, titles in causes.items())
         if rest := [title for title in lesser if not any(title in titles for titles in causes.values())]:
             yield _of_nodes(now, before, rest)
@@ -191,7 +192,7 @@ def _of_nodes(now: Judged, before: Judged, titles: Sequence[str]) -> Finding:
     causes = (finding for finding in now.findings if finding.ids & kinds and finding.problem not in known)
     if cause := next(causes, None):
         found = _regression(cause.problem, cause.where, cause.change, now, before, titles)
-        return replace(found, location=cause.location)
+        return replace(found, location=cause.location, places=cause.places)
     where, location = now.subject.place_of("")
     problem = "the nodes or the version have changed"
     zones = {zone.place.name for zone in now.subject.configuration.inventory.zones}
@@ -204,7 +205,8 @@ def _regression(problem: str, where: str, change: str, now: Judged, before: Judg
     alike: dict[tuple[str, str], list[str]] = {}
     for title in titles:
         alike.setdefault((now.measures[title].text, before.measures[title].text), []).append(title)
-    cost = "; ".join(f"{', '.join(same)}: {text} (was {former})" for (text, former), same in alike.items())
     is_outage = all(now.measures[title].kind.startswith(("fragile-", "manual-", "disruption-")) for title in titles)
     severity = Severity.OUTAGE if is_outage else Severity.LOSS
-    return PROMISES_LESS.finding(Match(problem, where, severity=severity, cost=cost, change=change))
+    effects = tuple(f"{', '.join(same)}: was {former}, now {text}" for (text, former), same in alike.items())
+    finding = PROMISES_LESS.finding(Match(problem, where, severity=severity, cost="; ".join(effects), change=change))
+    return replace(finding, effects=effects)

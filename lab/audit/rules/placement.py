@@ -8,7 +8,8 @@ from dataclasses import replace
 import msgspec
 
 from checkers.outlook import Purpose, Quorum
-from lab.audit.case import Case, at_places
+from lab.audit.case import Case, at_fact, at_places
+from lab.audit.deployment_fixes import to_separate, to_spread
 from lab.events.placement import (
     HOST,
     USUAL_ZONES,
@@ -24,7 +25,7 @@ from lab.events.placement import (
     replica_zones,
 )
 from lab.events.subject import Subject
-from lab.findings.finding import Counted, Severity
+from lab.findings.finding import ONE_HOST_CAUSE, Counted, Severity
 from lab.findings.forecast import WITH_DISK, Failure
 from lab.findings.rule import Match, Rule
 from lab.findings.setup_mistakes import MistakeKind
@@ -36,9 +37,10 @@ from lab.settings.deployment import BROKER, DisruptionBudget, Fact, NodeSet, Rea
     finds="too many nodes on one host",
     severity=Severity.LOSS,
     milder="a warning if the scheduler decides",
-    cost="they fail together with it",
-    change="put each on its own host, as a required anti-affinity does",
+    cost="when that host fails, they all stop at once, and their copies may be lost with it",
+    change="put each on its own host",
     about="placement",
+    cause=ONE_HOST_CAUSE,
     counted=Counted.IF_NEW_WITH_REPLICAS,
     harmed_by=WITH_DISK,
 )
@@ -47,7 +49,7 @@ def shared_host(case: Case) -> Iterator[Match]:
     for quorum in _placed_quorums(subject):
         matches = [*_shared_addresses(subject, quorum), *_shared_pins(subject, quorum), *_few_hosts(subject, quorum)]
         for nodes in subject.configuration.deployment.with_role(quorum.role):
-            matches += _not_kept_apart(quorum, nodes, "host", nodes.hosts)
+            matches += _not_kept_apart(subject, quorum, nodes, HOST)
         worst = Severity.LOSS if quorum.role == BROKER else Severity.OUTAGE  # a host may be lost with its disks
         yield from (replace(match, role=quorum.role, severity=match.severity or worst) for match in matches)
 
@@ -57,9 +59,11 @@ def shared_host(case: Case) -> Iterator[Match]:
     finds="too many nodes in one availability zone",
     severity=Severity.OUTAGE,
     milder="a warning if the scheduler decides",
-    cost="they fail together with it",
+    cost="when that zone fails, they all stop at once",
     change="spread the nodes over three zones",
     about="placement",
+    cause="one zone",
+    is_general=True,
     counted=Counted.IF_NEW_WITH_REPLICAS,
 )
 def shared_zone(case: Case) -> Iterator[Match]:
@@ -68,9 +72,24 @@ def shared_zone(case: Case) -> Iterator[Match]:
         matches: list[Match] = []
         for nodes in () if subject.configuration.zones else subject.configuration.deployment.with_role(quorum.role):
             if nodes.hosts is None or nodes.hosts.value is not Spread.TOGETHER:  # that says more
-                matches += _not_kept_apart(quorum, nodes, "zone", nodes.zones)
+                matches += _not_kept_apart(subject, quorum, nodes, ZONE)
         matches += [*_crowded_zones(subject, quorum)] or _few_zones(subject, quorum)
         yield from (replace(match, role=quorum.role) for match in matches)
+
+
+@Rule[Case](
+    id="idle-selector",
+    finds="a spread constraint whose selector matches none of its own pods",
+    severity=Severity.RISK,
+    cost="the constraint does not keep the nodes apart",
+    about="placement",
+    counted=Counted.NEVER,
+)
+def idle_selector(case: Case) -> Iterator[Match]:
+    for nodes in case.subject.configuration.deployment.nodes:
+        for label in nodes.idle_selectors or ():
+            match = at_places(f"a spread constraint of {nodes.name} selects none of its pods", [label.place])
+            yield replace(match, change=f"select their label, {label.value}")
 
 
 @Rule[Case](
@@ -135,16 +154,20 @@ def _placed_quorums(subject: Subject) -> Iterator[Quorum]:
             yield msgspec.structs.replace(quorum, noun=BROKER, members=brokers, needed=brokers // 2 + 1)
 
 
-def _not_kept_apart(quorum: Quorum, nodes: NodeSet, domain: str, spread: Fact[Spread] | None) -> Iterator[Match]:
+def _not_kept_apart(subject: Subject, quorum: Quorum, nodes: NodeSet, domain: str) -> Iterator[Match]:
+    spread = nodes.hosts if domain == HOST else nodes.zones
     if spread is None or spread.value is Spread.REQUIRED:
         return
     if spread.value is Spread.TOGETHER:
-        yield at_places(f"all {quorum.noun}s share one {domain}", [spread.place])
-    else:
-        of_set = "" if nodes.count and nodes.count.value == 1 else f" of {nodes.name}"  # single pods share one finding
-        problem = f"the scheduler may put several {quorum.noun}s{of_set} into one {domain}"
-        change = "spread them over three zones, by a required anti-affinity or with minDomains: 3" * (domain == ZONE)
-        yield replace(at_places(problem, [spread.place]), severity=Severity.RISK, change=change)
+        change = to_separate(nodes, subject.configuration.form, domain)
+        yield replace(at_places(f"all {quorum.noun}s share one {domain}", [spread.place]), change=change)
+        return
+    of_set = "" if nodes.count and nodes.count.value == 1 else f" of {nodes.name}"  # single pods share one finding
+    problem = f"the scheduler may put several {quorum.noun}s{of_set} into one {domain}"
+    if spread.value is Spread.PREFERRED and not spread.default_of:
+        problem += ", since keeping them apart is only preferred"
+    change = to_spread(nodes, spread, domain)
+    yield replace(at_fact(problem, spread), severity=Severity.RISK, change=change, cause="scheduler")
 
 
 def _most_on_one_host(subject: Subject, quorum: Quorum) -> int:

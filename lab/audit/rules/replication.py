@@ -6,15 +6,19 @@ from typing import Final
 
 from checkers.outlook import Purpose
 from checkers.remedy import REPLICAS, Remedy
-from checkers.text.formatting import listed
 from lab.audit.case import Case, as_assumed, at_setting
+from lab.errors import PlanError
 from lab.events.subject import Subject
-from lab.findings.finding import Counted, Severity
+from lab.findings.finding import Basis, Counted, Severity
 from lab.findings.forecast import WITH_DISK, Failure, Forecast, Loss
 from lab.findings.rule import Match, Rule
+from lab.settings.declared import Scope
 from lab.settings.deployment import BROKER
+from lab.systems.reading.inventory import Guess
 
 THREE_NODES: Final = "run at least three nodes, with a replica on each"
+ONE_COPY: Final = "one copy"
+"""The cause of `single_copy`, and of an `unsynced` that only one copy makes an error."""
 
 
 @Rule[Case](
@@ -35,7 +39,9 @@ def single_copy(case: Case) -> Iterator[Match]:
         setting = next(of_quorums, next(iter(change.settings), ""))
         setting = setting if remedy and REPLICAS not in change.topology else ""
         match = _at_cause(subject, "each message is on one node only", setting, remedy or _to_copy(subject))
-        yield replace(match, event=with_lost_disk[0].event)
+        if setting and not match.condition and Guess.TOPIC in subject.configuration.inventory.guesses:
+            match = replace(match, condition=f"unless a {subject.configuration.inventory.noun} asks for more replicas")
+        yield replace(match, event=with_lost_disk[0].event, cause=ONE_COPY)
     for quorum in claims.quorums if claims.replicas > 1 and case.forecasts else ():
         if quorum.has_metadata and quorum.members == 1 and quorum.role == BROKER:
             problem = f"one broker is the only {quorum.noun}, and so has the only valid copy of the metadata"
@@ -68,6 +74,7 @@ def failover_loses(case: Case) -> Iterator[Match]:
     cost="if the followers fall behind and the leader is then lost, so are these messages",
     change="alert when a follower falls behind",
     about="replication",
+    cause="lone leader",
     counted=Counted.BY_MEASURE,
 )
 def lone_leader(case: Case) -> Iterator[Match]:
@@ -86,6 +93,7 @@ def lone_leader(case: Case) -> Iterator[Match]:
     cost="a power cut of all replicas may lose {amount}",
     change="give the replicas separate power supplies or zones",
     about="sync",
+    is_general=True,
     counted=Counted.BY_MEASURE,
 )
 def unsynced(case: Case) -> Iterator[Match]:
@@ -99,7 +107,12 @@ def unsynced(case: Case) -> Iterator[Match]:
         match = at_setting(subject, "messages are acknowledged before their fsync", setting, remedy)
         if claims.replicas > 1:
             change = f"separate power supplies or zones; or {match.change}, which slows sends" if remedy else ""
-            match = replace(match, severity=Severity.RISK, change=change)
+            basis = Basis.VENDOR_DEFAULT if _syncs_no_later_than_default(subject, setting) else match.basis
+            match = replace(match, severity=Severity.RISK, change=change, basis=basis)
+        else:
+            cost = f"a power cut of that one node may lose {forecast.extent}"
+            change = match.change or "add replicas with separate power supplies"
+            match = replace(match, cost=cost, change=change, cause="" if match.basis is Basis.STATED else ONE_COPY)
         yield replace(as_assumed(match, subject, setting), amount=forecast.extent, event=forecast.event)
 
 
@@ -118,9 +131,20 @@ def early_acknowledgement(case: Case) -> Iterator[Match]:
     for forecast in _losing(case, Failure.CONSUMER_DOWN)[:1]:
         remedy = subject.claims.to_acknowledge_late.settings
         setting = next(iter(remedy), "")
-        problem = f"a message counts as consumed before it is handled ({subject.shown(setting)})"
-        match = as_assumed(at_setting(subject, problem, setting, remedy), subject, setting)
+        match = _at_cause(subject, "a message counts as consumed before it is handled", setting, remedy)
         yield replace(match, event=forecast.event, severity=Severity.RISK if subject.is_assumed(setting) else None)
+
+
+def _syncs_no_later_than_default(subject: Subject, setting: str) -> bool:
+    """Return whether the servers state a value for their fsync that is at least as safe as the vendor's default."""
+    if not setting or subject.given_value(setting) is None:
+        return False
+    try:
+        own, default = subject.claims.outlook.unsynced, subject.with_values([], [setting]).claims.outlook.unsynced
+    except PlanError:
+        return False
+    is_of_servers = subject.values.declared.scope_of(setting) is Scope.SERVER
+    return is_of_servers and own is not None and default is not None and own.seconds <= default.seconds
 
 
 def _losing(case: Case, *failures: Failure) -> list[Forecast]:
@@ -150,7 +174,7 @@ def _at_first_setting(subject: Subject, problem: str, remedy: Mapping[str, str])
 
 
 def _at_cause(subject: Subject, problem: str, setting: str, remedy: Mapping[str, str]) -> Match:
-    problem += f" ({subject.shown(setting)})" if setting else ""
+    problem += f" ({subject.shown(setting)})" if setting and not subject.is_assumed(setting) else ""
     return as_assumed(at_setting(subject, problem, setting, remedy), subject, setting)
 
 
@@ -160,7 +184,7 @@ def _bounded_at_best(subject: Subject, problem: str) -> Match:
     remedy = outlook.to_bound.changes
     setting = outlook.alone.setting if outlook.alone else next(iter(outlook.to_bound.settings), "")
     match = at_setting(subject, problem, setting, remedy)
-    to_copy = listed(Remedy.from_table(_to_copy(subject)).phrases()).replace("`", "")
+    to_copy = at_setting(subject, problem, remedy=_to_copy(subject)).change
     effects = [f"{to_copy} only reduces the risk"] if to_copy else []
     effects += [f"on the servers alone, {match.change} bounds the loss"] if remedy else []
     return replace(match, change="; ".join([*effects, "no setting rules it out"])) if effects else match

@@ -8,7 +8,7 @@ from checkers.text.formatting import many
 from lab.audit.case import Case, at_setting
 from lab.audit.rules.replication import THREE_NODES
 from lab.events.added_defects import with_caveat
-from lab.findings.finding import Counted, Severity
+from lab.findings.finding import Basis, Counted, Severity
 from lab.findings.forecast import Failure, Forecast, Service
 from lab.findings.rule import Match, Rule
 
@@ -33,7 +33,7 @@ def fragile_quorum(case: Case) -> Iterator[Match]:
     id="fragile-failover",
     finds="elections need every voter",
     severity=Severity.OUTAGE,
-    cost="while one of them is away, a failed leader is not replaced",
+    cost="while {amount} is away, a failed leader is not replaced",
     change="run three, on separate hosts",
     about="quorum",
     counted=Counted.BY_MEASURE,
@@ -78,6 +78,7 @@ def fragile_transaction_state(case: Case) -> Iterator[Match]:
     cost="sends stop until an operator promotes a follower",
     change="set up an automatic failover",
     about="quorum",
+    is_general=True,
     counted=Counted.BY_MEASURE,
 )
 def manual_failover(case: Case) -> Iterator[Match]:
@@ -89,7 +90,7 @@ def manual_failover(case: Case) -> Iterator[Match]:
     if forecast.service is Service.DEGRADED:
         cost = "its group takes no sends meanwhile, so producers must retry at another, and ordered sends stop"
         change = "move to a mode in which a follower takes over by itself"
-        match = replace(match, severity=Severity.RISK, cost=cost)
+        match = replace(match, severity=Severity.RISK, cost=cost, basis=Basis.VENDOR_DEFAULT)  # of the mode
     elif needs := case.subject.needs_of_clients(claims.outlook.to_keep_serving):
         change += f", and {needs}"
     for alternative in claims.outlook.alternatives:
@@ -119,7 +120,9 @@ def _without_spare(case: Case, purpose: Purpose, needs: str) -> Iterator[Match]:
             continue
         only = "its one copy" if quorum.noun == "replica" else f"the only {quorum.noun}"
         members = only if quorum.members == 1 else f"{quorum.needed} of {many(quorum.members, quorum.noun)}"
+        away = "it" if quorum.members == 1 else "one of them"
         setting_suffices = quorum.remedy.settings and not quorum.remedy.topology
         setting = quorum.setting if setting_suffices or subject.given_value(quorum.setting) else ""
+        setting = "" if subject.unbuilt.lacks_nodes else setting  # its value is not the user's then
         problem = f"{needs} {members}" + (f" ({subject.shown(setting)})" if setting else "")
-        yield replace(at_setting(subject, problem, setting, quorum.remedy.changes), role=quorum.role)
+        yield replace(at_setting(subject, problem, setting, quorum.remedy.changes), role=quorum.role, amount=away)

@@ -18,6 +18,8 @@ class _Consequence(NamedTuple):
     service: Service = Service.CONTINUES
 
 
+_OF_SECRETS: Final = (MistakeKind.NOT_ADMITTED, MistakeKind.RENAMED_COMMAND)
+"""Their lines may give a password under any name, so the screen quotes none."""
 _WITH_BROKER: Final = (frozenset({Failure.BROKER_DOWN}),)
 _CONSEQUENCES: Final = {
     Damage.NO_CLUSTER: _Consequence(
@@ -25,6 +27,12 @@ _CONSEQUENCES: Final = {
     ),
     Damage.FEWER_NODES: _Consequence(
         Severity.OUTAGE, "the cluster has fewer working nodes than it seems", _WITH_BROKER
+    ),
+    Damage.MISSING_REPLICAS: _Consequence(
+        Severity.OUTAGE,
+        "such a topic cannot be created, and one that exists lacks replicas and may refuse sends",
+        _WITH_BROKER,
+        Service.STOPS,
     ),
     Damage.NO_FAILOVER: _Consequence(Severity.OUTAGE, "no failover is possible", _WITH_BROKER, Service.NEEDS_OPERATOR),
     Damage.NO_RETURN: _Consequence(
@@ -50,8 +58,9 @@ def _rule(kind: MistakeKind, finds: str, severity: Severity, change: str, about:
         for mistake in case.subject.unbuilt.mistakes:
             if mistake.kind is kind:
                 consequence = _CONSEQUENCES[mistake.damage]
+                places = [replace(place, is_secret=True) if kind in _OF_SECRETS else place for place in mistake.places]
                 yield replace(
-                    at_places(mistake.problem, mistake.places),
+                    at_places(mistake.problem, places),
                     severity=consequence.severity,
                     cost=consequence.cost,
                     change=mistake.change,
@@ -112,5 +121,12 @@ DELAYED_EXCHANGE = _rule(
     "an exchange of the type `x-delayed-message` in a cluster",
     Severity.LOSS,
     "delay messages in a quorum queue with a time to live and a dead-letter exchange",
+    "replication",
+)
+TOO_FEW_NODES = _rule(
+    MistakeKind.TOO_FEW_NODES,
+    "a deployment with fewer nodes than its topics or its consumer offsets have replicas",
+    Severity.OUTAGE,
+    "run more nodes",
     "replication",
 )

@@ -14,6 +14,7 @@ from lab.findings.rule import Match, Rule
     severity=Severity.OUTAGE,
     cost="the server does not start with this line",
     change="correct the line; the audit has judged the files without it",
+    marks_key=True,
 )
 def refused_at_start(case: Case) -> Iterator[Match]:
     for line in case.subject.configuration.inventory.refused_lines:

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from lab.audit.case import Case, at_places
+from lab.audit.case import Case, at_fact, at_places
+from lab.audit.deployment_fixes import to_keep_host_name, to_persist
 from lab.events.subject import Subject
 from lab.findings.finding import Severity
 from lab.findings.forecast import WITH_CONTAINER, WITH_DISK, Failure
@@ -47,7 +48,7 @@ def temporary_store(case: Case) -> Iterator[Match]:
     severity=Severity.LOSS,
     milder="a warning if a selector may tie the pods to their hosts",
     cost="each replaced pod or container starts empty, so an update may lose every message",
-    change="mount a persistent volume at the store; one above a VOLUME of the image does not count",
+    change="mount a persistent volume at the store",
     about="store",
 )
 def ephemeral_store(case: Case) -> Iterator[Match]:
@@ -91,6 +92,7 @@ def shared_volume(case: Case) -> Iterator[Match]:
     cost="a replaced container starts empty beside its old data",
     change="give each container a fixed hostname, or use a StatefulSet",
     about="names",
+    cause="changing name",
     harmed_by=WITH_CONTAINER,
 )
 def changing_node_name(case: Case) -> Iterator[Match]:
@@ -98,17 +100,20 @@ def changing_node_name(case: Case) -> Iterator[Match]:
     for nodes in subject.configuration.deployment.nodes if subject.claims.outlook.store_has_host_name else ():
         if (is_stable := nodes.has_stable_names) is not None and not is_stable.value:
             problem = f"the host name of {nodes.name} changes with its container, and the store is named after it"
-            yield at_places(problem, [is_stable.place])
+            yield replace(at_places(problem, [is_stable.place]), change=to_keep_host_name(nodes))
 
 
 def _vanishing_stores(subject: Subject, nodes: NodeSet, storage: Fact[Storage]) -> Iterator[Match]:
     """Yield a match if a pod or container that replaces one of these may start empty."""
     if not storage.value.outlives_pod:
-        match = at_places(f"{nodes.name} keeps its store {_STORAGE_TEXT[storage.value]}", [storage.place])
+        match = _at_lost_store(nodes, storage)
         harmed_by = (*WITH_CONTAINER, *_harmful_crashes(subject, nodes, storage.value))
         event = "restart" if subject.claims.replicas == 1 and nodes.is_pod else ""
-        change = _TO_STAY if storage.value is Storage.ANY_HOST else ""
-        yield replace(match, harmed_by=harmed_by, event=event, change=change)
+        change = _TO_STAY if storage.value is Storage.ANY_HOST else to_persist(nodes, storage.value)
+        cost = (
+            f"each replaced {'pod' if nodes.is_pod else 'container'} starts empty, so an update may lose every message"
+        )
+        yield replace(match, harmed_by=harmed_by, event=event, change=change, cost=cost, cause=storage.value)
     elif storage.value is Storage.HOST and nodes.is_pod and not nodes.keeps_host:
         match = at_places(f"{nodes.name} keeps its store {_STORAGE_TEXT[Storage.ANY_HOST]}", [storage.place])
         cost, condition = "a pod on another host starts without its data", "if the selector matches several hosts"
@@ -122,6 +127,15 @@ def _vanishing_stores(subject: Subject, nodes: NodeSet, storage: Fact[Storage]) 
             change="whenScaled: Retain",
             harmed_by=(frozenset({Failure.ALL_DOWN, Failure.REPLACEMENT}),),
         )
+
+
+def _at_lost_store(nodes: NodeSet, storage: Fact[Storage]) -> Match:
+    """Return the match for a store that goes with its pod or container. A misplaced volume is shown with both paths."""
+    volumes = nodes.missed_volumes if storage.value is Storage.CONTAINER else None
+    if volumes is None or not volumes.mounts:
+        return at_fact(f"{nodes.name} keeps its store {_STORAGE_TEXT[storage.value]}", storage)
+    match = at_places(f"{nodes.name} keeps its store outside of its volumes: {volumes.phrase}", [storage.place])
+    return replace(match, places=(volumes.mounts[0].place,))
 
 
 def _role_with_data(nodes: NodeSet) -> str | None:

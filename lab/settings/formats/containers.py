@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Final, TypeVar
 
-from lab.settings.deployment import Fact, NodeSet, Storage
+from lab.settings.deployment import Fact, NodeSet, Storage, Volumes
 from lab.settings.formats.kubernetes_resources import Resource
 from lab.settings.formats.placed_texts import Placed
 from lab.settings.formats.text_files import Place
@@ -19,6 +19,7 @@ ORDINAL: Final = "POD_INDEX"
 CONFIGURATION: Final = re.compile(r"\.(conf|config|properties)\b|conf_|_conf|config set|set_policy", re.IGNORECASE)
 """Is found in a command that may change settings."""
 NOWHERE: Final = Place("", Path())
+_NO_STORE: Final = re.compile(r"(?i)^/etc/|/(?:logs?|conf\w*|certs?|secrets?)(?:/|$)|\.[a-z]+$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +94,16 @@ class Container:
         anonymous = (Mount(target, "") for target in (*image_volumes, *self.image_volumes))
         mount = replace(self, mounts=(*anonymous, *self.mounts)).mount_of(path)
         return mount.storage if mount and mount.storage else Fact(Storage.CONTAINER, self.place)
+
+    def volumes_beside(self, store: str) -> Volumes:
+        """Return the path of a store that is lost with the container, and the durable volumes that may be meant for it.
+        Those of single files, of settings and of logs are not."""
+        durable = (
+            Fact(mount.target, mount.storage.place)
+            for mount in self.mounts
+            if mount.storage and mount.storage.value.is_outside_pod and not mount.is_read_only
+        )
+        return Volumes(store, tuple(mount for mount in durable if not _NO_STORE.search(mount.value)))
 
     def source_of(self, path: str) -> str | None:
         """Return where a path in the container really is. Empty if it is lost with the container, and None if it is a

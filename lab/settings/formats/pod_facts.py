@@ -1,7 +1,7 @@
 """What the specification of a pod says about its place, its end and its probe. Operators use the same keys."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -44,6 +44,7 @@ def with_pod_facts(nodes: NodeSet, pod: Table, labels: Sequence[Labels]) -> Node
         allowed_hosts=_allowed(pod, HOST),
         allowed_zones=_allowed(pod, ZONE),
         keeps_host=nodes.keeps_host or _pinned(pod, HOST) is not None,
+        idle_selectors=tuple(_idle_selectors(pod, labels)) or None,
         hosts=hosts or nodes.hosts or anywhere,
         zones=zones or nodes.zones or anywhere,
         grace_s=Fact(float(grace), grace.placed.place) if grace.isdecimal() else usual_grace,
@@ -140,6 +141,15 @@ def _spread(pod: Table, domain: str, labels: Sequence[Labels]) -> Fact[Spread] |
             if key.endswith(domain) and any(selects(term.at("labelSelector"), of_pod) for of_pod in labels):
                 return Fact(spread, key.placed.place)
     return None
+
+
+def _idle_selectors(pod: Table, labels: Sequence[Labels]) -> Iterator[Fact[str]]:
+    """Yield the labels in spread constraints for which all of the pods have another value, each with one of those."""
+    for constraint in pod.tables("topologySpreadConstraints") if labels else ():
+        wanted = constraint.table("labelSelector", "matchLabels")
+        for key in wanted:
+            if all(key in of_pod and of_pod[key] != wanted.text(key) for of_pod in labels):
+                yield Fact(f"{key}: {labels[0][key]}", wanted.text(key).placed.place)
 
 
 def _is_strict(constraint: Table, pod: Table, domain: str) -> bool:

@@ -38,6 +38,7 @@ from lab.systems.reading.file_reading import (
 )
 from lab.systems.reading.inventory import Description, Guess, RefusedLine, TopicId, node_values, signature
 from lab.systems.reading.refused_lines import note_refused
+from lab.systems.reading.too_few_nodes import judge_with_fewer_replicas
 
 USUAL_NODES: Final = 3
 STORE_KEYS: Final = ("jetstream.store_dir", "jetstream.storedir", "jetstream.store", "store_dir", "storedir")
@@ -402,7 +403,8 @@ def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
         more = f"; --set topic.num_replicas={min(nodes, 3)} gives it more" if nodes > 1 else ""
         reading.assumed.append(f"{subject} one replica, as is NATS' default{more}.")
     with contextlib.suppress(ValueError):
-        if (replicas := int(reading.value("topic.num_replicas"))) > nodes:
+        replicas = int(reading.value("topic.num_replicas"))
+        if replicas > nodes and not judge_with_fewer_replicas(reading, "topic.num_replicas"):
             words = f"the stream has {replicas} replicas, and the files describe {many(nodes, 'server')}"
             words += "; --replicas sets their number"
             reading.refuse(reading.where("topic.num_replicas"), words)

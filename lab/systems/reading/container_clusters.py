@@ -220,6 +220,8 @@ def _nodes(servers: Sequence[Server], cluster: Sequence[Server], images: Images)
         count=replace(main.count, value=main.count.value * alike) if main.count else None,
         storage=main.storage,
         pinned_host=workload.pins.get("hosts"),
+        profiles=tuple(workload.profiles) or None,
+        missed_volumes=main.missed_volumes,
         host_folders=main.host_folders,
         volume_size=main.volume_size,
         claims=main.claims,

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from lab.findings.setup_mistakes import SetupMistake
-from lab.settings.deployment import BROKER, Claim, Fact, Ready, Storage
+from lab.settings.deployment import BROKER, Claim, Fact, Ready, Storage, Volumes
 from lab.settings.formats import containers
 from lab.settings.formats.container_start import Start
 from lab.settings.formats.entries import FormatError
@@ -82,6 +82,15 @@ class Server:
                 return next(iter(volumes), Fact(Storage.CONTAINER, self.place))
             kinds.append(container.storage_at(known, image_volumes))
         return min(kinds, key=lambda kind: kind.value.outlives_pod, default=None)
+
+    @property
+    def missed_volumes(self) -> Volumes | None:
+        """The first of its stores that lies in the container itself, with the volumes elsewhere."""
+        container = self.start.container
+        image_volumes = () if self.start.workload.is_on_openshift else self.image_volumes
+        known = (path for path in self.stores if path.startswith("/") and "$" not in path)
+        lost = (path for path in known if container.storage_at(path, image_volumes).value is Storage.CONTAINER)
+        return next(map(container.volumes_beside, lost), None)
 
     @property
     def host_folders(self) -> tuple[Fact[str], ...]:

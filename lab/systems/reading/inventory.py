@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from lab.findings.finding import ConsumerName
 from lab.findings.finding import Location as Location
 from lab.findings.omission import Omission
-from lab.findings.setup_mistakes import SetupMistake
+from lab.findings.setup_mistakes import MistakeKind, SetupMistake
 from lab.settings.assignments import Assignment
 from lab.settings.formats.entries import Part
 from lab.settings.formats.text_files import Place, TextFile
@@ -116,6 +116,11 @@ class Unbuilt:
     is_buildable: bool = True
     dropped: list[Dropped] = field(default_factory=list)
     mistakes: list[SetupMistake] = field(default_factory=list)  # the cluster gets only those with node values
+
+    @property
+    def lacks_nodes(self) -> bool:
+        """Whether settings ask for more replicas than there are nodes. They are judged with that lower number."""
+        return any(mistake.kind is MistakeKind.TOO_FEW_NODES for mistake in self.mistakes)
 
     def copy(self) -> "Unbuilt":
         """Return lists that can grow apart from these."""

@@ -14,7 +14,7 @@ from tests.unit.lab.audit.clusters import nodes_in
         ("empty-broker-address", "announces an address without a host, ':10911'"),
         ("one-dledger-group-three-broker-names", "the members of the DLedger group RaftNode00 have 3 names"),
         ("two-brokers-want-one-port", "shop-a/1 and shop-a/0 cannot run together: both want port 10913"),
-        ("progress-outside-the-volume", "all messages of each of cloud-b/0, cloud-a/1, cloud-b/1 are lost"),
+        ("progress-outside-the-volume", "each of cloud-b/0, cloud-a/1, cloud-b/1 keeps its messages in"),
     ],
 )
 def test_the_first_finding_is_the_real_problem(folder, first_problem):
@@ -24,4 +24,4 @@ def test_the_first_finding_is_the_real_problem(folder, first_problem):
 
 def test_a_volume_under_the_commit_log_alone_loses_the_progress():
     problems = [finding.problem for finding in findings(nodes_in(INPUTS / "audit/progress-outside-the-volume"))]
-    assert any("consumer progress and topics of cloud-a/0 are lost with its container" in text for text in problems)
+    assert any("cloud-a/0 keeps consumer progress and topics in" in text for text in problems)

@@ -46,6 +46,7 @@ from lab.systems.reading.file_reading import (
 )
 from lab.systems.reading.inventory import NodeValue, node_values
 from lab.systems.reading.refused_lines import without_refused
+from lab.systems.reading.too_few_nodes import judge_with_fewer_replicas
 
 TIERED: Final = "remote.log.storage.system.enable"
 DEFAULT_STORE: Final = "/tmp/kafka-logs"
@@ -264,6 +265,7 @@ def _without_examples(reading: Reading, servers: Sequence[Part]) -> Sequence[Par
 def _check_offsets_topic(reading: Reading) -> None:
     name, brokers = "offsets.topic.replication.factor", reading.tables["cluster"]["replicas"]
     factor = reading.value(name)
-    if factor.isdecimal() and int(factor) > brokers:
+    needs_more = factor.isdecimal() and int(factor) > brokers
+    if needs_more and not judge_with_fewer_replicas(reading, name, also_in_compose=True):
         words = f"{name}={factor}: with {many(brokers, 'broker')} no consumer group can work; --replicas adds more"
         reading.refuse(reading.where(name), words)

@@ -13,6 +13,7 @@ from lab.systems.kafka.configuration.kinds import DESCRIPTION, known_by, plain_v
 from lab.systems.kafka.settings import BROKER, DECLARED, FACTOR, MIN_IN_SYNC, PARTITIONS, REPLICAS, caps_min_in_sync
 from lab.systems.reading.file_reading import Entry, Part, Reading, Rules, without
 from lab.systems.reading.inventory import Description, TopicId, signature
+from lab.systems.reading.too_few_nodes import judge_with_fewer_replicas
 
 OWN_REPLICAS: Final = REPLICAS.removeprefix("topic.")
 SPELLINGS: Final = {
@@ -136,7 +137,11 @@ def _apply_own_settings(reading: Reading, part: Part) -> None:
 def _check_replicas(reading: Reading) -> None:
     """Refuse a topic that the lab cannot build or that takes no message, and warn of a capped min.insync.replicas."""
     brokers, replicas = reading.tables["cluster"]["replicas"], _number(reading, REPLICAS)
-    if replicas > brokers:
+    if replicas > brokers and judge_with_fewer_replicas(reading, REPLICAS):
+        replicas = brokers
+        if _number(reading, MIN_IN_SYNC) > brokers:
+            judge_with_fewer_replicas(reading, MIN_IN_SYNC)
+    elif replicas > brokers:
         words = f"the topic has {replicas} replicas, and the files describe {many(brokers, 'broker')}"
         reading.refuse(reading.where(REPLICAS), f"{words}; --replicas sets their number")
     if (in_sync := _number(reading, MIN_IN_SYNC)) <= replicas:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from lab.settings.deployment import DisruptionBudget, Fact, NodeSet, Spread, Storage
+from lab.settings.deployment import DisruptionBudget, Fact, NodeSet, OperatorTerms, Spread, Storage
 from lab.settings.formats.disruption_budgets import budget_in
 from lab.settings.formats.kubernetes_resources import Resource, count_at
 from lab.settings.formats.pod_facts import ZONE, Labels, with_pod_facts
@@ -16,6 +16,9 @@ from lab.systems.interface.versions import version_numbers
 from lab.systems.kafka.settings import BROKER, CONTROLLER, ZOOKEEPER
 
 STRIMZI: Final = "Strimzi"
+TERMS: Final = OperatorTerms(
+    "type: persistent-claim, with a size", "template.pod", "spec.kafka.config", ": ", "KafkaTopic"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +91,7 @@ class Pods:
 
 def _nodes(name: str, roles: tuple[str, ...], spec: Table) -> NodeSet:
     storage, is_stable = _storage(spec.table("storage")), Fact(True, spec.place, STRIMZI)
-    return NodeSet(name, roles, count_at(spec, "replicas"), storage, has_stable_names=is_stable)
+    return NodeSet(name, roles, count_at(spec, "replicas"), storage, has_stable_names=is_stable, operator_terms=TERMS)
 
 
 def _budget(spec: Table) -> Fact[DisruptionBudget]:

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from lab.settings.deployment import Claim, Deployment, Fact, NodeSet, Spread, Storage
+from lab.settings.deployment import Claim, Deployment, Fact, NodeSet, OperatorTerms, Spread, Storage
 from lab.settings.formats.disruption_budgets import budget_of
 from lab.settings.formats.kubernetes_files import storage_of
 from lab.settings.formats.kubernetes_resources import CONFIG_MAP, SECRET, Resource, Resources, count_at
@@ -43,6 +43,7 @@ SPELLINGS: Final = {
 DATA_VOLUME: Final = "persistence"
 POD_LABELS: Final = {"app.kubernetes.io/component": "rabbitmq", "app.kubernetes.io/part-of": "rabbitmq"}
 REFERENCE: Final = "rabbitmqClusterReference"
+TERMS: Final = OperatorTerms("spec.persistence.storage above 0, such as 10Gi", "spec", "spec.rabbitmq.additionalConfig")
 
 
 def operated_clusters(resources: Resources) -> Iterator[Unwrapped]:
@@ -85,6 +86,7 @@ def _cluster(resource: Resource, objects: Sequence[Resource], resources: Resourc
         resource.name,
         count=count_at(override if "replicas" in override else spec, "replicas", 1, OPERATOR),
         storage=_storage(spec, scheduled),
+        operator_terms=TERMS,
         claims=tuple(_shared_claims(pod)),
         budget=budget_of(resources, resource, labels),
         zones=Fact(Spread.PREFERRED, spec.place, OPERATOR),

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
+from lab.systems.rocketmq.setting_values import with_defaults
 from nodes.config.keys_without_effect import OBSOLETE_KEYS
 from nodes.config.properties import Property, parse_properties
 from nodes.config.rocketmq_keys import OTHER_SPELLINGS, ROCKETMQ_TYPES, value_in_rocketmq
@@ -36,6 +37,8 @@ _DECIDING_WORD: Final = re.compile(
     re.IGNORECASE,
 )
 """Is found in unknown keys that seem to be about replication, storage or membership, and in lines that are no keys."""
+_ONLY_SCHEDULES: Final = ("deleteWhen",)
+"""Keys with such a word that only say when housekeeping is done."""
 BYTE_ORDER_MARK: Final = "\ufeff"
 
 
@@ -52,6 +55,8 @@ class BrokerFile:
     """Keys of relevant settings whose value is filled in before RocketMQ reads the file."""
     remarks: list[tuple[int, str]] = field(default_factory=list)
     """Lines that RocketMQ reads in another way than they seem to mean, and in which."""
+    harmless: set[int] = field(default_factory=set)
+    """Those of these lines whose misspelt key would change nothing about a loss or a failover."""
     repeated: list[tuple[Property, Property]] = field(default_factory=list)  # each with the line that overrules it
 
 
@@ -75,6 +80,7 @@ def read_broker_file(text: str, release: tuple[int, ...] = ()) -> BrokerFile:
         elif key not in ROCKETMQ_TYPES:
             if key not in OBSOLETE_KEYS and _may_matter(key):
                 read.remarks.append((setting.line, _unknown_key_text(key)))
+                read.harmless |= {setting.line} if _is_harmless(setting, release) else set()
         elif key in RELEVANT_KEYS:
             _take(read, setting, meant.get(key, setting.value), release)
         elif "#" in setting.value.removeprefix(meant.get(key, setting.value)):
@@ -122,6 +128,14 @@ def _remarks(key: str, whole_text: str, meant: str, value: str | None, release: 
 def _may_matter(key: str) -> bool:
     """Return whether an unknown key may stand for a setting that its writer relies on."""
     return bool(_DECIDING_WORD.search(key) or _meant_key(key))
+
+
+def _is_harmless(misspelt: Property, release: tuple[int, ...]) -> bool:
+    """Return whether the key that was meant decides nothing that the lab judges, or has this value by default."""
+    meant = _meant_key(misspelt.key)
+    if meant in _ONLY_SCHEDULES or with_defaults({}, release).get(meant) == misspelt.value:
+        return True
+    return bool(meant) and meant not in RELEVANT_KEYS and not _DECIDING_WORD.search(meant)
 
 
 def _meant_key(key: str) -> str:

@@ -44,6 +44,7 @@ class Remark(NamedTuple):
 
     where: str
     problem: str
+    is_harmless: bool = False  # it changes nothing about a loss or a failover
 
     def __str__(self) -> str:
         return f"{self.where}: {self.problem}"
@@ -75,7 +76,8 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
     ``container`` is the place that describes the broker's container, if it has one. ``folders`` says for each setting
     of a folder where that folder outlives the container, and ``own_network`` whether the container has ports of its
-    own.
+    own. If a folder does not outlive it, ``other_volumes`` has the place of each volume that it has elsewhere, by its
+    path, and ``default_store`` says where the store is without storePathRootDir.
 
     Of a running cluster, ``connected`` is how many replicas are connected to this master, if it tells, and ``lacks``
     how many bytes of its master's log this replica did not copy while it was watched.
@@ -102,6 +104,8 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     placeholders: tuple[str, ...] = ()
     container: str = ""
     folders: dict[str, str] = {}
+    default_store: str = ""
+    other_volumes: dict[str, str] = {}
     own_network: bool = False
     connected: int | None = None
     lacks: int = 0
@@ -125,6 +129,13 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     def name(self) -> str:
         """The broker's name in reports: its group and its id."""
         return f"{self.group}/{self.id}"
+
+    @property
+    def shown_address(self) -> str:
+        """Its address for a reader. A broker that announces none is named after its file, and its port would then look
+        like a line of that."""
+        host, _, port = self.address.rpartition(":")
+        return f"{host} on port {port}" if self.file and host.startswith(self.file) else self.address
 
     @property
     def master(self) -> bool:

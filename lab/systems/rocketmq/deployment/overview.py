@@ -22,7 +22,7 @@ def overview(cluster: Cluster) -> Iterator[str]:
             kind = f"DLedger group of {members[0].members}"
         elif members[0].appointed:
             kind = f"group of {len(members)}, controllers appoint its master"
-        yield f"{name}: {kind} ({', '.join(broker.address for broker in members)})"
+        yield f"{name}: {kind} ({', '.join(broker.shown_address for broker in members)})"
     domains = (domain for domain in SHARED if domain != "disk")
     if lacking := [domain for domain in domains if not any(getattr(broker, domain) for broker in cluster.broker)]:
         yield f"unknown: which {', '.join(lacking)} they share; --save FILE writes the topology, which you can complete"
@@ -37,7 +37,7 @@ def omissions_of(cluster: Cluster, files: Mapping[str, TextFile]) -> Iterator[Om
         place = Place(stored.file, file.path, stored.line) if file else Place(where, Path())
         return Omission(kind, place, what, Weight.DECIDING, advice, digest=digest_of(file.text if file else what))
 
-    yield from (omission(Omitted.NODE, where, problem) for where, problem in cluster.silent)
+    yield from (omission(Omitted.NODE, remark.where, remark.problem) for remark in cluster.silent)
     yield from (omission(Omitted.FILE, one.where, one.what, one.advice) for one in cluster.unread if one.advice)
 
 

@@ -33,7 +33,8 @@ def started_broker(file: TextFile, container: Container | None, release: tuple[i
     default_name = container.name if container else posixpath.join(name, file.path.name) if file.origin else name
     fields, doubts = broker_fields(read.settings, default_name, release)
     doubts = [doubt._replace(where=name) for doubt in doubts]
-    doubts[:0] = [*_repetitions(file, read), *(Remark(file.where(line), remark) for line, remark in read.remarks)]
+    remarks = (Remark(file.where(line), remark, line in read.harmless) for line, remark in read.remarks)
+    doubts[:0] = [*_repetitions(file, read), *remarks]
     doubts += [Remark(name, _UTF_16)] if file.encoding == "utf-16" else []
     places = {key: file.place(line) for key, line in (*read.lines.items(), *read.ignored.items())}
     fields |= {
@@ -51,6 +52,10 @@ def started_broker(file: TextFile, container: Container | None, release: tuple[i
             "folders": _folders(read.settings, container),
             "own_network": container.own_network,
         }
+        if not all(fields["folders"].values()):
+            volumes = container.volumes_beside(" or ".join(f"{home}/store" for home in container.homes))
+            fields["default_store"] = volumes.store
+            fields["other_volumes"] = {mount.value: str(mount.place) for mount in volumes.mounts}
         doubts += [Remark(str(container.place), doubt) for doubt in container.doubts]
     return Started(Broker(**fields), doubts)
 

@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final
 
 from lab.plans.topology import CONTROLLER_PORT, NAMESRV_PORT
-from lab.settings.deployment import Deployment, Fact, NodeSet, Storage
+from lab.settings.deployment import Deployment, Fact, NodeSet, OperatorTerms, Storage
 from lab.settings.formats.disruption_budgets import budget_of
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.kubernetes_resources import CONFIG_MAP, Resource, Resources, count_at
@@ -127,7 +127,8 @@ def _store_outside_volume(common: Sequence[Placed], version: Fact[str] | None) -
 def _nodes(nodes: NodeSet, resource: Resource, resources: Resources) -> NodeSet:
     spec, app = resource.spec, APP_LABELS[resource.kind]
     mode, labels = spec.text("storageMode"), {"app": app, f"{app}_cr": resource.name}
-    nodes = replace(nodes, budget=budget_of(resources, resource, labels))
+    terms = OperatorTerms("storageMode: StorageClass, with volumeClaimTemplates", "spec")
+    nodes = replace(nodes, budget=budget_of(resources, resource, labels), operator_terms=terms)
     storage = Fact(STORAGE.get(mode, host_storage(spec)), mode.placed.place, "" if mode else OPERATOR)
     is_stable, readiness = Fact(True, spec.place, OPERATOR), Fact("", spec.place, OPERATOR)
     return with_pod_facts(

@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from lab.findings.finding import Extent, Finding, Where
+from lab.findings.finding import Extent, Finding, Where, joined_places
 from lab.findings.rule import Check, Match, Rule, rules_in
 from lab.settings.formats.text_files import places_text
 from lab.systems.rocketmq.deployment.cluster import Cluster
@@ -54,4 +54,7 @@ def _all_places(matches: Sequence[Match]) -> Where:
     first = matches[0].place
     texts = [str(match.place) for match in matches]
     text = places_text(texts) if matches[1:] else places_text(texts, limit=None)
-    return replace(first, text=text) if isinstance(first, Where) else Where(text)
+    places = [match.place for match in matches if isinstance(match.place, Where)]
+    if not isinstance(first, Where):
+        return Where(text)
+    return replace(first, text=text, parts=joined_places(places).parts)

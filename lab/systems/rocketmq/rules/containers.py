@@ -26,7 +26,7 @@ _SOURCE: Final = "RocketMQ, MessageStoreConfig.java: storePathRootDir"
 def messages_outside_volume(cluster: Cluster) -> Iterator[Match]:
     for broker in _in_containers(cluster):
         if not broker.folders.get(_LOG):
-            yield _lost_with_container(broker, "all messages", _LOG if _LOG in broker.settings else _ROOT)
+            yield _lost_with_container(broker, "its messages", _LOG if _LOG in broker.settings else _ROOT)
 
 
 @Rule[Cluster](
@@ -49,9 +49,14 @@ def _in_containers(cluster: Cluster) -> Iterator[Broker]:
 
 
 def _lost_with_container(broker: Broker, content: str, key: str) -> Match:
+    """Return the match for a folder outside of all volumes, with its path and with those of the volumes."""
+    folder = broker.settings.get(key) or broker.default_store or _DEFAULT_PLACE
+    volumes = broker.other_volumes if not any(broker.folders.values()) else {}
+    beside = f"but its volume is at {' and '.join([*volumes][:2])}" if volumes else "where it has no volume"
+    places = [*map(stored_place, [*volumes.values()][:1] or [broker.container])]
     return Match(
-        f"{content} of {broker.name} are lost with its container: they lie outside of its volumes",
-        joined_places((stored_place(broker.container), broker.place(key))),
-        change=f"a volume at {broker.settings.get(key) or _DEFAULT_PLACE}",
+        f"{broker.name} keeps {content} in {folder}, {beside}",
+        joined_places([*places, *([broker.place(key)] if key in broker.settings else [])]),
+        change=f"mount {'the' if volumes else 'a'} volume at {folder}",
         subject=broker.name,
     )

@@ -57,10 +57,11 @@ def slave_without_id(cluster: Cluster) -> Iterator[Match]:
     change="start the master, or add its file",
 )
 def no_master(cluster: Cluster) -> Iterator[Match]:
+    cause = _cause_of_lone_brokers(cluster)
     for name, members in cluster.groups.items():
         if all(broker.role == SLAVE for broker in members):
             problem = f"{name} has no master, only {'a slave' if len(members) == 1 else 'slaves'}"
-            yield Match(problem, _of_missing_broker(members[0], "brokerRole"), subject=name)
+            yield Match(problem, _of_missing_broker(members[0], "brokerRole"), subject=name, cause=cause)
 
 
 @Rule[Cluster](
@@ -73,9 +74,19 @@ def no_master(cluster: Cluster) -> Iterator[Match]:
     counted=Counted.BY_MEASURE,
 )
 def master_alone(cluster: Cluster) -> Iterator[Match]:
+    slave = _misnamed_slave(cluster)
     for broker in _lone_masters(cluster):
         match = Match(f"{broker.group} has no slave", _of_missing_broker(broker, "brokerName"), subject=broker.group)
-        if broker.appointed:
+        if slave is not None:
+            match = replace(
+                match,
+                problem=f"{match.problem}; the slave has another brokerName, {slave.group}",
+                place=joined_places([slave.place("brokerName"), _of_missing_broker(broker, "brokerName")]),
+                change=f"give the slave brokerName={broker.group}; if it has another master, add the missing files",
+                subject="",
+                cause=_cause_of_lone_brokers(cluster),
+            )
+        elif broker.appointed:
             match = replace(match, change="add a broker on another host: the same brokerName and controllerAddr")
         elif broker.members:
             match = replace(match, change="add two members on other hosts, and name all three in dLegerPeers")
@@ -90,11 +101,13 @@ def master_alone(cluster: Cluster) -> Iterator[Match]:
     change="add a slave, or say brokerRole=ASYNC_MASTER",
 )
 def sync_without_slave(cluster: Cluster) -> Iterator[Match]:
+    cause = _cause_of_lone_brokers(cluster)
     for broker in _lone_masters(cluster):
         if broker.role == "SYNC_MASTER" and copies_before_send_ok(broker) > 1:
             answer = "SLAVE_NOT_AVAILABLE" if broker.is_4 else "FLUSH_SLAVE_TIMEOUT"
             place = _of_missing_broker(broker, "brokerRole")
-            yield Match(f"{broker.group} is SYNC_MASTER without a slave", place, amount=answer, subject=broker.group)
+            problem = f"{broker.group} is SYNC_MASTER without a slave"
+            yield Match(problem, place, amount=answer, subject=broker.group, cause=cause)
 
 
 @Rule[Cluster](
@@ -125,6 +138,17 @@ def _lone_masters(cluster: Cluster) -> Iterator[Broker]:
     for first, *others in cluster.groups.values():
         if not others and first.members in (0, 1) and first.role != SLAVE and not reason_without_group([first]):
             yield first
+
+
+def _misnamed_slave(cluster: Cluster) -> Broker | None:
+    """Return the only slave without a master, if there is also exactly one master without a slave."""
+    slaves = [members[0] for members in cluster.groups.values() if all(broker.role == SLAVE for broker in members)]
+    masters = [*_lone_masters(cluster)] if len(slaves) == 1 else []
+    return slaves[0] if len(masters) == 1 and masters[0].master else None
+
+
+def _cause_of_lone_brokers(cluster: Cluster) -> str:
+    return "misnamed slave" if _misnamed_slave(cluster) else ""
 
 
 def _repeated_ids(cluster: Cluster, *, of_masters: bool) -> Iterator[Match]:

@@ -1,8 +1,9 @@
 """The rule about lines that RocketMQ reads in another way than they seem to mean. Pure."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 
-from lab.findings.finding import Severity
+from lab.findings.finding import Basis, Severity
 from lab.findings.rule import Match, Rule
 from lab.systems.rocketmq.deployment.cluster import Cluster, stored_place
 
@@ -14,7 +15,11 @@ from lab.systems.rocketmq.deployment.cluster import Cluster, stored_place
     is_always_error=True,
     cost="the cluster runs with another setting than was meant",
     change="correct it",
+    is_general=True,
+    marks_key=True,
 )
 def doubtful_line(cluster: Cluster) -> Iterator[Match]:
-    for where, problem in cluster.doubts:
-        yield Match(problem, stored_place(where))
+    for doubt in cluster.doubts:
+        match = Match(doubt.problem, stored_place(doubt.where))
+        cost = "the line is ignored and the default is in force, which puts no message at risk"
+        yield replace(match, cost=cost, basis=Basis.VENDOR_DEFAULT) if doubt.is_harmless else match

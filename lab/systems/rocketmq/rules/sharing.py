@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from typing import Final
 
-from lab.findings.finding import Counted, Severity, Where, joined_places
+from lab.findings.finding import ONE_HOST_CAUSE, Counted, Severity, Where, joined_places
 from lab.findings.forecast import WITH_DISK
 from lab.findings.rule import Check, Match, Rule
 from lab.plans.topology import NAMESRV, majority
-from lab.systems.rocketmq.deployment.cluster import Cluster, by_domain, stored_place
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, by_domain, stored_place
 
 _SOURCE: Final = "RocketMQ, docs/en/Deployment.md"
 
@@ -19,19 +19,28 @@ def _replicas_check(domain: str, phrase: str, cost: str) -> Check[Cluster]:
         for name, members in cluster.groups.items():
             voters = members[0].members
             fatal = max(2, voters - majority(voters) + 1) if voters else len(members)  # so many failed members
-            change = f"move {'members' if voters else 'a slave'} to another {domain}"
-            change += ": a majority must be left whichever fails, so three of them" if voters else ""
+            change = f"spread the members over three {domain}s" if voters else f"move a slave to another {domain}"
             for shared, replicas in by_domain(members, domain).items():
                 if len(members) > 1 and len(replicas) >= fatal:
                     yield Match(
                         f"{name} has {len(replicas)} of its replicas {phrase}, {shared}",
-                        joined_places(Where(broker.file or broker.address, broker.file) for broker in replicas),
+                        joined_places(map(_place_of, replicas)),
                         cost=cost.format(group=name, copies="its majority" if voters else "all of its copies"),
                         change=change,
+                        cause=_cause(domain),
                         subject=name,
                     )
 
     return check
+
+
+def _cause(domain: str) -> str:
+    return ONE_HOST_CAUSE if domain == "host" else domain
+
+
+def _place_of(broker: Broker) -> Where:
+    """Return the place that decides where a broker runs: its container, or else its file."""
+    return stored_place(broker.container) if broker.container else Where(broker.file or broker.address, broker.file)
 
 
 def _name_servers_rule(domain: str, phrase: str, replaces: str = "") -> Rule[Cluster]:
@@ -39,7 +48,9 @@ def _name_servers_rule(domain: str, phrase: str, replaces: str = "") -> Rule[Clu
         for shared, servers in by_domain(cluster.name_server, domain).items():
             if len(servers) == len(cluster.name_server) > 1:
                 places = joined_places(stored_place(server.where) for server in servers)
-                yield Match(f"all name servers share the {domain} {shared}", places, role=NAMESRV)
+                yield Match(
+                    f"all name servers share one {domain}, {shared}", places, role=NAMESRV, cause=_cause(domain)
+                )
 
     return Rule(
         id=f"name-servers-one-{domain}",

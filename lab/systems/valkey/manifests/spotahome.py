@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from lab.settings.deployment import BROKER, Deployment, Fact, NodeSet, Spread, Storage
+from lab.settings.deployment import BROKER, Deployment, Fact, NodeSet, OperatorTerms, Spread, Storage
 from lab.settings.formats.kubernetes_resources import Resource, Resources, count_at
 from lab.settings.formats.placed_texts import Placed, defaults, native_file
 from lab.settings.formats.pod_facts import with_pod_facts
@@ -102,6 +102,6 @@ def _nodes(resource: Resource, role: str, storage: Fact[Storage] | None = None) 
     is_followed = role == BROKER and _options(pod) is not None
     scripts = () if is_followed else tuple(word.placed.place for word in pod.texts("command")[:1])
     count = count_at(pod, "replicas", REPLICAS, OPERATOR)
-    return with_pod_facts(
-        NodeSet(role, (role,), count, storage, hosts, start_scripts=scripts), pod, [_labels(resource, component)]
-    )
+    terms = OperatorTerms("spec.redis.storage.persistentVolumeClaim", f"spec.{component}", "spec.redis.customConfig")
+    nodes = NodeSet(role, (role,), count, storage, hosts, start_scripts=scripts, operator_terms=terms)
+    return with_pod_facts(nodes, pod, [_labels(resource, component)])

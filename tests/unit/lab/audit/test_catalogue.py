@@ -21,6 +21,7 @@ from tests.unit.lab.audit.clusters import EXAMPLES, audit_of_running, audited, e
 from tests.unit.lab.audit.test_facts_in_dumps import TRIGGERS as OF_DUMPS
 from tests.unit.lab.audit.test_facts_in_manifests import TRIGGERS as OF_MANIFESTS
 from tests.unit.lab.audit.test_rules import WEAKER
+from tests.unit.lab.audit.test_screen import OPERATED_RABBIT, POOL
 from tests.unit.lab.audit.test_setup_mistakes import CASES as MISTAKES
 from tests.unit.lab.test_audit import AUDITED
 from tests.unit.lab.test_audit_changes import GROUP, PAIR, written_after
@@ -53,7 +54,7 @@ def test_a_rule_in_one_file_is_everywhere(new_rule, tmp_path):
         edited(tmp_path / size, "nats", ("orders.json", '"name"', f'"max_msgs": {size}, "name"'))
         for size in ("12", "13")
     )
-    assert f"error [{new_rule}] orders.json:2" in CliRunner().invoke(main, ["audit", str(new)]).stdout
+    assert f"error[{new_rule}]" in CliRunner().invoke(main, ["audit", str(new)]).stdout
     code, result = audited(new, "--sarif", tmp_path / "out.sarif")
     assert (code, result["findings"][0]["id"], result["findings"][0]["cost"]) == (1, new_rule, "it is unlucky")
     (run,) = json.loads((tmp_path / "out.sarif").read_text())["runs"]
@@ -145,6 +146,8 @@ OF_FILES = {
     "refused-at-start": "--- nats.conf\njetstream {}\njetstream.sync_interval=always",
     "disk-limit-above-volume": "--- mq.yaml\napiVersion: rabbitmq.com/v1beta1\nkind: RabbitmqCluster\n"
     "metadata: {name: q}\nspec: {persistence: {storage: 1Gi}}",
+    "idle-selector": "--- mq.yaml\n" + OPERATED_RABBIT.replace("io/name: mq", "io/name: other"),
+    "too-few-nodes": "--- k.yaml\n" + POOL.replace("  replicas: 3", "  replicas: 1"),
     "ephemeral-store": RABBIT,
     "changing-node-name": RABBIT,
     "unsynchronised-follower": THREE_RABBITS + MIRRORED.replace("SHUTDOWN", "when-synced"),

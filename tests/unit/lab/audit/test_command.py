@@ -90,7 +90,7 @@ def test_sarif_has_relative_places_and_markdown_no_markup_of_the_user(tmp_path, 
     results = {one["ruleId"]: one for one in json.loads((tmp_path / "out.sarif").read_text())["runs"][0]["results"]}
     place = results["single-copy"]["locations"][0]["physicalLocation"]
     assert place == {"artifactLocation": {"uri": "my%20conf/orders.json"}, "region": {"startLine": 8}}
-    assert [kind for kind, one in results.items() if "suppressions" in one] == ["unsynced"]
+    assert "unsynced" not in results
 
 
 @pytest.mark.slow

@@ -1,0 +1,104 @@
+"""The sentences around the entries: what was judged and assumed, what is folded, and the verdict."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from checkers.text.formatting import listed, many
+from lab.audit.result import Audit
+from lab.audit.screen.entries import Selection, cache_sign, ids_of
+from lab.errors import ExitCode
+from lab.findings.finding import Finding, Severity
+from lab.settings.formats.text_files import places_text
+from lab.systems.reading.inventory import Guess
+
+_OF_TOPOLOGY: Final = (Guess.MODE, Guess.NODES, Guess.COORDINATORS)
+
+
+def cluster_sentence(audit: Audit) -> str:
+    """Return in one sentence which cluster was judged."""
+    files = [*audit.files]
+    read = f"; read {listed(files) if len(files) <= 2 else many(len(files), 'file')}" if files else ""
+    return ", ".join([*audit.overview[:1], *_topic_count(audit)]) + read
+
+
+def judged_sentences(audit: Audit) -> list[str]:
+    """Return all that was understood of a cluster."""
+    return [*audit.overview, *_topic_count(audit), *([f"read: {places_text(audit.files, 8)}"] if audit.files else [])]
+
+
+def assumed_sentences(audit: Audit, *, shows_all: bool) -> list[str]:
+    """Return what the result takes for granted. The short form has the values of the forecast, and lacks what is
+    assumed of every cluster."""
+    sentences = [*audit.conditions, *_guess_sentences(audit.guesses)]
+    if shows_all:
+        is_admitted = Guess.ADMISSION in audit.guesses
+        return sentences + (["The nodes admit each other, unless a finding says otherwise."] if is_admitted else [])
+    if audit.assumed_values and not cache_sign(audit):
+        sentences.append(f"The forecast takes {', '.join(audit.assumed_values)}.")
+    return sentences
+
+
+def cache_sentence(audit: Audit, selection: Selection) -> str:
+    """Return the sentence that stands for the findings about messages in a cache; nothing for another server."""
+    if not (sign := cache_sign(audit)):
+        return ""
+    sentence = f"This server is evidently a cache: {sign}."
+    if not (errors := [finding for finding in selection.of_cache if finding.is_error]):
+        return sentence
+    return (
+        f"{sentence} As a store of messages it fails the audit, and --all shows why. "
+        f"If it holds none, pass --accept {ids_of(errors)}."
+    )
+
+
+def hidden_sentences(selection: Selection) -> Iterator[str]:
+    """Yield what the entries leave out, apart from the findings of a cache."""
+    for kind, count in Counter(finding.kind for finding in selection.surplus).items():
+        yield f"{count:,} more of {kind}: --all shows them."
+    warnings = [*dict.fromkeys(finding.kind for finding in selection.folded if finding.level == "warning")]
+    notes = sum(finding.level == "note" for finding in selection.folded)
+    parts = [f"what defaults or assumed clients imply ({', '.join(warnings)})"] if warnings else []
+    parts += [many(notes, "note")] if notes else []
+    if parts:
+        yield f"Folded, and shown by --all: {' and '.join(parts)}."
+    if selection.accepted:
+        yield f"accepted: {ids_of(selection.accepted).replace(',', ', ')}"
+
+
+def verdict(audit: Audit, selection: Selection) -> str:
+    """Return the last sentence, which counts the entries and explains the exit code."""
+    levels = Counter(entry.level for entry in selection.entries if not entry.is_omission)
+    levels.update(finding.level for finding in selection.surplus if finding.is_error or not finding.is_undecided)
+    counts = [many(levels[level], level) for level in ("error", "warning")]
+    counts += [many(levels["note"], "note")] if levels["note"] else []
+    if of_cache := len({finding.kind for finding in selection.of_cache if finding.is_error}):
+        counts[0] += f" ({of_cache} more if this cache holds messages)"
+    counts += [f"{many(len(audit.omissions), 'thing')} not judged"] if audit.omissions else []
+    text = ", ".join(counts)
+    if audit.exit_code is ExitCode.INVALID:
+        return f"{text}. --accept ID excuses a finding."
+    if audit.exit_code is ExitCode.UNKNOWN:
+        return f"{text}. What was not judged may lose messages; --accept ID excuses it."
+    if levels["warning"] or may_fail_at_one_point(audit.findings):
+        return f"{text}."
+    return f"{text}: no single point of failure was found in what was judged."
+
+
+def may_fail_at_one_point(findings: Sequence[Finding]) -> bool:
+    """Return whether a finding withholds the all-clear, even if it is folded or accepted. Nodes that may share a host
+    or a zone do, since that is then one point."""
+    return any(finding.severity <= Severity.DOUBT or finding.about == "placement" for finding in findings)
+
+
+def _topic_count(audit: Audit) -> list[str]:
+    topics = len({topic.name for group in audit.groups for topic in group.topics})
+    return [many(topics, audit.noun)] if topics else []
+
+
+def _guess_sentences(guesses: Mapping[Guess, str]) -> Iterator[str]:
+    """Yield what the lab has chosen for the files. The version has a sentence of its own among the conditions."""
+    if sizes := [f"the {what} ({guesses[what]})" for what in _OF_TOPOLOGY if what in guesses]:
+        yield f"The lab has guessed {listed(sizes)}."
+    if undescribed := [f"a {what}" for what in (Guess.TOPIC, Guess.CLIENT) if what in guesses]:
+        yield f"No file describes {listed(undescribed, 'or')}, so defaults are judged."
