@@ -26,7 +26,7 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
     Other commands take a run by the name that is printed here, by its plan's name (the newest run of the plan), or as
     latest or previous. The folder's index.html shows the same with links to the reports.
     """
-    from lab.stored.assessments import stored_assessments
+    from lab.stored.assessments import runs_to_list, stored_assessments
     from lab.stored.index_page import write_index
     from lab.stored.run_folders import folders_without_run
     from lab.stored.text_tables import assessments_text, runs_json, runs_text
@@ -43,8 +43,7 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
         end(ExitCode.VALID, runs_json(stored_runs, out))
     prefix = "" if out == RUNS else f"{out}/"
     width, assessments = _terminal_width(), stored_assessments(out)
-    folded = set() if every else {name for assessment in assessments for name in assessment.runs}
-    shown = [run for run in stored_runs if run.name not in folded]
+    shown = runs_to_list(stored_runs, assessments, with_all=every)
     parts = [assessments_text(assessments, name_prefix=prefix, width=width)] if assessments else []
     if shown or not assessments:
         limit = SHOWN if sys.stdout.isatty() and not every else None

@@ -2,7 +2,7 @@
 
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from checkers.safe_files import read_regular
+from lab.stored.listing import StoredRun
 from lab.stored.run_folders import ASSESSMENT_RUNS, run_folders
 
 PAGE: Final = "assessment.html"
@@ -51,6 +52,19 @@ def stored_assessments(runs: Path) -> list[StoredAssessment]:
             names = frozenset(_run_names(read_regular(file, runs)))
             found.append(StoredAssessment(file.parent, datetime.fromtimestamp(changed_s, UTC), _headline(file), names))
     return sorted(found, key=lambda assessment: assessment.changed, reverse=True)
+
+
+def runs_to_list(
+    runs: Sequence[StoredRun], assessments: Sequence[StoredAssessment], *, with_all: bool
+) -> list[StoredRun]:
+    """Return the runs that belong to no assessment, and `with_all` the others, too. Those have the name of their
+    assessment in place of their changed settings, which would be all of the user's."""
+    owners = {name: assessment.folder.name for assessment in assessments for name in assessment.runs}
+    return [
+        msgspec.structs.replace(run, changed={"assessment": owners[run.name]}) if run.name in owners else run
+        for run in runs
+        if with_all or run.name not in owners
+    ]
 
 
 def assessment_page(name: str | None, runs: Path) -> Path | None:

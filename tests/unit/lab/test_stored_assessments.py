@@ -58,6 +58,7 @@ def test_runs_lists_the_assessment_in_place_of_its_runs(monkeypatch):
     short, whole = lab("runs"), lab("runs", "--all")
     assert (short.stderr, OF_ASSESSMENT in short.stdout, OF_ASSESSMENT in whole.stdout) == ("", False, True)
     assert all(part in short.stdout for part in ("assess-conf", "invalid", "demo/20260101T120000Z"))
+    assert "assessment=assess-conf" in whole.stdout
     assert max(map(len, (short.stdout + whole.stdout).splitlines())) <= 80
     assert len(json.loads(lab("runs", "--json").stdout)) == 2
 
