@@ -7,7 +7,7 @@ from typing import Final
 from checkers.text.formatting import many
 from lab.assessment.conclusions.downtime import stop_of
 from lab.assessment.conclusions.table import Result, result_of
-from lab.assessment.result import Row
+from lab.assessment.result import Candidate, Row
 from lab.stored.formatting import cell
 
 FEWEST_FOLDED: Final = 4
@@ -49,6 +49,10 @@ def has_passed(row: Row) -> bool:
     return result_of(row) is Result.PROMISED and not (stop_of(row) or is_disputed)
 
 
+def _not_passed(advised_rows: Sequence[Row]) -> set[str]:
+    return {row.event for row in advised_rows if not (row.is_skipped or has_passed(row))}
+
+
 def _has_duplicates(row: Row) -> bool:
     return bool(row.second_copies or row.redelivered)
 
@@ -57,7 +61,7 @@ def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = (), *, can_un
     """Return the parts of a table. An event stays visible if it has not passed in one of the `advised_rows`, and with
     duplicates unless the reader `can_unfold` its row."""
     ordered = worst_first(rows)
-    visible = {row.event for row in advised_rows if not (row.is_skipped or has_passed(row))}
+    visible = _not_passed(advised_rows)
     visible |= {row.event for row in rows if _has_duplicates(row) and not can_unfold}
     passed = [row for row in ordered if has_passed(row) and row.event not in visible]
     passed = passed if len(passed) >= FEWEST_FOLDED else []
@@ -75,13 +79,16 @@ def passed_text(rows: Sequence[Row]) -> str:
     return f"{events} lost nothing, as promised{outage}{f'; {doubled} had duplicates' if doubled else ''}"
 
 
-def compared_rows(columns: Sequence[Sequence[Row]]) -> tuple[list[EventRows], list[EventRows]]:
-    """Return the events of tables side by side, the worst first: those to show, and those that all have passed."""
+def compared_rows(candidates: Sequence[Candidate]) -> tuple[list[EventRows], list[EventRows]]:
+    """Return the events of several candidates, the worst first: those to show, and those that all have passed."""
+    columns = [candidate.rows for candidate in candidates]
+    visible = _not_passed([row for candidate in candidates for row in candidate.advised_rows])
     worst: dict[str, Row] = {}
     for row in worst_first([row for rows in columns for row in rows]):
         worst.setdefault(row.event, row)
     by_event = [{row.event: row for row in rows} for rows in columns]
     events = [(row, [column.get(event) for column in by_event]) for event, row in worst.items()]
     passed = [(worst_row, rows) for worst_row, rows in events if all(row and has_passed(row) for row in rows)]
+    passed = [(worst_row, rows) for worst_row, rows in passed if worst_row.event not in visible]
     passed = passed if len(passed) >= FEWEST_FOLDED else []
     return [event for event in events if event not in passed], passed

@@ -131,7 +131,11 @@ def test_only_rows_with_nothing_to_read_are_folded():
     assert "1 had duplicates" in render_html(assessment(candidate(*rows))).decode()
     assert folded_rows(rows).shown[0] == STOPPED
     assert folded_rows([*PASSED, CLEAN], [replace(STOPPED, event=CLEAN.event)]).shown == [CLEAN]
-    assert [row for row, _ in compared_rows([[*PASSED, CLEAN], [*PASSED, LOSING]])[0]] == [LOSING, CLEAN]
+    both = [
+        candidate(*PASSED, CLEAN, LOSING),
+        candidate(*PASSED, CLEAN, advised_rows=(replace(STOPPED, event=CLEAN.event),)),
+    ]
+    assert [row for row, _ in compared_rows(both)[0]] == [LOSING, CLEAN]
     short, whole = (render_text(assessment(candidate(*rows)), 80, verbose=verbose) for verbose in (False, True))
     assert [bool(re.search(r"^event-3 +✓", text, re.MULTILINE)) for text in (short, whole)] == [False, True]
     assert "duplicates: 31 delivered again" in short
