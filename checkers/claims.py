@@ -85,6 +85,13 @@ class Limit(msgspec.Struct, frozen=True, omit_defaults=True):
     age_s: float | None = None
 
 
+class ConsumerTimer(msgspec.Struct, frozen=True):
+    """The longest time until another consumer gets what a frozen one holds, and the setting for it, if known."""
+
+    seconds: float
+    setting: str = ""
+
+
 class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """What a system claims; all of it is known before its cluster starts. The defaults claim the least."""
 
@@ -187,6 +194,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """Whether a leader that is restarted before a failover goes on leading, without an election; None if unknown."""
     spreads_leaders: bool = False
     """A follower of one partition may lead another."""
+    consumer_timer: ConsumerTimer | None = None
+    """None if the system has no consumer groups. It is given whether or not the load has one."""
     outlook: Outlook = msgspec.field(default_factory=Outlook)
     """What forecasts need beyond all this."""
 
@@ -232,7 +241,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     def to_json(self) -> dict[str, Any]:
         """Return the claims as a history stores them."""
         stored = msgspec.to_builtins(self)
-        del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"]
+        del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"], stored["consumer_timer"]
         for name in ("ephemeral", "may_split", "followers_restart_empty", "idle_limit"):
             if not stored[name]:
                 del stored[name]

@@ -41,6 +41,7 @@ class TargetWord:
 
 
 PRODUCER, CONSUMER = "producer", "consumer"
+BUSY_CONSUMER = "busy-consumer"
 THAT_NODE = "that-node"
 CLUSTER = "cluster"
 LONGEST_LOG = "longest-log"
@@ -65,6 +66,7 @@ TARGETS = (
     TargetWord("client", "one of the client hosts, at random", "partition:isolate-client", Role.CLIENT),
     TargetWord(PRODUCER, "one of the client hosts that run producers, at random", "pause:producer", Role.CLIENT),
     TargetWord(CONSUMER, "one of the client hosts that run consumers, at random", "kill:consumer", Role.CLIENT),
+    TargetWord(BUSY_CONSUMER, "the client host whose consumers have received the most", "pause:busy-consumer"),
     TargetWord("one", "one of the brokers, at random, including dead ones", "kill:one", share=lambda size: 1),
     TargetWord(
         "minority",
@@ -237,6 +239,9 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
         return _led_share(word, in_each_group(brokers), rng)
     if word == LONGEST_LOG:
         return _with_longest_log(brokers)
+    if word == BUSY_CONSUMER:
+        consuming = [report for report in reports if CONSUMER in report.clients and report.running]
+        return sorted(consuming, key=lambda report: report.received)[-1:]
     if word == RESTARTED:
         restarted = [report for report in brokers if report.running and report.restarted_ns is not None]
         return sorted(restarted, key=lambda report: report.restarted_ns or 0)[-1:]

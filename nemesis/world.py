@@ -114,6 +114,7 @@ class RoleReport:
     coordinates: bool = False  # the consumer group of the load; known only if a fault needs it
     hosted: Part | None = None  # what a broker is in a role that the brokers fill themselves, such as "controller"
     restarted_ns: int | None = None  # when its process was last started, unless that was its first start
+    received: int = 0  # of a client host: the messages that its consumers have got so far
 
 
 class Processes(Protocol):

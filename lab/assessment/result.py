@@ -229,6 +229,7 @@ class Row:
     breakdown: Result | None = None  # NO_START or NO_FAILOVER, with the server's log line in `reason`
     causes: tuple[Cause, ...] = ()  # of the lost messages, the largest first
     victim: Victim = Victim.PART_OF_CLUSTER  # of its event
+    is_left_out: bool = False  # it has no run, since the user's timers make it so long that --only must name it
 
     @property
     def is_at_risk(self) -> bool:

@@ -11,7 +11,7 @@ from checkers.claims import Claims
 from checkers.remedy import MODE, ChangeKind, is_of_topology
 from lab.assessment.chosen_load import RATE_OF_CONSUMER, consumers_for
 from lab.errors import PlanError
-from lab.events import Event, Step, Target, Victim
+from lab.events import Event, Step, Target
 from lab.events.claimed_advice import without_mode_for_other_clients
 from lab.generator.aged_plans import LONGEST_PERIOD_S
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
@@ -116,6 +116,7 @@ class Variant:
             changed=frozenset(self.changes),
             consuming_removes=self.claims.consuming_removes,
             cannot_fail_over=NO_FAILOVER in plan.cluster.node_values,
+            takeover_load=product.takeover_load(plan),
         )
 
     @property
@@ -134,9 +135,9 @@ class Variant:
         """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""
         steps = event.steps(replace(self.target, holds_fsyncs=holds_fsyncs))
         raised = self._raised_load(event)
-        load, consume_within = {**event.load, **raised}, Drain().consume_within.s
+        load, consume_within = {**event.load, **event.load_for(self.target), **raised}, Drain().consume_within.s
         rate = raised.get("rate", self.plan.load.rate)
-        if event.victim is Victim.CONSUMER:  # it catches up with what was sent while the group waited for it
+        if event.victim.is_consumer:  # it catches up with what was sent while the group waited for it
             consume_within += self.claims.redelivery_s or 0.0
             rate = min(rate, RATE_OF_CONSUMER)
             load = {"rate": rate, "handling": f"{1000 * BUSY_SHARE / rate:.3f}ms", **load}

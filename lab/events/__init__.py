@@ -7,6 +7,17 @@ An event reads a cluster's claims and its topology, and never asks which system 
 from lab.events.catalogue import CATALOGUE, EVENTS, events_of
 from lab.events.event import Event, Operator, Victim
 from lab.events.faults import Step
-from lab.events.target import NotApplicableError, Target
+from lab.events.target import NotApplicableError, OnlyIfNamedError, Target
 
-__all__ = ["CATALOGUE", "EVENTS", "Event", "NotApplicableError", "Operator", "Step", "Target", "Victim", "events_of"]
+__all__ = [
+    "CATALOGUE",
+    "EVENTS",
+    "Event",
+    "NotApplicableError",
+    "OnlyIfNamedError",
+    "Operator",
+    "Step",
+    "Target",
+    "Victim",
+    "events_of",
+]

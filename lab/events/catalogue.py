@@ -8,6 +8,7 @@ from typing import Final
 from lab.events import evidence, faults, notes, promises
 from lab.events.consumer_absence import CONSUMER_AWAY
 from lab.events.event import Event, Operator, Victim
+from lab.events.frozen_consumer import PAUSE_CONSUMER
 from lab.events.planned_restarts import RESTART_ALL, as_rolled_out
 from lab.events.subject import Subject
 from lab.events.target import Target
@@ -235,6 +236,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         load={"consumers": 1},
         repeats=3,  # about one kill in five falls between two batches
     ),
+    PAUSE_CONSUMER,
     CONSUMER_AWAY,
     Family(
         "kill-ROLE",

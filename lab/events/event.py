@@ -29,6 +29,12 @@ class Victim(Enum):
     PART_OF_CLUSTER = auto()
     ALL_BROKERS = auto()  # so no cluster can serve before the healing
     CONSUMER = auto()  # so the messages at risk are those that it holds, and the drain waits for their redelivery
+    ONE_OF_CONSUMERS = auto()  # the same, but another one takes over
+
+    @property
+    def is_consumer(self) -> bool:
+        """Whether a consumer is hit, and no node."""
+        return self in (Victim.CONSUMER, Victim.ONE_OF_CONSUMERS)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,6 +53,7 @@ class Event:
     victim: Victim = Victim.PART_OF_CLUSTER
     preparations: tuple[str, ...] = ()  # the ids of faults that only prepare the main one
     load: Mapping[str, Any] = field(default_factory=dict)  # keys that overrule the common load
+    load_for: Callable[[Target], Mapping[str, Any]] = lambda _: {}  # further ones, which depend on the cluster
     least_load: Mapping[str, int] = field(default_factory=dict)  # keys that overrule only lower values
     least_group_rate: int = 0  # sends a second, to each group of brokers
     may_hang_leader: bool = False  # for good, while it reports being ready; the drain then gives up sooner

@@ -10,7 +10,7 @@ from enum import Enum, auto
 from checkers.claims import Claims
 from checkers.facts.fault_sends import WindowSends
 from checkers.reasons import SentenceKind
-from lab.events.faults import ABSENCE, BOUNCE_WITH_ELECTION, CONSUMER, DISK, FOLLOWER, LAG, LEADER, OPERATOR
+from lab.events.faults import ABSENCE, BOUNCE_WITH_ELECTION, CONSUMER, DISK, FOLLOWER, FREEZE, LAG, LEADER, OPERATOR
 from lab.events.observed import Observed, observed_in
 from lab.events.row_evidence import WINDOWS, Evidence, EvidenceKind
 from lab.stored.outcome import Outcome
@@ -121,6 +121,18 @@ def consumer_held_messages(outcome: Outcome, _: Observed) -> NoRisk | None:
     return NoRisk(Gap.IDLE_CONSUMER, "The consumer held no message when it was killed, so nothing was at risk.")
 
 
+def messages_were_taken_over(outcome: Outcome, _: Observed) -> NoRisk | None:
+    """Some message was delivered again, and not only because a producer had stored it twice."""
+    if _taken_over(outcome):
+        return None
+    text = "No message of the frozen consumer went to the other one, so the run does not show what a takeover costs."
+    return NoRisk(Gap.IDLE_CONSUMER, text)
+
+
+def _taken_over(outcome: Outcome) -> int:
+    return max(0, (outcome.redelivered or 0) - (outcome.second_copies or 0))
+
+
 def backlog_grew(_: Outcome, observed: Observed) -> NoRisk | None:
     """Messages were acknowledged while the consumer was away."""
     if (sends := observed.faults[ABSENCE].sends) and sends.acknowledged:
@@ -151,6 +163,8 @@ def evidence_of(outcome: Outcome, observed: Observed, claims: Claims) -> Evidenc
             return Evidence(EvidenceKind.LATE_SENDS, sends.held, acknowledged_before=before)
     if CONSUMER in met:
         return Evidence(EvidenceKind.REDELIVERIES, outcome.redelivered or 0, acknowledged_before=before)
+    if FREEZE in met:
+        return Evidence(EvidenceKind.TAKEN_OVER, _taken_over(outcome), acknowledged_before=before)
     if LAG in met and claims.successor != "majority":
         return Evidence(EvidenceKind.LAG, met[LAG].begun, met[LAG].acknowledged, acknowledged_before=before)
     begun, acknowledged = sum(one.begun for one in met.values()), sum(one.acknowledged for one in met.values())

@@ -26,6 +26,7 @@ OPERATOR: Final = "operator"
 CONSUMER: Final = "consumer"
 DISK: Final = "disk"
 FOLLOWER: Final = "follower"
+FREEZE: Final = "freeze"
 ABSENCE: Final = "absence"
 BACKLOG: Final = "backlog"
 

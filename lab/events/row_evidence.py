@@ -19,6 +19,7 @@ class EvidenceKind(StrEnum):
     DURING_FAULT = "during-fault"  # the sends that began while the faults of the event lasted
     LATE_SENDS = "late-sends"  # the sends that waited in held connections
     REDELIVERIES = "redeliveries"  # the deliveries that were repeated after a consumer's end
+    TAKEN_OVER = "taken-over"  # the deliveries that were repeated since a consumer was frozen
 
 
 WINDOWS: Final = {
@@ -64,6 +65,8 @@ class Evidence:
     def _clause(self) -> str:
         if self.kind is EvidenceKind.REDELIVERIES:
             return f"After the kill, {many(self.count, 'delivery')} repeated an earlier one"
+        if self.kind is EvidenceKind.TAKEN_OVER:
+            return f"The freeze caused {many(self.count, 'duplicate delivery')}"
         if self.kind is EvidenceKind.LATE_SENDS:
             return f"{counted_were(self.count, 'send')} caught in the held connections"
         if self.kind is EvidenceKind.LAG:

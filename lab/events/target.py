@@ -1,9 +1,11 @@
 """What events know of a cluster."""
 
-from dataclasses import dataclass
-from typing import Final
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Final
 
 from checkers.claims import Claims
+from lab.errors import PlanError
 from lab.plans.fault_tables import SERVING
 from lab.plans.topology import Topology
 
@@ -15,6 +17,10 @@ RESUMING_S: Final = SERVING.s + 3.0
 
 class NotApplicableError(Exception):
     """The cluster cannot have this event; the text is a sentence that says why."""
+
+
+class OnlyIfNamedError(PlanError):
+    """The event takes so long with this cluster that --only must name it; the text has sentences that say why."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +36,7 @@ class Target:
     changed: frozenset[str] = frozenset()  # the settings that advice has changed
     consuming_removes: bool = False  # for the consumers of the load, of which `claims` know nothing
     cannot_fail_over: bool = False  # by a mistake in the user's files, so a second election is not awaited
+    takeover_load: Mapping[str, Any] = field(default_factory=dict)  # see `Product.takeover_load`
 
     def of_group(self, word: str) -> str:
         """Return the target word for the leader or a follower of the largest group."""

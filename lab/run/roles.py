@@ -31,6 +31,7 @@ class Roles:
         self.left: list[str] = []  # nodes that were removed from their group and not added again
         self.unused_groups = set(groups_of_faults(cluster.plan, Effect.ADDS_GROUP))  # not added yet, or removed
         self.client_state: Callable[[str], NodeState] = lambda host: NodeState.RUNNING
+        self.client_received: Callable[[str], int] = lambda host: 0
         self._taken: set[str] = set()  # spares that have been given to a caller
         self._replicas: dict[str, tuple[str, ...]] = {}
 
@@ -156,9 +157,9 @@ class Roles:
                 hosted=topology.hosted_part(leads=self.leads_hosted_role(node)) if node in brokers else None,
             )  # fmt: skip
         for client in client_reports(self._cluster.plan, topology):
-            state = self.client_state(client.node)
+            state, received = self.client_state(client.node), self.client_received(client.node)
             reports[client.node] = replace(
-                client, alive=state is NodeState.RUNNING, running=state is not NodeState.DEAD
+                client, alive=state is NodeState.RUNNING, running=state is not NodeState.DEAD, received=received
             )
         return reports
 

@@ -331,6 +331,11 @@ class Assessing(Modes, Protocol):
         """Return the keys of [load] with which the lab's clients behave as applications do by default."""
         return {}
 
+    def takeover_load(self, plan: Plan) -> dict[str, Any]:
+        """Return the keys of [load] with which one consumer takes over the messages of another; none if the usual
+        consumers do that."""
+        return {}
+
     def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
         """Return the claims with their `Outlook`, for a plan whose `resolved_settings` are ``values``. The plan may be
         one that the lab cannot run, and no server is needed. Raises ValueError and PlanError for wrong settings."""

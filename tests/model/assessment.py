@@ -78,6 +78,7 @@ def order_of(seed):
     events = [*OF_ANY_CLUSTER, *(OF_REPLICAS if shape.replicas > 1 else ())]
     order = Order(scenario, tuple(rng.sample(events, rng.choice([1, 1, 2]))), rng.choice([None, None, 3.0, 20.0]))
     peculiarities = OF_DEPLOYMENTS if seed % 7 == 5 else PECULIARITIES
+    peculiarities = (_has_a_frozen_consumer,) if seed % 17 == 16 else peculiarities
     order = replace(rng.choice(peculiarities)(order, rng), is_thorough=rng.random() < 0.25)
     if order.is_thorough or rng.random() < 0.8:
         return order
@@ -144,6 +145,11 @@ def _shaped(order, event, **shape):
 def _loses_a_zone(order, rng):
     order = rng.choice([_as_drawn, _as_drawn, _safest, _syncs_late])(order, rng)
     return _shaped(order, "lose-zone", zones=rng.choice([1, 2, 2, 3]))
+
+
+def _has_a_frozen_consumer(order, rng):
+    order = rng.choice([_as_drawn, _safest, _skips_within_a_bound])(order, rng)
+    return replace(order, events=("pause-consumer",))
 
 
 def _is_stopped_whole(order, rng):

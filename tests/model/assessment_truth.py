@@ -150,6 +150,8 @@ def _wrong_green(row, scenario, truths):
         yield "green without a risk", "the queue was empty"
     if row.event == "late-requests" and not any(truth.record.late_sends for truth in truths):
         yield "green without a risk", "no send arrived late"
+    if row.event == "pause-consumer" and not any(truth.record.taken_over for truth in truths):
+        yield "green without a risk", "no consumer got a message that a frozen one held"
     if row.event == "slow-disk" and not any(truth.record.slow_requests for truth in truths):
         yield "green without a risk", "nothing has used the slow disk"
 

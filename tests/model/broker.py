@@ -153,6 +153,9 @@ class Broker:
         """Return the fault for `restore`."""
         return self._hit("slow", [node])
 
+    def is_paused(self, host):
+        return host in self._paused
+
     def pause(self, host):
         self._hit("pause", [host])
         self._paused.add(host)

@@ -34,6 +34,7 @@ class Group:
                 entry.is_consumed, entry.message.passed = True, Fate(frozenset([SKIP]), broker.now)
                 entry.message.alibi = entry.message.alibi or entry.alibi
                 continue
+            broker.record.taken_over += self._is_held_by_frozen_member(entry)
             entry.lent_until_s = broker.now + behaviour.redelivery_s
             entry.is_consumed = self._scenario.acknowledges_early
             lent.append(entry)
@@ -42,6 +43,10 @@ class Group:
         if lent:
             self._held[member] = lent
         return lent
+
+    def _is_held_by_frozen_member(self, entry):
+        frozen = (held for member, held in self._held.items() if self._broker.is_paused(member.host))
+        return any(entry is other for held in frozen for other in held)
 
     def arrive(self, partition, entries):
         """Note that a consumer has these entries now."""

@@ -102,6 +102,7 @@ class Record:
     handovers: int = 0
     slow_requests: int = 0  # the writes to a slow disk
     late_sends: int = 0  # those that a hold delivered after their producers had given up
+    taken_over: int = 0  # the messages that went to another consumer while a frozen one held them
 
     @property
     def acknowledged(self):

@@ -92,8 +92,8 @@ class Table:
 
     @property
     def has_survived(self) -> bool:
-        """Whether there are events that the cluster can have, and each of them is valid."""
-        return bool(self.valid) and self.valid == self.applicable
+        """Whether there are events that the cluster can have, and each of them is valid, apart from those left out."""
+        return bool(self.valid) and self.valid == [row for row in self.applicable if not row.is_left_out]
 
     @property
     def is_safe(self) -> bool:

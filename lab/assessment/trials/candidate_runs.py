@@ -26,7 +26,7 @@ from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell
 from lab.errors import PlanError, SetupError
-from lab.events import Event, NotApplicableError, Victim, events_of
+from lab.events import Event, NotApplicableError, OnlyIfNamedError, Victim, events_of
 from lab.events.added_defects import added_defects
 from lab.events.claimed_advice import goal_of, stops_sends
 from lab.events.exposures import defects_after_advice, exposures_of
@@ -273,6 +273,8 @@ class CandidateRuns:
             plan = _plan_for_this_machine(event, variant) if self._is_local else variant.plan_of(event)
         except NotApplicableError as error:
             return EventCell(event, variant, replace(cell, obstacle=str(error)), is_applicable=False)
+        except OnlyIfNamedError as error:
+            return EventCell(event, variant, replace(cell, obstacle=str(error)), is_left_out=True)
         except PlanError as error:  # the event can happen to this cluster, so its row must not pass the gate
             return EventCell(event, variant, replace(cell, obstacle=f"The lab cannot do this to this cluster: {error}"))
         except SetupError as error:
@@ -292,13 +294,14 @@ class CandidateRuns:
             row = replace(row, gates_only_loss=False)
         if cell.is_applicable:
             row = self._audited.row(row, cell.event, cell.variant.changes)
-        return replace(row, is_accepted=self._gate.accepts(cell.event))
+        return replace(row, is_accepted=self._gate.accepts(cell.event), is_left_out=cell.is_left_out)
 
     def _row_of_run(self, cell: EventCell, found: RowRun) -> Row:
         row = self.row(cell, found.run.outcome, found.command)
         notes = [*row.notes, *cell.event.setup_notes(cell.variant.target), *found.notes]
         if cell.plan is not None and cell.plan.load.rate < cell.variant.plan.load.rate:
-            notes.append(f"This event had only {cell.plan.load.rate} sends a second, since it has a single consumer.")
+            reason = "it has a single consumer" if cell.plan.load.consumers == 1 else "one consumer must keep up alone"
+            notes.append(f"This event had only {cell.plan.load.rate} sends a second, since {reason}.")
         elif cell.plan is not None and cell.plan.load.rate > cell.variant.plan.load.rate:
             notes.append(f"This event needs more load, and had {cell.plan.load.rate} sends a second.")
         includes_start = row.needs_promotion or cell.event.victim is Victim.ALL_BROKERS or row.stalls

@@ -27,6 +27,7 @@ class EventCell:
     plan: Plan | None = None
     file: Path | None = None
     is_applicable: bool = True
+    is_left_out: bool = False  # see `Row.is_left_out`
 
     @property
     def expected_s(self) -> float:

@@ -6,7 +6,7 @@ from typing import Final
 from checkers.facts.group_outages import GroupOutage
 from checkers.reasons import SentenceKind, texts_of
 from checkers.summary import Interval
-from lab.events import Event, Victim
+from lab.events import Event
 from lab.events.faults import OPERATOR
 from lab.events.observed import Observed, ObservedFault
 from lab.stored.outcome import RECOVERY, Outcome
@@ -55,7 +55,7 @@ def standstill_notes(event: Event, outcome: Outcome) -> Iterator[str]:
 
 def _gap_without_fault_s(event: Event, outcome: Outcome) -> float:
     """The fault of a consumer may stop all producers, since they share its host."""
-    return 0.0 if event.victim is Victim.CONSUMER else unexplained_gap_s(outcome)
+    return 0.0 if event.victim.is_consumer else unexplained_gap_s(outcome)
 
 
 def unexplained_gap_s(outcome: Outcome) -> float:

@@ -242,6 +242,8 @@ class Promise:
     idle_limit: Limit | None = None
     """After its `age_s` without a consumer, the server discards the waiting messages. That explains a loss, and does
     not excuse it."""
+    redelivery_setting: str = ""
+    """The setting that decides `redelivery_s`. The event pause-consumer names it."""
 
 
 @dataclass(frozen=True, slots=True)

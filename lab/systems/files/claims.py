@@ -5,7 +5,7 @@ from typing import Final, cast
 
 from msgspec.structs import replace
 
-from checkers.claims import Abilities, Claims, Limit, Remedy, Successor
+from checkers.claims import Abilities, Claims, ConsumerTimer, Limit, Remedy, Successor
 from checkers.remedy import RemedyTable
 from checkers.text.formatting import many
 from lab.plans.plan import TRANSACTIONAL, Plan
@@ -84,6 +84,7 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         lag_s=promise.lag_s,
         vendor_advice=_texts(promise.vendor_advice),
         redelivery_s=promise.redelivery_s if consumes else None,
+        consumer_timer=_consumer_timer(promise),
         consuming_removes=promise.consuming_removes and consumes,
         pops_singly=bool(promise.pops_singly) and consumes,
         limits=_limits(promise, plan.load.message_bytes),
@@ -98,6 +99,12 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         to_stop_eviction=_table(promise.to_stop_eviction),
         operated_faults=_texts(promise.operated_faults),
     )
+
+
+def _consumer_timer(promise: Promise) -> ConsumerTimer | None:
+    if promise.redelivery_s is None:
+        return None
+    return ConsumerTimer(promise.redelivery_s, str(promise.redelivery_setting))
 
 
 def _successor(file: SystemFile, promise: Promise, replicas: int) -> Successor:

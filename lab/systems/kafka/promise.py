@@ -58,6 +58,7 @@ def promise_of(settings: Settings, brokers: int) -> Promise:
         restarted_need_leader=not is_unclean and candidates > 1,
         reads_committed=not is_unclean,
         redelivery_s=_longest_takeover_s(values),
+        redelivery_setting=f"{_session_prefix(values)}session.timeout.ms",
         to_acknowledge_late=_to_acknowledge_late(values),
         to_keep_progress=_to_keep_progress(values),
         resends=_resends(values),
@@ -157,10 +158,14 @@ def _stale_leader_ms(values: Resolved, *, has_consumers: bool) -> int:
     return int(refresh_ms) if has_consumers and replica_count(values) > 1 and refresh_ms.isdecimal() else 0
 
 
+def _session_prefix(values: Resolved) -> str:
+    """Return the prefix of the timers of a member's session. With group.protocol=consumer the brokers set them."""
+    return "group.consumer." if values.has("group.protocol", "consumer") else ""
+
+
 def _longest_takeover_s(values: Resolved) -> float:
-    """Add up the time until a dead member's session ends, and two heartbeats, by which the others learn of it. With
-    group.protocol=consumer (KIP-848) the brokers set these timers."""
-    prefix = "group.consumer." if values.has("group.protocol", "consumer") else ""
+    """Add up the time until a dead member's session ends, and two heartbeats, by which the others learn of it."""
+    prefix = _session_prefix(values)
     return (number(values, f"{prefix}session.timeout.ms") + 2 * number(values, f"{prefix}heartbeat.interval.ms")) / 1000
 
 

@@ -51,6 +51,7 @@ def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
         needs={"broker": node_count // 2 + 1} if replicas < node_count else {},  # for the metadata's Raft group
         reads_committed=True,  # the leader answers, from what a majority has
         redelivery_s=client["ack_wait"] / SECOND + 1,
+        redelivery_setting="ack_wait",
         to_acknowledge_late=to_acknowledge_late,
         to_keep_progress=values.lacking({"client.deliver_policy": "all"}),
         consuming_removes=not values.has("topic.retention", "limits"),

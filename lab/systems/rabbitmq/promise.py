@@ -54,6 +54,7 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
         stall_s=stall_s,
         successor="majority",
         redelivery_s=max(_consumer_silence_s(values), stall_s if node_count > 1 else 0),
+        redelivery_setting="heartbeat" if int(values["client.heartbeat"]) else "consumer_timeout",
         consuming_removes=True,
         why_no_replica=_why_unreadable(values, has_consumers=has_consumers),
         untried_faults={"destroy": RESET_NODE} if node_count > 1 else {},

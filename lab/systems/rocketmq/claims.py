@@ -4,7 +4,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from checkers.claims import Abilities, Claims, Limit, Remedy
+from checkers.claims import Abilities, Claims, ConsumerTimer, Limit, Remedy
 from checkers.remedy import REPLICAS
 from lab.plans.plan import CONTROLLER, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.systems.rocketmq.description import failover_s, recovery_s
@@ -16,6 +16,10 @@ from lab.systems.rocketmq.setting_values import settings_of, values_of
 VENDOR_ADVICE: Final = {
     "flushDiskType": "RocketMQ's manual recommends ASYNC_FLUSH for its speed, and relies on replication for safety."
 }
+CLIENT_EXPIRY: Final = "channelExpiredTimeout"
+DEFAULT_CLIENT_EXPIRY_MS: Final = 120_000
+REBALANCE_S: Final = 30.0
+"""A broker looks for silent clients every 10 s, and consumers share their queues anew every 20 s."""
 EMPTIED: Final = (
     "The lab emptied the old master's store before it returned as a slave, since the end of its log may differ from "
     "the new master's."
@@ -44,6 +48,7 @@ def claims_of(plan: Plan) -> Claims:
         election_s=failover_s(plan, settings),
         recovery_s=recovery_s(plan, settings),
         lag_s=promise.lag_s,
+        consumer_timer=_consumer_timer(plan),
         vendor_advice=dict(VENDOR_ADVICE),
         retention_setting="fileReservedTime",
         limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],
@@ -54,6 +59,15 @@ def claims_of(plan: Plan) -> Claims:
         to_sync=promise.to_sync,
         to_write=promise.to_write,
     )
+
+
+def _consumer_timer(plan: Plan) -> ConsumerTimer:
+    """Return when a silent consumer loses its queues, or with POP its messages."""
+    if plan.load.pops:
+        return ConsumerTimer(2 * plan.load.invisible_for.s, "load.invisible_for")  # brokers revive messages late
+    given_ms = settings_of(plan, master=True).get(CLIENT_EXPIRY, "")
+    expiry_ms = int(given_ms) if given_ms.isdecimal() else DEFAULT_CLIENT_EXPIRY_MS
+    return ConsumerTimer(expiry_ms / 1000 + REBALANCE_S, CLIENT_EXPIRY)
 
 
 def _abilities(plan: Plan) -> Abilities:

@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from nemesis.catalogue import FaultSpec
 
 SPARES: Final = 2
+POP_BUSY_SHARE: Final = 0.9
+"""Each of two consumers works for this share of the time, so that it nearly always holds a message."""
 
 
 class RocketMQProduct(Product):
@@ -153,6 +155,13 @@ class RocketMQProduct(Product):
         from lab.systems.rocketmq.producer_settings import usual_producers
 
         return usual_producers(plan, self.usual_routing)
+
+    def takeover_load(self, plan: Plan) -> dict[str, Any]:
+        """The lab's pull consumers have fixed queues. Push consumers commit only every few seconds, so a freeze need
+        not find them at work."""
+        if plan.load.pops:
+            return {"handling": f"{1000 * POP_BUSY_SHARE * 2 / plan.load.rate:.3f}ms"}
+        return {"consume": "push", "handling": "0ms"}
 
     def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
         from lab.systems.rocketmq.outlook import outlook_of

@@ -56,6 +56,7 @@ def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Pr
         lag_s=number(values, "min-replicas-max-lag") if connected_replicas(values) else 0,
         vendor_advice=VENDOR_ADVICE,
         redelivery_s=number(values, "min-idle-time") / 1000 + (2 if uses_list(values) else 1),
+        redelivery_setting="min-idle-time",
         consuming_removes=uses_list(values),
         pops_singly=pops,
         to_acknowledge_late=values.lacking({RECEIVE: BLMOVE} if pops else {"noack": "false"}),
