@@ -18,7 +18,7 @@ MARKED :=
 # writing mypy's cache takes a third of its time, so only `make lint` makes one
 MYPY_CACHE := $(if $(wildcard .mypy_cache),,MYPY_OPTIONS=--cache-dir=/dev/null)
 
-.PHONY: model test-headlines coverage docs pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
+.PHONY: model test-headlines coverage docs pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers libraries reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
@@ -123,6 +123,9 @@ compared: install ## the same faults on our nodes and on Apache's releases, side
 
 brokers: install ## assess each shipped broker, and write one page about all (as root; hours; goes on where it was)
 	$(BIN)/python -m lab.campaigns.brokers $(ARGS)
+
+libraries: install ## client libraries in a failover, with defaults and safe options: docs/measured/libraries.md (20 minutes; goes on where it was)
+	$(BIN)/python -m lab.campaigns.libraries $(ARGS)
 
 wheels: ## wheels with compiled nodes in dist/, one for each of Python 3.11 to 3.13 (PYTHONS="python3.12 ..." names others)
 	@sh bin/wheels $(PYTHONS)

@@ -1,10 +1,11 @@
-// `node shop.mjs place` adds orders as jobs, and `node shop.mjs bill` handles them. BullMQ has its default settings.
+// `node shop.mjs place` adds orders as jobs, and `node shop.mjs bill` handles them. BullMQ has its default settings;
+// with SAFE=1 it follows the Sentinels to a new master at once.
 import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker } from "bullmq";
 
 const addresses = process.env.SENTINELS.split(",").map((address) => address.split(":"));
 const sentinels = addresses.map(([host, port]) => ({ host, port: Number(port) }));
-const connection = { sentinels, name: process.env.SENTINEL_MASTER };
+const connection = { sentinels, name: process.env.SENTINEL_MASTER, failoverDetector: process.env.SAFE === "1" };
 const report = (error) => console.log(`error: ${error.message}`);
 
 async function bill(job) {

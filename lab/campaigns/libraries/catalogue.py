@@ -1,0 +1,81 @@
+"""The libraries of the page, as examples/libraries/measured.toml describes them. The examples are not installed with
+the package, so this needs a clone."""
+
+import tomllib
+from enum import StrEnum
+from pathlib import Path
+from typing import Final, Literal
+
+import msgspec
+
+from lab.errors import SetupError
+
+EXAMPLES: Final = Path(__file__).resolve().parents[3] / "examples"
+CATALOGUE: Final = EXAMPLES / "libraries" / "measured.toml"
+
+
+class Setting(StrEnum):
+    """The options with which a library runs."""
+
+    DEFAULTS = "defaults"
+    SAFE = "safe"
+
+
+class Defaults(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What a library does without options; None where that depends on the program's calls."""
+
+    sends: Literal["unconfirmed", "leader", "replicas", "status-ignored"] | None = None
+    starts: Literal["oldest", "newest"] | None = None
+    acknowledges: Literal["early"] | None = None
+
+
+class Library(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """An example program, which prints `placed KEY` and `billed KEY`."""
+
+    name: str
+    version: str
+    version_of: str = ""  # the product that has this version, if the library's follows from it
+    folder: str  # below examples/
+    plan: str  # the name of a file in examples/libraries/plans
+    build: tuple[str, ...]  # commands, like the next two in a copy of the folder
+    place: str
+    bill: str = ""  # without it, the program of `place` also bills
+    topic: str = "orders"
+    creates_topic: bool = False
+    is_readable: bool = True  # the lab finds all messages in the topic afterwards, even those that were handled
+    key: str = ""  # a pattern for its keys, if they do not begin with the variable SHOP
+    work_ms: int = 1
+    redelivery_s: float = 5.0  # how long a message may take to come again, after later ones have come
+    safe: dict[str, str] = msgspec.field(default_factory=lambda: {"SAFE": "1"})  # variables
+    defaults: Defaults
+    safe_options: str  # what those variables switch on, in Markdown
+    remark: str = ""
+
+    @property
+    def plan_file(self) -> Path:
+        """The cluster and its faults."""
+        return CATALOGUE.with_name("plans") / f"{self.plan}.toml"
+
+    @property
+    def shop(self) -> str:
+        """The beginning of its keys, by which programs share a topic."""
+        return self.name.replace(".", "-")
+
+    def pattern(self, word: str) -> str:
+        """Return the pattern for the lines with this word and one of its own keys."""
+        key = self.key or rf"{self.shop}-\d+-\d+"
+        return f"{word} ({key})"
+
+    def variables(self, setting: Setting) -> dict[str, str]:
+        """Return the variables of its programs. They also override a SAFE in the caller's environment."""
+        common = {"SHOP": self.shop, "WORK_MS": str(self.work_ms), "SAFE": "0"}
+        return common | self.safe if setting is Setting.SAFE else common
+
+
+def read_libraries(path: Path = CATALOGUE) -> list[Library]:
+    """Return the libraries in the order of the page. Raises SetupError."""
+    try:
+        tables = tomllib.loads(path.read_text(encoding="utf-8"))
+        return [msgspec.convert({"name": name, **table}, Library) for name, table in tables.items()]
+    except (OSError, tomllib.TOMLDecodeError, msgspec.ValidationError) as error:
+        raise SetupError(f"cannot read {path}, which is in a clone of brokerlab: {error}") from None

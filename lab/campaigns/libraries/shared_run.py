@@ -1,0 +1,170 @@
+"""Runs the programs of several libraries on one cluster through the faults of their plan, with the parts of `lab try`.
+
+`lab try` starts consumers first. Here producers begin, which shows where a new consumer group starts to read.
+"""
+
+import shlex
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from lab.background.cluster import Cluster
+from lab.background.handling import await_handling, handled_counts
+from lab.background.loss_explanation import FaultTimes
+from lab.background.message_keys import MessagesByKey
+from lab.background.program import Program, Supervision
+from lab.background.standstill import end_of, longest_silence_s
+from lab.background.trial import PROBE_TOPIC, Application, checked_trial, with_topic
+from lab.background.trial_faults import LATE_ANSWER_NS, FaultedPrograms
+from lab.campaigns.libraries.catalogue import Library, Setting
+from lab.campaigns.libraries.results import Circumstances, Result, counts_of
+from lab.errors import UnprovenError
+from lab.plans.plan import Plan
+from lab.plans.toml_reader import read_source
+from lab.show import Show
+
+START_S: Final = 90.0
+RESUME_S: Final = 60.0
+"""A program that prints no key for so long after the last healing has not resumed."""
+POLL_S: Final = 0.1
+
+
+@dataclass(slots=True)
+class _Shop:
+    """The programs of one library, and its result so far."""
+
+    library: Library
+    result: Result
+    producer: Program
+    consumer: Program
+    keys: list[str] = field(default_factory=list)  # those that were acknowledged until the end of the measurement
+
+    def has_sent_after(self, moment_ns: int) -> bool:
+        return any(t_ns > moment_ns for t_ns in self.producer.acknowledged_ns[-1:])
+
+    def has_caught_up(self) -> bool:
+        """Return whether the consumer has handled the last of `keys`, or a later one."""
+        latest = list(self.producer.acknowledged)[len(self.keys) - 1 :]
+        return any(key in self.consumer.handled_times for key in latest)
+
+
+def measured_together(
+    folders: Mapping[str, Path],
+    libraries: Sequence[Library],
+    setting: Setting,
+    circumstances: Circumstances,
+    out: Path,
+    show: Show,
+) -> list[Result]:
+    """Return a result for each of these libraries, which have one plan. `folders` has their built programs by name.
+    Raises LabError if the cluster or one of its faults fails."""
+    first, source = libraries[0], read_source(libraries[0].plan_file)
+    checked, plan = checked_trial(source.tables, source, Application((), "", first.topic))
+    if first.creates_topic:
+        cluster = Cluster(with_topic(checked.plan, PROBE_TOPIC), [], out)
+    else:
+        cluster = Cluster(checked, [first.topic], out)
+    with cluster:
+        cluster.keeps_folder = True
+        show.line(f"cluster up: {cluster.folder}")
+        empty = partial(Result, setting=setting, circumstances=circumstances)
+        results = [empty(library=library.name, version=library.version) for library in libraries]
+        shops = _started_shops(cluster, libraries, folders, results)
+        if first.creates_topic and not cluster.follow(first.topic):
+            raise UnprovenError(f"{first.name} has not created {first.topic}")
+        faults = _played_faults(cluster, plan, shops, show)
+        _await_end(shops, faults)
+        for program in dict.fromkeys(program for shop in shops for program in (shop.producer, shop.consumer)):
+            program.stop()
+        return [_with_counts(cluster, shop) for shop in shops]
+
+
+def _await(holds: Callable[[], bool], timeout_s: float) -> None:
+    deadline = time.monotonic() + timeout_s
+    while not holds() and time.monotonic() < deadline:
+        time.sleep(POLL_S)
+
+
+def _started_shops(
+    cluster: Cluster, libraries: Sequence[Library], folders: Mapping[str, Path], results: Sequence[Result]
+) -> list[_Shop]:
+    """Start all producers, and then all consumers. Raises UnprovenError if one of them prints no key."""
+
+    def spawn(library: Library, command: str, *, places: bool, bills: bool) -> Program:
+        return cluster.spawn(
+            *shlex.split(command),
+            acknowledged=library.pattern("placed") if places else None,
+            handled=library.pattern("billed") if bills else None,
+            host=cluster.clients[0 if places else -1],
+            env=library.variables(results[0].setting),
+            cwd=folders[library.name],
+            supervision=Supervision.EXITS,
+        )
+
+    producers = [spawn(library, library.place, places=True, bills=not library.bill) for library in libraries]
+    _await(lambda: all(producer.acknowledged_ns for producer in producers), START_S)
+    shops = []
+    for library, result, producer in zip(libraries, results, producers, strict=True):
+        consumer = spawn(library, library.bill, places=False, bills=True) if library.bill else producer
+        shops.append(_Shop(library, result, producer, consumer))
+    _await(lambda: all(shop.consumer.handled_ns for shop in shops), START_S)
+    if idle := [shop.library.name for shop in shops if not shop.consumer.handled_ns]:
+        raise UnprovenError(f"{', '.join(idle)} handled nothing within {START_S:g} s")
+    return shops
+
+
+def _played_faults(cluster: Cluster, plan: Plan, shops: Sequence[_Shop], show: Show) -> list[FaultTimes]:
+    """Play the plan and return its faults. Raises UnprovenError unless all were injected and healed."""
+    programs = FaultedPrograms(cluster, shops[0].producer, [shops[0].consumer], RESUME_S, RESUME_S, show)
+    doubts = programs.play(plan)
+    if len(programs.faults) < len(plan.fault) or any(not doubt.stuck for doubt in doubts):
+        raise UnprovenError("; ".join(doubt.text for doubt in doubts) or "not all faults were injected")
+    return programs.faults
+
+
+def _await_end(shops: Sequence[_Shop], faults: Sequence[FaultTimes]) -> None:
+    """Wait until all programs have resumed and caught up, and give each shop its keys and its stalls. Producers go on
+    meanwhile, so that no key counts which a library has only buffered when it is stopped."""
+    healed_ns = max(map(end_of, faults)) + LATE_ANSWER_NS
+    _await(lambda: all(shop.has_sent_after(healed_ns) for shop in shops), RESUME_S)
+    end_ns = time.monotonic_ns()
+    for shop in shops:
+        shop.keys = list(shop.producer.acknowledged)
+    _await(lambda: all(shop.has_caught_up() for shop in shops), RESUME_S)
+    caught_up = time.monotonic()
+    for shop in shops:
+        remaining_s = caught_up + shop.library.redelivery_s - time.monotonic()
+        await_handling(shop.keys, [shop.consumer], remaining_s)
+        has_resumed = shop.has_sent_after(healed_ns)
+        stall_of = partial(longest_silence_s, since_ns=faults[0].at_ns, until_ns=end_ns)
+        shop.result = replace(
+            shop.result,
+            sending_stall_s=stall_of(list(shop.producer.acknowledged_ns)) if has_resumed else None,
+            handling_stall_s=stall_of(list(shop.consumer.handled_ns)) if has_resumed and shop.has_caught_up() else None,
+            exits=sum(program.exits for program in dict.fromkeys([shop.producer, shop.consumer])),
+            faults=tuple(f"{fault.spec}: {fault.done}" for fault in faults),
+        )
+
+
+def _with_counts(cluster: Cluster, shop: _Shop) -> Result:
+    """Return the result of a shop whose programs have ended."""
+    if any(count > 1 for count in shop.producer.acknowledged.counts.values()):
+        return replace(shop.result, problem="the producer used its keys again after a restart")
+    try:
+        missing = _missing_in_topic(cluster, shop) if shop.library.is_readable else None
+    except UnprovenError as error:
+        return replace(shop.result, problem=str(error))
+    counts = counts_of(shop.keys, handled_counts([shop.consumer]), missing, has_caught_up=shop.has_caught_up())
+    return replace(shop.result, counts=counts)
+
+
+def _missing_in_topic(cluster: Cluster, shop: _Shop) -> set[str]:
+    """Return the keys that a complete read lacks. Unlike `Messages.lost` it searches no other topic, since those belong
+    to other libraries. Raises UnprovenError."""
+    topic = shop.library.topic
+    return set(MessagesByKey(topic, cluster.messages(topic).read(whole=True), None).missing(shop.keys))
