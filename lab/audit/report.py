@@ -10,12 +10,12 @@ from checkers.text.formatting import many
 from checkers.text.tables import render_markdown
 from lab.audit.result import Audit, Audits, Group
 from lab.audit.screen import summary
-from lab.audit.screen.entries import Entry, Selection, cache_sign, selection_of
+from lab.audit.screen.entries import Entry, Selection, cache_sign, is_plain_cache, selection_of
 from lab.audit.screen.entry_text import NOT_JUDGED, Style, entry_lines
 from lab.audit.screen.forecast_text import all_outcome_lines, harmful_outcome_lines, is_harmful
 from lab.audit.screen.source_lines import SourceLines
 from lab.audit.screen.wrapping import wrapped
-from lab.findings.finding import Finding, Severity
+from lab.findings.finding import Basis, Finding, Severity
 from lab.findings.forecast import SERVICE_TEXT
 from lab.settings.formats.text_files import places_text
 from lab.systems.reading.inventory import TopicId
@@ -147,7 +147,7 @@ def _lines_of(sentences: Iterable[str]) -> list[str]:
 def _cluster_lines(audits: Audits, *, shows_all: bool) -> Iterator[str]:
     """Yield the command and the result of each cluster. Several caches beside the shown cluster share one line."""
     worst = audits.worst
-    caches = [audit for audit in audits.clusters if audit is not worst and not shows_all and _is_judged_cache(audit)]
+    caches = [audit for audit in audits.clusters if audit is not worst and not shows_all and is_plain_cache(audit)]
     folded = {*map(id, caches)} if caches[1:] else set()
     for audit in (audit for audit in audits.clusters if id(audit) not in folded):
         yield printable(f"  {audit.command or audit.title}  # {_summary(audit)}")
@@ -155,10 +155,6 @@ def _cluster_lines(audits: Audits, *, shows_all: bool) -> Iterator[str]:
         errors = _error_ids(finding for audit in caches for finding in audit.findings)
         result = f"fail with {errors}" if errors else "have no error"
         yield from wrapped(f"{len(caches)} caches, which {result}; --all lists them", "  ")
-
-
-def _is_judged_cache(audit: Audit) -> bool:
-    return not any(finding.is_undecided for finding in audit.findings) and bool(cache_sign(audit))
 
 
 def _error_ids(findings: Iterable[Finding]) -> str:
@@ -211,6 +207,7 @@ def _foot(audit: Audit, selection: Selection) -> Iterator[str]:
 
 def _title(audit: Audit, group: Group) -> str:
     if not group.topics:
-        return "Forecast (not measured)"
+        is_assumed = any(finding.basis is Basis.ASSUMED_TOPIC for finding in group.judged.findings)
+        return "Forecast (not measured)" + (f" for a {audit.noun} with the defaults" if is_assumed else "")
     count = f"{many(len(group.topics), audit.noun)} ({group.names})"
     return f"Forecast (not measured) for {count if group.topics[1:] else f'the {audit.noun} {group.names}'}"

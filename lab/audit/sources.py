@@ -7,7 +7,7 @@ from pathlib import Path
 from checkers.text.passwords import masked_command
 from lab.audit.audit import audit_of, audit_of_refused
 from lab.audit.result import Audit, Audits
-from lab.audit.screen.entries import cache_sign
+from lab.audit.screen.entries import is_plain_cache
 from lab.errors import PlanError
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.settings.assignments import assignments_in
@@ -59,7 +59,7 @@ def audits_of(source: Path | None, choices: Choices) -> Audits:
         audits.append(
             replace(audit, title=cluster.title, command=command, decides=cluster.decides, paths=cluster.paths)
         )
-    return Audits(tuple(sorted(audits, key=lambda audit: bool(cache_sign(audit)))))
+    return Audits(tuple(sorted(audits, key=is_plain_cache)))
 
 
 def _may_be_cache(cluster: SourceCluster) -> bool:

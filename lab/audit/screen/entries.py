@@ -125,6 +125,12 @@ def cache_sign(audit: Audit) -> str:
     return f"its name or its profile is {names[0]}" if names and all(names) else ""
 
 
+def is_plain_cache(audit: Audit) -> bool:
+    """Return whether a cluster is a cache that has no error and nothing undecided apart from its messages."""
+    entries = selection_of(audit).entries if cache_sign(audit) else None
+    return entries is not None and not any(entry.first.is_error or entry.first.is_undecided for entry in entries)
+
+
 def ids_of(findings: Iterable[Finding]) -> str:
     """Return the ids of findings as one word for --accept."""
     return ",".join(dict.fromkeys(finding.kind for finding in findings))

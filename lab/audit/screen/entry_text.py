@@ -41,8 +41,7 @@ def _full_lines(entry: Entry, style: Style) -> Iterator[str]:
     finding, places = entry.first, _places(entry.first)
     yield from _heading(entry.level, entry)
     yield from _source_lines(finding, style)
-    if others := [*dict.fromkeys(place for alike in _of_first_rule(entry) for place in _places(alike))][1:]:
-        yield from _remark("also at", _places_text(others, style))
+    yield from _other_place_lines(entry, style)
     yield from _topic_lines(entry, style)
     for effect in finding.effects or [finding.cost]:
         yield from _remark("effect", effect)
@@ -61,11 +60,12 @@ def _brief_lines(entry: Entry, style: Style) -> Iterator[str]:
     yield from _heading(entry.level, entry)
     if entry.fold is not Fold.ASSUMED:
         yield from _source_lines(finding, style)
+        yield from _other_place_lines(entry, style)
     yield from _remark("effect", "; ".join([finding.cost, *(other.problem for other in _of_other_rules(entry))]))
     if entry.fold is Fold.ASSUMED:
         missing = style.noun if finding.basis is Basis.ASSUMED_TOPIC else "client"
         yield from _remark("fix", finding.change)
-        yield from _remark(f"no file shows a {missing}", f"if yours differ, add their files, or --accept {entry.ids}")
+        yield from _remark(f"no file that was read has your {missing}s; if they differ", f"--accept {entry.ids}")
     else:
         yield from _remark("fix", f"{finding.change}; or --accept {entry.ids}")
 
@@ -126,9 +126,10 @@ def _columns(text: str) -> int:
     return sum(2 if unicodedata.east_asian_width(character) in "WF" else 1 for character in text)
 
 
-def _places_text(places: Sequence[Place], style: Style) -> str:
+def _other_place_lines(entry: Entry, style: Style) -> list[str]:
+    places = [*dict.fromkeys(place for finding in _of_first_rule(entry) for place in _places(finding))][1:]
     titles = (style.sources.title(place) if style.sources.is_rendered(place) else str(place) for place in places)
-    return places_text(titles, None if style.shows_all else OTHER_PLACES)
+    return _remark("also at", places_text(titles, None if style.shows_all else OTHER_PLACES))
 
 
 def _topic_lines(entry: Entry, style: Style) -> list[str]:

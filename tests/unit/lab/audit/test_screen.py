@@ -326,3 +326,12 @@ def test_the_lines_of_passwords_that_differ_are_not_quoted(tmp_path):
     entry = entries_in(folder)["not-admitted"]
     assert all(place.is_secret for finding in entry.findings for place in finding.places)
     assert not {"123", "456"} & {*screen(folder, "--all").split()}
+
+
+def test_caches_share_one_line_among_several_clusters(tmp_path):
+    services = (REDIS.replace("NAME", name).replace("OPTIONS", EVICTS).removeprefix("services:\n") for name in "ab")
+    compose = "services:\n" + "".join(services).replace("data:", "./a:", 1) + "  mq: {image: 'rabbitmq:4.1'}\n"
+    written(tmp_path, {"compose.yml": compose})
+    texts = screen(tmp_path), screen(tmp_path, "--all")
+    assert [text.count("--system valkey") for text in texts] == [0, 2]
+    assert "2 caches, which fail with eviction" in texts[0]
