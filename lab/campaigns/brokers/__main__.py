@@ -12,6 +12,7 @@ from lab.assessment.assess import assess
 from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.campaigns.brokers.column import Column, column_of, read_columns, write_columns
 from lab.campaigns.brokers.page import page
+from lab.campaigns.brokers.stalls import measure_stalls, read_stalls, stalls_file, write_stalls
 from lab.errors import ExitCode, LabError
 
 
@@ -21,12 +22,15 @@ from lab.errors import ExitCode, LabError
 @click.option("--page", "path", default="docs/measured/brokers.md", show_default=True, type=click.Path(path_type=Path))
 @click.option("--out", default="runs/brokers", show_default=True, type=click.Path(path_type=Path), help="For the runs.")
 @click.option("--jobs", type=click.IntRange(1), help="Number of parallel runs; by default as many as fit.")
-def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int | None) -> None:
+@click.option("--stalls", is_flag=True, help="Measure only the table of stalls, one run at a time.")
+def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int | None, stalls: bool) -> None:
     """Assess each broker as shipped and as recommended, and write one page. Needs root and a quiet machine.
 
     After an interruption, the same command without --again continues with the run that was under way. A cluster that
     is not chosen, or whose server has not been fetched, keeps its column from the JSON file beside the page.
     """
+    if stalls:
+        sys.exit(_update_stalls(only or tuple(CLUSTERS), again, path, out / "stalls"))
     chosen, progress, kept = only or tuple(CLUSTERS), out / "columns.json", path.with_suffix(".json")
     finished = {name: column for name, column in _current_columns(progress).items() if not (again and name in chosen)}
     write_columns(progress, finished)
@@ -42,10 +46,30 @@ def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int | 
             sys.exit(ExitCode.UNKNOWN)
     if columns := _current_columns(kept) | {name: finished[name] for name in chosen if name in finished}:
         write_columns(kept, columns)
-        path.write_text(page(columns), "utf-8")
+        path.write_text(page(columns, read_stalls(stalls_file(path))), "utf-8")
         click.echo(f"{len(columns)} of {len(CLUSTERS)} clusters are in {path}")
     if not all(name in finished for name in chosen):
         sys.exit(ExitCode.SETUP_FAILED)
+
+
+def _update_stalls(chosen: tuple[str, ...], again: bool, path: Path, out: Path) -> int:
+    """Measure the chosen clusters that have no stalls yet, write the page after each, and return the exit code."""
+    columns, stalls = _current_columns(path.with_suffix(".json")), read_stalls(stalls_file(path))
+    exit_code = 0
+    for name in (name for name in chosen if again or name not in stalls):
+        click.echo(f"measuring {CLUSTERS[name].title} {CLUSTERS[name].version}", err=True)
+        try:
+            stalls[name] = measure_stalls(name, out)
+        except LabError as error:
+            click.echo(f"  not measured: {error}", err=True)
+            exit_code = ExitCode.SETUP_FAILED
+            continue
+        except KeyboardInterrupt:
+            click.echo("interrupted; the same command without --again continues", err=True)
+            return ExitCode.UNKNOWN
+        write_stalls(stalls_file(path), stalls)
+        path.write_text(page(columns, stalls), "utf-8")
+    return exit_code
 
 
 def _current_columns(path: Path) -> dict[str, Column]:

@@ -32,9 +32,6 @@ VALKEY: Final = VALKEY_RECOMMENDED | {
     "disadvantages”).",
 }
 ROCKETMQ: Final = {
-    "disk-full": "We know of no passage in RocketMQ's manual that announces this loss. The lab's disk fills at once, "
-    "and writes to mapped files fail only at their sync; a disk that fills slowly meets "
-    "`diskSpaceWarningLevelRatio` first.",
     "power-all": "RocketMQ's manual announces this loss for asynchronous flushing (*Features*, “Message Reliability”).",
 }
 _AFTER_PROMOTION: Final = dict.fromkeys(

@@ -1,5 +1,6 @@
 """Renders the page of the comparison: a table for each mode, and the commands that repeat single cells."""
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
@@ -13,7 +14,7 @@ from lab.campaigns.compared.results import Result
 HEAD: Final = """# Compared with Apache RocketMQ
 
 The same fault, seed, schedule, load and client on our nodes and on Apache's releases. The fault hits the node that
-takes the writes, once. Each cell has
+takes the writes, once. A table has the rows in which the systems differ, and each of its cells has
 
 - the verdict: whether every promise was kept ([checks](../results.md#the-checks));
 - if it was measured, how long sends failed from the fault on, between a proven lower and an upper bound;
@@ -115,19 +116,26 @@ def _cores(machine: Mapping[str, object]) -> float:
 
 
 def _table(comparison: Comparison, cells: Sequence[Cell], results: Sequence[Result]) -> str:
-    """Render the table of a mode, with a row for each fault and client that has results."""
-    rows = []
+    """Render the rows of a mode, one for each fault and client that has results.
+
+    Rows in which all systems have the same result are only counted.
+    """
+    rows, equal_rows = [], Counter[str]()
     for client, library in comparison.clients.items():
         for fault, title in comparison.faults.items():
-            names = {cell.system: cell.name for cell in cells if (cell.fault, cell.client) == (fault, client)}
-            runs = {
-                system: [result_text(result) for result in results if result.cell == names[system]] for system in names
-            }
-            if any(runs.values()):
-                rows.append([title, library, *("<br>".join(texts) or NOTHING for texts in runs.values())])
-    if not rows:
-        return "Nothing has been run yet.\n"
-    return render_markdown(("fault", "client", *comparison.systems.values()), rows) + "\n"
+            names = [cell.name for cell in cells if (cell.fault, cell.client) == (fault, client)]
+            texts = ["<br>".join(result_text(result) for result in results if result.cell == name) for name in names]
+            if any(texts) and len(set(texts)) == 1:
+                equal_rows[texts[0]] += 1
+            elif any(texts):
+                rows.append([title, library, *(text or NOTHING for text in texts)])
+    parts = [
+        f"All systems have the result {text} in {count} of the combinations of fault and client."
+        for text, count in equal_rows.items()
+    ]
+    if rows:
+        parts.append(render_markdown(("fault", "client", *comparison.systems.values()), rows))
+    return "\n\n".join(parts or ["Nothing has been run yet."]) + "\n"
 
 
 def _promises(comparison: Comparison, cells: Sequence[Cell], results: Sequence[Result]) -> str:

@@ -10,6 +10,7 @@ from click.testing import CliRunner
 
 from lab.assessment.result import AdviceStep, Goal
 from lab.campaigns.brokers import __main__ as program
+from lab.campaigns.brokers import stalls
 from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.campaigns.brokers.column import column_of, read_columns, write_columns
 from lab.campaigns.brokers.forecast_fit import Fit, fit_of
@@ -18,7 +19,7 @@ from lab.errors import ExitCode, SetupError
 from lab.events import EVENTS
 from lab.findings.forecast import Forecast, Loss, Service
 from lab.sources.reading import configuration_of
-from tests.assessments import LOSING, SAFE, UNDECIDED, UNTRIED, advised, assessment, candidate
+from tests.assessments import LOSING, LUCKY, SAFE, UNDECIDED, UNTRIED, advised, assessment, candidate
 
 
 @pytest.mark.parametrize("name", CLUSTERS)
@@ -54,7 +55,6 @@ def test_an_interrupted_call_writes_no_page_and_the_next_one_continues(tmp_path,
     shipped, _, with_advice = (tmp_path / "brokers.md").read_text().partition("## With the advice")
     assert shipped.count("loses 412 of 4,020") == len(CLUSTERS) + 1  # NATS is in two tables
     assert "loses 412" not in with_advice
-    assert "recommends replication" in with_advice
 
 
 def test_a_cluster_whose_server_is_missing_is_named(tmp_path, monkeypatch):
@@ -86,8 +86,8 @@ def line_of_page(start):
 
 
 def test_each_loss_says_whether_the_manual_announces_it():
-    assert "Kafka's manual announces" in line_of_page("* **The vendor on `power-all`:")
-    assert NOT_ANNOUNCED in line_of_page("* **The vendor on `isolate-leader`:")
+    assert "Kafka's manual announces" in line_of_page("* `power-all`:")
+    assert NOT_ANNOUNCED in line_of_page("* `isolate-leader`:")
 
 
 def test_the_overview_names_every_event_that_was_not_survived():
@@ -111,22 +111,52 @@ def test_a_cautious_forecast_is_not_counted_as_exactly_right():
     ]
     rows = [replace(row, event=str(number)) for number, (row, _) in enumerate(cases)]
     assert [*map(fit_of, rows)] == [fit for _, fit in cases]
-    assert "| all | 5 | 1 | 4 | 2 |" in page({"kafka": column_of(assessment(candidate(*rows)), "")})
+    text = page({"kafka": column_of(assessment(candidate(*rows)), "")})
+    assert "Of the 5 forecasts" in text
+    assert "2 were exactly right and 1 were contradicted" in text
 
 
-def test_steps_and_wall_time_are_stored_and_shown(tmp_path):
+def test_steps_are_shown_and_the_wall_time_is_stored(tmp_path):
     one = advised()
     one = replace(one, steps=(AdviceStep(Goal.ONE_NODE, one.changes[:1], one.advised_rows),))
     write_columns(tmp_path / "columns.json", {"kafka": column_of(assessment(one), "", 321.0)})
     text = page(read_columns(tmp_path / "columns.json"))
     assert "step 1: `acks=all`" in text
-    assert "took 321 s" in text
+    assert read_columns(tmp_path / "columns.json")["kafka"].wall_s == 321
     assert "0.3.0" not in text
 
 
-def test_a_stall_that_the_machine_has_lengthened_is_marked():
-    rows = (replace(SAFE, processor_wait_s=6.2), LOSING)
-    assert page({"kafka": column_of(assessment(candidate(*rows)), "")}).count("(CPU wait 6 s)") == 1
+def measure_kafka(tmp_path, monkeypatch, rows, busy_cpus=(0.0, 0.0)):
+    """Call the command with --stalls and a canned assessment; return its exit code."""
+
+    def assess(plan, only, jobs, fresh, **_):
+        assert (only, jobs, fresh) == (("kill-leader", "isolate-leader"), 1, True)
+        return assessment(candidate(*rows, version=CLUSTERS["kafka"].version))
+
+    monkeypatch.setattr(stalls, "assess", assess)
+    monkeypatch.setattr(stalls, "busy_cpus", iter(busy_cpus).__next__)
+    return make_brokers(tmp_path, monkeypatch, "--stalls", "--only", "kafka")[0]
+
+
+def test_only_stalls_that_were_measured_alone_are_shown(tmp_path, monkeypatch):
+    path = tmp_path / "brokers.md"
+    make_brokers(tmp_path, monkeypatch)
+    assert "12.2–12.4 s" not in path.read_text()
+    assert measure_kafka(tmp_path, monkeypatch, (LUCKY, LOSING)) == 0
+    make_brokers(tmp_path, monkeypatch, "--again", "--only", "nats")
+    assert "| Kafka | 9.1–9.3 s | 9.4–9.9 s | 12.2–12.4 s ✗ | 9.4–9.9 s |" in path.read_text()
+
+
+@pytest.mark.parametrize("busy_cpus", [(1.0, 0.0), (0.0, 1.0)])
+def test_stalls_of_a_busy_machine_are_not_stored(tmp_path, monkeypatch, busy_cpus):
+    assert measure_kafka(tmp_path, monkeypatch, (LUCKY, LOSING), busy_cpus) == ExitCode.SETUP_FAILED
+    assert stalls.read_stalls(stalls.stalls_file(tmp_path / "brokers.md")) == {}
+
+
+@pytest.mark.parametrize("flaw", [{"processor_wait_s": 6.2}, {"overload": "12 sends/s"}, {"verdict": "unknown"}])
+def test_a_run_that_the_machine_may_have_distorted_gives_no_stall(tmp_path, monkeypatch, flaw):
+    measure_kafka(tmp_path, monkeypatch, (replace(LUCKY, **flaw), LOSING))
+    assert "| Kafka | not measured | not measured | 12.2–12.4 s ✗ |" in (tmp_path / "brokers.md").read_text()
 
 
 def test_a_continued_assessment_has_no_wall_time():
@@ -140,6 +170,12 @@ def test_an_older_column_stays_marked_when_it_is_stored_again(tmp_path):
     assert "0.3.0, and not since:** NATS JetStream." in page(read_columns(path))
 
 
+def test_the_page_is_short_enough_to_read():
+    assert len((Path(__file__).parents[3] / "docs/measured/brokers.md").read_text().split()) < 3000
+
+
 def test_the_page_of_the_manual_is_that_of_its_stored_columns():
     path = Path(__file__).parents[3] / "docs/measured/brokers.md"
-    assert path.read_text() == page(read_columns(path.with_suffix(".json")))
+    assert path.read_text() == page(
+        read_columns(path.with_suffix(".json")), stalls.read_stalls(stalls.stalls_file(path))
+    )

@@ -208,6 +208,13 @@ def test_the_page_shows_systems_side_by_side() -> None:
         assert all(f"| `{part}` |" in text for part in cell.parts())
 
 
+def test_a_row_in_which_all_systems_agree_is_only_counted() -> None:
+    results = [result(f"{system}/master-slave/kill/python-30s") for system in COMPARISON.systems]
+    text = page(COMPARISON, results, MACHINE)
+    assert "All systems have the result **valid** · 0.25–0.50 s · 0 lost in 1 of the combinations" in text
+    assert "| kill -9 of the writer | Python, 30 s |" not in text
+
+
 def test_the_page_of_no_results_says_so() -> None:
     """Nothing is claimed."""
     text = page(COMPARISON, [], {})
