@@ -120,7 +120,7 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     mode: Annotated[
         str,
         key_doc(
-            "the topology, one of the system's modes (docs/modes.md); RocketMQ has master-slave, dledger and "
+            "the topology, one of the system's modes (docs/settings.md); RocketMQ has master-slave, dledger and "
             "controller",
             DLEDGER,
         ),

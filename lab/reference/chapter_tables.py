@@ -20,7 +20,7 @@ def updated_chapters() -> dict[Path, str]:
     """Return the text of each such chapter with an up-to-date table. Raises ValueError if one has no place for it."""
     events = [(f"`{entry.name}`", entry.help) for entry in CATALOGUE]
     tables = {FOLDER.parent / "assess.md": render_markdown(("event", "what happens"), events)}
-    tables[FOLDER.parent / "modes.md"] = _modes_table()
+    tables[FOLDER.parent / "settings.md"] = _modes_table()
     for name in ENTRIES:
         if losses := product_named(name).known_losses():
             tables[FOLDER.parent / f"{name}.md"] = _losses_table(losses)

@@ -93,7 +93,7 @@ KNOWN_LOSSES: Final = (
         evidence=controller_defects.waiting_sends_confirmed,
     ),
     KnownLoss(
-        "After a power cut, controllers may appoint a slave that had not synced, even with `SYNC_FLUSH` (1 of 5 runs).",
+        "After a power cut, controllers may appoint a slave that had not synced, even with `SYNC_FLUSH`.",
         "rocketmq/controller-power-cut",
         seen_in=("5.5.1",),
         affects=Versions(first="5.0"),
