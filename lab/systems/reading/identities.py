@@ -14,7 +14,11 @@ from lab.settings.formats.entries import Entry, Part
 from lab.settings.formats.text_files import Place, TextFile
 from lab.systems.reading.file_reading import NODES_MAX, Reading, may_be_configuration
 
-PLACEHOLDER: Final = re.compile(r"\$|\{\{|%[({]|<[\w%= -]+>|^(__\w+__|%\w+%|@\w+@)$")
+PLACEHOLDER: Final = re.compile(
+    r"\$|\{\{|%[({]|<[\w%= -]+>|^(__\w+__|%\w+%|@\w+@|#\{\w+\}#?|\{\w+\}|\[\w+\])$"
+    r"|^([A-Z]+[_-])*(PASSWORD|PASSWD|PASS|PWD|AUTH|SECRET|TOKEN)([_-]HERE)?$"  # the bare name of a variable
+    r"|(?i:placeholder|^(redacted|replace[_-]?(me|with\w*)|x{3,}|\*{3,})$)"
+)
 
 
 class RepeatedId(NamedTuple):

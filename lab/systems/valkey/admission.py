@@ -1,12 +1,12 @@
 """Finds what keeps the servers and Sentinels of a user's files from working together: repeated ids, passwords that do
-not fit, protected mode, and renamed commands. What a script, an operator or an ACL may decide counts as admitted."""
+not fit, protected mode, and commands that are renamed or denied. What a script or an operator may decide counts as
+admitted."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Final
 
-from checkers.text.formatting import listed, many
+from checkers.text.formatting import many
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.plans.node_values import ID
 from lab.settings.deployment import BROKER
@@ -21,34 +21,28 @@ from lab.systems.reading.identities import (
     is_literal,
     numbered,
     of_each_node,
-    place_of,
     repeated_ids,
 )
+from lab.systems.valkey.accounts import DEFAULT_USER, USER_RULES, Account, Login
 from lab.systems.valkey.modes import WITHOUT_SENTINELS
-from lab.systems.valkey.node_values import LOGIN, PROTECTED, RENAMED, REPLICA_LOGIN, SENTINEL_LOGIN
+from lab.systems.valkey.needed_commands import denied_commands, renamed_commands
+from lab.systems.valkey.node_values import LOGIN, PROTECTED, REPLICA_LOGIN, SENTINEL_LOGIN
 from lab.systems.valkey.settings import SENTINEL
+from lab.systems.valkey.stated_nodes import (
+    StatedNodes,
+    damage_without_replicas,
+    damage_without_sentinels,
+    places_of,
+    replica_login,
+    sentinel_login,
+    stated_login,
+)
 
-RENAME: Final = "rename-command"
-SERVER_RENAME: Final = f"{RENAME} "
-SENTINEL_RENAME: Final = f"{RENAME} for "
-"""Followed by a command, these are the names of the entries that rename it, and that tell a Sentinel its new name."""
-BUILT_COMMANDS: Final = ("CONFIG", "SLAVEOF", "CLIENT", "PUBLISH", "SUBSCRIBE")
-NEEDED_COMMANDS: Final = (*BUILT_COMMANDS, "EXEC", "INFO", "PING")
-"""Sentinel sends these. It promotes with SLAVEOF, CONFIG and CLIENT in one transaction, which fails as a whole. The lab
-itself cannot do without the last three."""
-OPTIONS: Final = r"--(requirepass|(master|primary)auth|protected-mode|bind|aclfile|user)\b|auth-pass|myid"
+OPTIONS: Final = (
+    r"--(requirepass|(master|primary)(auth|user)|protected-mode|bind|aclfile|user)\b|auth-pass|myid|(?i:acl\s+setuser)"
+)
+_OF_DEFAULT_USER: Final = (USER_RULES + DEFAULT_USER, "requirepass")
 LOOPBACK: Final = re.compile(r"-?(127\.[\d.]+|::1|localhost)")
-
-
-@dataclass(frozen=True, slots=True)
-class _Nodes:
-    """The settings of each server, the master first, and of each Sentinel. None stands for unknown ones."""
-
-    servers: Sequence[Part | None]
-    sentinels: Sequence[Part | None]
-    needed_sentinels: int
-    is_on_loopback: bool
-    version: tuple[int, ...]
 
 
 def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part]) -> Iterator[SetupMistake]:
@@ -65,7 +59,7 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Seq
 
     masters = [part.value("replicaof").partition(" ")[0] for part in servers if "replicaof" in part.entries]
     masters += [address.value.rpartition(":")[0] for address in reading.inventory.addresses.get(BROKER, ())]
-    nodes = _Nodes(
+    nodes = StatedNodes(
         known(_master_first(servers), cluster["replicas"]),
         known(of_each_node(sentinels), watchers),
         max(watchers // 2 + 1, int(quorum) if re.fullmatch(r"\d{1,4}", quorum) else 0),
@@ -76,7 +70,8 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Seq
     yield from _closed_servers(nodes)
     yield from _wrong_passwords(nodes)
     yield from _closed_sentinels(nodes)
-    yield from _renamed_commands(nodes)
+    yield from denied_commands(nodes)
+    yield from renamed_commands(nodes)
 
 
 def _master_first(servers: Sequence[Part]) -> list[Part | None]:
@@ -85,28 +80,9 @@ def _master_first(servers: Sequence[Part]) -> list[Part | None]:
     return [None, *ordered] if len(servers) > 1 and "replicaof" in ordered[0].entries else [*ordered]
 
 
-def _damage_without_sentinels(nodes: _Nodes, useless: int) -> Damage:
-    return Damage.NO_FAILOVER if len(nodes.sentinels) - useless < nodes.needed_sentinels else Damage.FEWER_NODES
-
-
-def _damage_without_replicas(nodes: _Nodes, useless: Sequence[int], if_all: Damage = Damage.NO_FAILOVER) -> Damage:
-    """``useless`` are indexes of servers."""
-    return if_all if {*useless} >= {*range(1, len(nodes.servers))} else Damage.FEWER_NODES
-
-
-def _places(parts: Sequence[Part | None], *names: str) -> tuple[Place, ...]:
-    """Return the line of the first of these settings in each part, or else its file."""
-    entries = ((part, _entry(part, *names)) for part in parts if part)
-    return tuple(dict.fromkeys(place_of(entry) if entry else part.file.place() for part, entry in entries))
-
-
-def _entry(part: Part, *names: str) -> Entry | None:
-    return next((part.entries[name] for name in names if name in part.entries), None)
-
-
-def _repeated_ids(nodes: _Nodes, ids: Sequence[Entry | None]) -> Iterator[SetupMistake]:
+def _repeated_ids(nodes: StatedNodes, ids: Sequence[Entry | None]) -> Iterator[SetupMistake]:
     repeated = [*repeated_ids(ids)]
-    damage = _damage_without_sentinels(nodes, sum(same.nodes - 1 for same in repeated))
+    damage = damage_without_sentinels(nodes, sum(same.nodes - 1 for same in repeated))
     for same in repeated:
         problem, change = (
             f"{same.nodes} Sentinels have {id_text(same.entry)}",
@@ -120,14 +96,15 @@ def _repeated_ids(nodes: _Nodes, ids: Sequence[Entry | None]) -> Iterator[SetupM
 # --- protected mode and bind
 
 
-def _closing_setting(nodes: _Nodes, part: Part | None) -> str:
+def _closing_setting(nodes: StatedNodes, part: Part | None) -> str:
     """Return the setting by which a server or Sentinel refuses all other hosts; empty if it has none. Before Redis 7,
     any bind ends the protected mode."""
     if part is None or nodes.is_on_loopback:
         return ""
     if (addresses := part.value("bind").split()) and all(map(LOOPBACK.fullmatch, addresses)):
         return "bind"
-    is_lifted = _required_password(part) != "" or (bool(addresses) and nodes.version < (7,))
+    default = nodes.account(part)
+    is_lifted = default is None or default.needs_password or (bool(addresses) and nodes.version < (7,))
     return "protected-mode" if part.value("protected-mode") == "yes" and not is_lifted else ""
 
 
@@ -138,11 +115,11 @@ def _closed_text(setting: str) -> tuple[str, str]:
     return "protected-mode is yes, and there is no password", "set a password on all nodes, or protected-mode no"
 
 
-def _closed_servers(nodes: _Nodes) -> Iterator[SetupMistake]:
+def _closed_servers(nodes: StatedNodes) -> Iterator[SetupMistake]:
     """Without Sentinels, only the master must admit anybody."""
     settings = [_closing_setting(nodes, part) for part in nodes.servers[: None if nodes.sentinels else 1]]
     closed = [index for index, setting in enumerate(settings) if setting]
-    damage = Damage.NO_CLUSTER if settings[0] else _damage_without_replicas(nodes, closed)
+    damage = Damage.NO_CLUSTER if settings[0] else damage_without_replicas(nodes, closed)
     for setting in dict.fromkeys(filter(None, settings)):
         parts = [nodes.servers[index] for index in closed if settings[index] == setting]
         reason, change = _closed_text(setting)
@@ -150,76 +127,99 @@ def _closed_servers(nodes: _Nodes) -> Iterator[SetupMistake]:
         is_built = setting == "protected-mode" and nodes.version >= (7,)  # the lab's own servers need a bind
         numbers = tuple(int(own == setting) for own in settings) + (0,) * (len(nodes.servers) - len(settings))
         built = {PROTECTED: numbers} if is_built else {}
-        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, _places(parts, setting), change, BROKER, built)
+        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places_of(parts, setting), change, BROKER, built)
 
 
-def _closed_sentinels(nodes: _Nodes) -> Iterator[SetupMistake]:
+def _closed_sentinels(nodes: StatedNodes) -> Iterator[SetupMistake]:
     """The lab builds none of these, since its clients ask the Sentinels for the master."""
     settings = [_closing_setting(nodes, part) for part in nodes.sentinels]
-    damage = _damage_without_sentinels(nodes, sum(map(bool, settings)) - 1)  # a closed one can still ask the others
+    damage = damage_without_sentinels(nodes, sum(map(bool, settings)) - 1)  # a closed one can still ask the others
     for setting in dict.fromkeys(filter(None, settings)):
         parts = [part for part, own in zip(nodes.sentinels, settings, strict=True) if own == setting]
         reason, change = _closed_text(setting)
         problem = f"{many(len(parts), 'Sentinel refuses', 'Sentinels refuse')} all other hosts, since {reason}"
-        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, _places(parts, setting), change, SENTINEL)
+        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places_of(parts, setting), change, SENTINEL)
     stated = [part for part in nodes.sentinels if part]
-    offered = [part.value("sentinel-pass") or part.value("requirepass") for part in stated]
-    refusing = [sum(_is_refused(password, _required_password(part)) for part in stated) for password in offered]
+    logins = [stated_login(part, ("sentinel-pass", "requirepass"), ("sentinel-user",)) for part in stated]
+    refusing = [
+        sum(_refuses_sentinel(nodes, part, login) for other, part in enumerate(stated) if other != index)
+        for index, login in enumerate(logins)
+    ]
     if any(refusing):
-        problem, damage = "the Sentinels have different passwords", _damage_without_sentinels(nodes, min(refusing))
-        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, _places(stated, "requirepass"), role=SENTINEL)
+        problem = "the Sentinels do not have each other's passwords"
+        damage, places = damage_without_sentinels(nodes, min(refusing)), places_of(stated, *_OF_DEFAULT_USER)
+        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, role=SENTINEL)
 
 
 # --- passwords
 
 
-def _required_password(part: Part | None) -> str | None:
-    """Return the password that a node demands, which may be empty. None if it is unknown, or an ACL decides."""
-    return None if part is None or part.entries.keys() & {"user", "aclfile"} else part.value("requirepass")
+def _refuses(nodes: StatedNodes, node: Part | None, login: Login | None) -> bool:
+    account = nodes.account(node, login.user) if login else None
+    return login is not None and account is not None and account.refuses(login.password)
 
 
-def _offered_password(part: Part | None, *names: str) -> str | None:
-    entry = part and _entry(part, *names)
-    return None if part is None else entry.value if entry else ""
+def _refuses_sentinel(nodes: StatedNodes, node: Part | None, login: Login | None) -> bool:
+    """A Sentinel whose login fails goes on as the default user."""
+    return _refuses(nodes, node, login) and _refuses(nodes, node, Login(""))
 
 
-def _is_refused(offered: str | None, required: str | None) -> bool:
-    if offered is None or not required:
-        return False
-    return offered != required and (not offered or (is_literal(offered) and is_literal(required)))
+def _only_password(account: Account | None) -> str | None:
+    """Return the value of requirepass that gives a server this account; None if there is none."""
+    if account is None or not account.is_on or account.hashes or len(account.passwords) != account.needs_password:
+        return None
+    return min(account.passwords, default="")
 
 
-def _wrong_passwords(nodes: _Nodes) -> Iterator[SetupMistake]:
+def _plain_password(login: Login | None) -> str | None:
+    return None if login is None or login.user else login.password
+
+
+def _wrong_passwords(nodes: StatedNodes) -> Iterator[SetupMistake]:
     servers, sentinels = nodes.servers, nodes.sentinels
-    required = [*map(_required_password, servers)]
-    of_replicas = [_offered_password(part, "masterauth", "primaryauth") for part in servers]
-    of_sentinels = [_offered_password(part, "auth-pass") for part in sentinels]
-    built = _numbered_passwords({LOGIN: required, REPLICA_LOGIN: of_replicas, SENTINEL_LOGIN: of_sentinels})
+    of_replicas, of_sentinels = [*map(replica_login, servers)], [*map(sentinel_login, sentinels)]
+    built = _numbered_passwords(
+        {
+            LOGIN: [_only_password(nodes.account(server)) for server in servers],
+            REPLICA_LOGIN: [*map(_plain_password, of_replicas)],
+            SENTINEL_LOGIN: [*map(_plain_password, of_sentinels)],
+        }
+    )
+    has_users = any(name.startswith(USER_RULES) for server in servers if server for name in server.entries)
+    required = "password" if has_users else "requirepass"
 
     def mistake(damage: Damage, problem: str, places: tuple[Place, ...], role: str = BROKER) -> SetupMistake:
         change = f"give requirepass, masterauth{' and auth-pass' * bool(sentinels)} one value on all nodes"
+        if has_users:
+            change = "log in with a user that is on, and with its password; a line `user default` overrules requirepass"
         return SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, change, role, built)
 
     def cannot_copy(replica: int, master: int) -> bool:
         """A server also ends the replication if its password is not wanted."""
-        is_unwanted = required[master] == "" and of_replicas[replica] and servers[replica] != servers[master]
-        return bool(is_unwanted) or _is_refused(of_replicas[replica], required[master])
+        login, default = of_replicas[replica], nodes.account(servers[master])
+        is_unwanted = _plain_password(login) and default and not default.needs_password
+        is_sample = servers[replica] == servers[master] and not has_users
+        return bool(is_unwanted and not is_sample) or _refuses(nodes, servers[master], login)
 
     indexes = range(len(servers))
     if refused := [index for index in indexes[1:] if cannot_copy(index, 0)]:
-        problem = f"masterauth of {many(len(refused), 'replica')} is not the master's requirepass"
-        places = _places([servers[index] for index in refused], "masterauth", "primaryauth")
-        yield mistake(_damage_without_replicas(nodes, refused, Damage.NO_CLUSTER), problem, places)
+        problem = f"masterauth of {many(len(refused), 'replica')} is not the master's {required}"
+        places = places_of([servers[index] for index in refused], "masterauth", "primaryauth")
+        yield mistake(damage_without_replicas(nodes, refused, Damage.NO_CLUSTER), problem, places)
     elif sentinels and (
         later := [one for one in indexes if any(cannot_copy(one, new) for new in indexes[1:] if new != one)]
     ):
-        problem = f"masterauth of {many(len(later), 'server')} is not the requirepass of a replica"
-        yield mistake(Damage.NO_RETURN, problem, _places([servers[one] for one in later], "masterauth", "primaryauth"))
-    refusing = [[index for index in indexes if _is_refused(password, required[index])] for password in of_sentinels]
+        problem = f"masterauth of {many(len(later), 'server')} is not the {required} of a replica"
+        yield mistake(
+            Damage.NO_RETURN, problem, places_of([servers[one] for one in later], "masterauth", "primaryauth")
+        )
+    refusing = [
+        [index for index in indexes if _refuses_sentinel(nodes, servers[index], login)] for login in of_sentinels
+    ]
     if affected := [part for part, own in zip(sentinels, refusing, strict=True) if own]:
-        useless = sum(0 in own or _damage_without_replicas(nodes, own) is Damage.NO_FAILOVER for own in refusing)
-        problem = f"auth-pass of {many(len(affected), 'Sentinel')} is not the requirepass of every server"
-        yield mistake(_damage_without_sentinels(nodes, useless), problem, _places(affected, "auth-pass"), SENTINEL)
+        useless = sum(0 in own or damage_without_replicas(nodes, own) is Damage.NO_FAILOVER for own in refusing)
+        problem = f"auth-pass of {many(len(affected), 'Sentinel')} is not the {required} of every server"
+        yield mistake(damage_without_sentinels(nodes, useless), problem, places_of(affected, "auth-pass"), SENTINEL)
 
 
 def _numbered_passwords(by_kind: Mapping[str, Sequence[str | None]]) -> dict[str, tuple[int, ...]]:
@@ -230,38 +230,3 @@ def _numbered_passwords(by_kind: Mapping[str, Sequence[str | None]]) -> dict[str
         return {}
     numbers = iter(numbered(passwords))
     return {kind: tuple(next(numbers) for _ in of_kind) for kind, of_kind in by_kind.items() if of_kind}
-
-
-# --- commands
-
-
-def _renamed_commands(nodes: _Nodes) -> Iterator[SetupMistake]:
-    hidden = {
-        command: [_hides(server, nodes.sentinels, command) for server in nodes.servers] for command in NEEDED_COMMANDS
-    }
-    if not nodes.sentinels or not (commands := [command for command in hidden if any(hidden[command])]):
-        return
-    useless = [index for index in range(len(nodes.servers)) if any(hidden[command][index] for command in commands)]
-    places = (
-        place
-        for command in commands
-        for index in useless
-        if hidden[command][index]
-        for place in _places([nodes.servers[index]], SERVER_RENAME + command, SENTINEL_RENAME + command)
-    )
-    built = {RENAMED + command: tuple(map(int, hidden[command])) for command in commands}
-    yield SetupMistake(
-        MistakeKind.RENAMED_COMMAND,
-        _damage_without_replicas(nodes, useless),
-        f"the Sentinels need {listed(commands)}, which {many(len(useless), 'server has', 'servers have')} renamed",
-        tuple(dict.fromkeys(places)),
-        node_values=built if {*commands} <= {*BUILT_COMMANDS} else {},
-    )
-
-
-def _hides(server: Part | None, sentinels: Sequence[Part | None], command: str) -> bool:
-    """Return whether no Sentinel knows what a server calls a command. An empty name removes it."""
-    if server is None or (name := server.value(SERVER_RENAME + command, command).upper()) == command:
-        return False
-    told = (None if part is None else part.value(SENTINEL_RENAME + command, command).upper() for part in sentinels)
-    return not name or all(known is not None and _is_refused(known, name) for known in told)

@@ -27,13 +27,16 @@ from lab.systems.reading.file_reading import (
     Rules,
     candidates,
     included_file,
+    may_be_configuration,
     without,
 )
 from lab.systems.reading.inventory import Description, Guess, NodeValue, RefusedLine, TopicId, node_values
 from lab.systems.reading.refused_lines import note_refused
 from lab.systems.servers import server_folder
-from lab.systems.valkey.admission import RENAME, SENTINEL_RENAME, SERVER_RENAME, admission_mistakes
+from lab.systems.valkey.accounts import ACL_FILE, READ_ACL_FILE, USER, USER_RULES
+from lab.systems.valkey.admission import admission_mistakes
 from lab.systems.valkey.modes import WITH_SENTINELS, WITHOUT_SENTINELS
+from lab.systems.valkey.needed_commands import RENAME, SENTINEL_RENAME, SERVER_RENAME
 from lab.systems.valkey.settings import (
     BLMOVE,
     BRPOP,
@@ -60,7 +63,7 @@ RULES: Final = Rules(
         ADDRESSES: r"bind(-source-addr)?|port|unixsocket\w*|replicaof|.*announce-.*|rdma-.*|known-\w+|.*-hostnames",
         NAMES: r"myid|(config|leader|current)-epoch|availability-zone",
         PATHS: r"dir|dbfilename|append(file|dir)name",
-        SECURITY: r"tls-.*|user|acl.*|(master|primary)(auth|user)|requirepass|protected-mode"
+        SECURITY: r"tls-.*|user( .*)?|acl.*|(master|primary)(auth|user)|requirepass|protected-mode"
         r"|(auth|sentinel)-(pass|user)"
         r"|rename-command.*|enable-(protected-configs|debug-command|module-command)|deny-scripts-reconfig",
         LOGGING: r"daemonize|supervised|pidfile|log(file|level|-.*)|syslog-.*|always-show-logo|.*proc-title.*"
@@ -169,6 +172,9 @@ def _lines(reading: Reading, file: TextFile, seen: list[TextFile], problems: lis
         except ValueError:
             problems.append(f"{file.where(number)}: a quote is not closed")
             continue
+        if words[0].lower() == ACL_FILE and words[1:] and (users := _acl_lines(reading, file, words[1])):
+            yield from (Line([ACL_FILE, words[1], READ_ACL_FILE], file, number), *users)
+            continue
         if words[0].lower() != "include" or len(words) != 2:
             yield Line(words, file, number)
             continue
@@ -186,6 +192,14 @@ def _lines(reading: Reading, file: TextFile, seen: list[TextFile], problems: lis
             else:
                 seen.append(other)
                 yield from _lines(reading, other, seen, problems)
+
+
+def _acl_lines(reading: Reading, naming: TextFile, path: str) -> list[Line]:
+    """Return the users of an ACL file, which knows no quotes; nothing if it is not among the files."""
+    if (file := included_file(reading, naming, path)) is None or not may_be_configuration(file):
+        return []
+    lines = [Line(text.split(), file, number) for number, text in enumerate(file.lines, 1) if text.strip()]
+    return lines if all(line.words[0] == USER for line in lines) else []
 
 
 def _taken_lines(reading: Reading, lines: Sequence[Line]) -> Iterator[Line]:
@@ -207,6 +221,10 @@ def _server(file: TextFile, lines: Sequence[Line]) -> Part:
         name, value = usual_key(key), _value(words)
         if name == RENAME and words:
             name, value = SERVER_RENAME + words[0].upper(), _value(words[1:])
+        elif name == USER and words:
+            name, value = USER_RULES + words[0], shlex.join(words[1:])
+        elif name == ACL_FILE and words[1:] == [READ_ACL_FILE]:
+            name = READ_ACL_FILE
         if name in REPEATED and name in entries and value:
             value = f"{entries[name].value} {value}".strip()
         entries[name] = Entry(key, value, line_file, number)

@@ -84,9 +84,12 @@ def _options(pod: Table) -> list[Placed] | None:
 
 
 def _labels(resource: Resource, component: str) -> dict[str, object]:
-    """Return the labels of the pods, which also get those of the resource."""
+    """Return the labels of the pods, which also get those of the resource. A labelWhitelist has patterns for these,
+    which are not evaluated: only a label that it spells out counts."""
+    patterns = {pattern.strip("^$").replace("\\", "") for pattern in resource.spec.texts("labelWhitelist")}
+    inherited = resource.body.table("metadata", "labels")
     return {
-        **resource.body.table("metadata", "labels"),
+        **{key: value for key, value in inherited.items() if not patterns or key in patterns},
         "app.kubernetes.io/name": resource.name,
         "app.kubernetes.io/component": component,
         "app.kubernetes.io/part-of": "redis-failover",
