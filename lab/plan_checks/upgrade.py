@@ -11,7 +11,7 @@ from typing import Any, Final
 from lab.errors import NotSurveyedError, PlanError, SetupError
 from lab.plan_checks.checked_plan import plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options, version_named
-from lab.plan_checks.slow_consumers import BACKLOG_S, slow_handling
+from lab.plan_checks.slow_consumers import BACKLOG_S, backlog_load
 from lab.plans.fault_tables import FAILOVER, SERVING
 from lab.plans.mistakes import Source
 from lab.plans.plan import MIN_TIME_LIMIT, Drain, Plan
@@ -68,7 +68,9 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
             pace = load | calm.get("load", {})
             if file.promise(plan).consuming_removes and pace["consumers"] and pace["rate"]:
                 # The other version has to read messages that the first one has stored.
-                load["handling"] = slow_handling(pace["consumers"], pace["rate"])
+                if "handling" not in calm.get("load", {}):
+                    size = plan.load.message_bytes
+                    load |= backlog_load(product.claims(plan), pace["consumers"], pace["rate"], size)
                 within = f"{Drain().consume_within.s + BACKLOG_S:.0f}s"
                 calm["drain"] = {"consume_within": within, **calm.get("drain", {})}
         if (claims := product.claims(plan)).fails_over:
@@ -76,7 +78,7 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
     except (SetupError, NotSurveyedError):  # the check of the whole plan reports it, or surveys the compose file
         failover_s = FAILOVER_S
     if given.get("load", {}).get("consumers") == 0 or plan.load.workload != "queue":
-        load = {key: value for key, value in load.items() if key not in ("consumers", "handling")}
+        load = {key: value for key, value in load.items() if key not in ("consumers", "handling", "consumer_lag")}
     elif from_start:
         calm = apply_options(calm, RunOptions(settings=tuple(f"{key}={value}" for key, value in from_start.items())))
     steps = upgrade_steps(version, failover_s, first)

@@ -337,6 +337,13 @@ def test_an_upgrade_finds_messages_in_a_queue_from_which_consumers_remove_them(r
     assert tables_to_run(None, options)[0]["load"]["handling"] == handling
 
 
+def test_the_consumers_of_an_upgrade_keep_their_backlog_below_the_limit_of_the_queue():
+    pytest.importorskip("nats")
+    settings = ("topic.retention=workqueue", "topic.max_msgs=200")
+    load = tables_to_run(None, RunOptions(system="nats", upgrade_to="2.15.3", settings=settings))[0]["load"]
+    assert (load["handling"], load["consumer_lag"]) == ("1ms", "400ms")
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(("ephemeral", "word"), [(1, "valid"), (2, "invalid")])
 def test_a_roll_empties_ephemeral_stores_which_only_a_slave_gets_back(tmp_path, ephemeral, word):
