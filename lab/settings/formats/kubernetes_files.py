@@ -66,7 +66,7 @@ def _workload(resource: Resource, resources: Resources) -> Workload:
     labels = template.table("metadata", "labels")
     nodes = replace(nodes, budget=budget_of(resources, resource, labels))
     return Workload(
-        nodes=with_pod_facts(nodes, pod, [labels]),
+        nodes=with_pod_facts(nodes, pod, [labels], resource.spec.text("replicas")),
         labels=labels,
         nodes_among=partial(with_pod_facts, nodes, pod) if is_single else None,
         pins=pins_of(pod),

@@ -24,17 +24,22 @@ OF_MANY_HOSTS: Final = re.compile(r"(.*\.)?(kubernetes|k8s)\.io/(?!hostname$).*"
 Labels = Mapping[str, object]
 
 
-def with_pod_facts(nodes: NodeSet, pod: Table, labels: Sequence[Labels]) -> NodeSet:
+def with_pod_facts(nodes: NodeSet, pod: Table, labels: Sequence[Labels], replicas: str = "") -> NodeSet:
     """Return the nodes with what a pod says. The facts that they have already are an operator's defaults.
 
-    The ``labels`` are those of the pods to keep apart. A rule that selects none of them does not count.
+    The ``labels`` are those of the pods to keep apart. A rule that selects none of them does not count. The
+    ``replicas`` of a workload stand in for a count that the nodes do not have yet.
     """
+    count = nodes.count.value if nodes.count else int(_number(replicas))
+    pods = count if count > 1 else ENOUGH_ZONES  # a single pod is kept apart from those of other workloads
     anywhere = Fact(Spread.NONE, pod.place, KUBERNETES)
-    hosts, zones = _spread(pod, HOST, labels), _spread(pod, ZONE, labels)
+    hosts, zones = _spread(pod, HOST, labels, pods), _spread(pod, ZONE, labels)
     if hosts and hosts.value is Spread.TOGETHER:
         zones = hosts
-    elif zones and (zones.value is Spread.REQUIRED or (zones.value is Spread.PREFERRED and not hosts)):
-        hosts = zones
+    elif zones and zones.value is not Spread.TOGETHER and not (hosts and hosts.value is Spread.REQUIRED):
+        # Pods that share a zone may share a host. Brokers with racks keep no two replicas in one zone.
+        implied = (zones if nodes.names_racks else _spread(pod, ZONE, labels, pods)) or zones
+        hosts = implied if implied.value is Spread.REQUIRED else hosts or implied
     grace = pod.text("terminationGracePeriodSeconds")
     usual_grace = nodes.grace_s or Fact(GRACE_S, pod.place, KUBERNETES)
     return replace(
@@ -126,11 +131,12 @@ def _number(text: str) -> float:
     return float(text) if text.isdecimal() and len(text) < 10 else 0.0
 
 
-def _spread(pod: Table, domain: str, labels: Sequence[Labels]) -> Fact[Spread] | None:
+def _spread(pod: Table, domain: str, labels: Sequence[Labels], pods: int = 0) -> Fact[Spread] | None:
+    """Return how the rules keep pods apart. With a number of ``pods``, each needs a host or a zone of its own."""
     if pin := _pinned(pod, domain):
         return Fact(Spread.TOGETHER, pin.placed.place)
     apart, constraints = pod.table("affinity", "podAntiAffinity"), pod.tables("topologySpreadConstraints")
-    strict = [constraint for constraint in constraints if _is_strict(constraint, pod, domain)]
+    strict = [constraint for constraint in constraints if _is_strict(constraint, pod, domain, pods)]
     rules = {
         Spread.REQUIRED: [*apart.tables(REQUIRED), *strict],
         Spread.PREFERRED: [*(one.table("podAffinityTerm") for one in apart.tables(PREFERRED)), *constraints],
@@ -143,6 +149,7 @@ def _spread(pod: Table, domain: str, labels: Sequence[Labels]) -> Fact[Spread] |
     return None
 
 
+<<<<<<< HEAD
 def _idle_selectors(pod: Table, labels: Sequence[Labels]) -> Iterator[Fact[str]]:
     """Yield the labels in spread constraints for which all of the pods have another value, each with one of those."""
     for constraint in pod.tables("topologySpreadConstraints") if labels else ():
@@ -155,9 +162,15 @@ def _idle_selectors(pod: Table, labels: Sequence[Labels]) -> Iterator[Fact[str]]
 def _is_strict(constraint: Table, pod: Table, domain: str) -> bool:
     """Return whether a spread constraint keeps pods apart. The scheduler counts only the zones that have a host, so
     one zone satisfies it, unless minDomains or a list of zones says that there are more."""
+=======
+def _is_strict(constraint: Table, pod: Table, domain: str, pods: int) -> bool:
+    """Return whether a spread constraint keeps pods apart. The scheduler counts only the hosts and zones that exist, so
+    a single one satisfies it, unless minDomains or a list says that there are more."""
+>>>>>>> 807e2026 (wip)
     if constraint.text("whenUnsatisfiable") == "ScheduleAnyway" or constraint.text("maxSkew") != "1":
         return False
-    return domain == HOST or _number(constraint.text("minDomains")) >= ENOUGH_ZONES or bool(_listed(pod, ZONE))
+    least, listed = _number(constraint.text("minDomains")), len(_listed(pod, domain))
+    return max(least, listed) >= pods if pods else least >= ENOUGH_ZONES or listed > 0
 
 
 def selects(selector: object, labels: Labels) -> bool:
