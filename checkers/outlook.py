@@ -74,6 +74,7 @@ class HazardKind(StrEnum):
     PROGRESS_IN_MEMORY = "progress-in-memory"
     NO_ACKNOWLEDGEMENT = "no-acknowledgement"
     NO_CONSUMER = "no-consumer"
+    FILTER_GAP = "filter-gap"
     NEW_GROUP_SKIPS = "new-group-skips"
     PARTITION_HANDLING = "partition-handling"
     UNSYNCHRONISED_FOLLOWER = "unsynchronised-follower"

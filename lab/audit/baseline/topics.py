@@ -130,6 +130,9 @@ class _Topics:
         if before.routes - now.routes:
             problem = "a binding is changed or removed, and the lab does not follow messages to their queues"
             yield not_compared(problem, now.part.where("name"), topics=(str(topic),))
+        if now.filters and before.filters - now.filters:
+            problem = "a consumer's filter is changed or removed, and messages that no filter matches are deleted"
+            yield not_compared(problem, now.part.where("name"), topics=(str(topic),))
 
     def _without_consumers(self, topic: TopicId) -> Iterator[Finding]:
         """Yield a finding if a topic whose last consumer is gone keeps messages only for its consumers."""

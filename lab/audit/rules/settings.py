@@ -59,7 +59,7 @@ NO_ACKNOWLEDGEMENT = Rule[Case](
 
 NO_CONSUMER = Rule[Case](
     id="no-consumer",
-    finds="a dump of an interest stream without a consumer",
+    finds="an interest stream with a subject that no consumer reads",
     severity=Severity.LOSS,
     cost="each message is acknowledged and deleted at once",
     change="create a durable consumer before producers send, or choose another retention",
@@ -67,7 +67,24 @@ NO_CONSUMER = Rule[Case](
     counted=Counted.BY_MEASURE,
     harmed_by=(frozenset(),),
     check=hazard_check(
-        HazardKind.NO_CONSUMER, "with {setting} messages are kept only for consumers, and there is none", Severity.LOSS
+        HazardKind.NO_CONSUMER,
+        "with {setting} messages are kept only for consumers, and a subject has none",
+        Severity.LOSS,
+    ),
+)
+
+FILTER_GAP = Rule[Case](
+    id="filter-gap",
+    finds="an interest stream whose consumers read only a part of a subject with wildcards",
+    severity=Severity.RISK,
+    cost="a message that no filter matches is acknowledged and deleted at once",
+    change="narrow the stream's subjects to the filters, or add a consumer for the rest",
+    about="consumers",
+    counted=Counted.BY_MEASURE,
+    check=hazard_check(
+        HazardKind.FILTER_GAP,
+        "with {setting} messages are kept only for consumers, whose filters miss a part of the stream's subjects",
+        Severity.RISK,
     ),
 )
 

@@ -14,9 +14,10 @@ from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.nats_conf import Block, Parser
 from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.nats.admission import LOGIN_ENTRY, admission_mistakes
-from lab.systems.nats.settings import CONSUMER_COUNT, CONSUMER_FIELDS, DECLARED
+from lab.systems.nats.settings import CONSUMER_COUNT, CONSUMER_FIELDS, DECLARED, FILTER_GAP
 from lab.systems.nats.signs import SIGNS
 from lab.systems.nats.start_checks import line_problem
+from lab.systems.nats.subjects import Coverage, Missed, coverage_of
 from lab.systems.nats.units import size_in_bytes
 from lab.systems.reading.file_reading import (
     ADDRESSES,
@@ -48,7 +49,9 @@ SERVER_MARK: Final = re.compile(
     r"""|(?:server_name|http_port|max_payload)"?[ \t]*[:=]|(?:leafnodes|gateway)"?\s*[:=]?\s*\{)"""
 )
 OPTION: Final = re.compile(r"(?<![\w-])--?(js|jetstream)\b")
-STREAM_MARK: Final = re.compile(r'"(?:num_replicas|max_msgs|duplicate_window|ack_policy)"\s*:|"subjects"\s*:\s*\[')
+STREAM_MARK: Final = re.compile(
+    r'"(?:num_replicas|max_msgs|duplicate_window|ack_policy|durable_name)"\s*:|"subjects"\s*:\s*\['
+)
 CONSUMER_MARK: Final = re.compile(r'"(?:ack_policy|durable_name|deliver_policy)"\s*:')
 SWITCHES: Final = ("jetstream.enable", "jetstream.enabled")  # they mean the same as the key jetstream
 ZONE_TAG: Final = re.compile(r"\b(?:az|zone):\S+")
@@ -304,7 +307,7 @@ def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str
             if config.keys() & {"ack_policy", "durable_name", "deliver_policy"}:
                 consumers.append((str(item.get("stream_name", "")), config.part(file)))
             elif config.keys() & {"subjects", "num_replicas", "storage", "retention", "mirror"}:
-                streams.append(_with_lack_of_consumers(config.part(file), item))
+                streams.append(_with_consumer_count(config.part(file), item))
             else:
                 reading.refuse(
                     file.where(), "it has JSON that is neither the configuration of a stream nor of a consumer"
@@ -312,12 +315,29 @@ def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str
     return streams, consumers
 
 
-def _with_lack_of_consumers(stream: Part, info: JsonObject) -> Part:
-    """Return a stream with an entry for its consumers, if it keeps messages only for these and its state has none."""
+def _with_consumer_count(stream: Part, info: JsonObject) -> Part:
+    """Return a stream with an entry for the number of its consumers, if it keeps messages only for these."""
     for state in objects_in(info.get("state")) if stream.value("retention") == "interest" else ():
-        if state.get(CONSUMER_COUNT) == 0:
-            stream.entries[CONSUMER_COUNT] = Entry(CONSUMER_COUNT, "0", stream.file, state.lines[CONSUMER_COUNT])
+        if isinstance(count := state.get(CONSUMER_COUNT), int):
+            stream.entries[CONSUMER_COUNT] = Entry(CONSUMER_COUNT, str(count), stream.file, state.lines[CONSUMER_COUNT])
     return stream
+
+
+def _note_missed_subjects(
+    stream: Part, consumers: Sequence[Description], unassigned: Sequence[Description]
+) -> Coverage:
+    """Give an interest stream an entry for what the filters of its consumers miss, unless it has further consumers."""
+    count = stream.value(CONSUMER_COUNT, "0")
+    if count != "0":
+        del stream.entries[CONSUMER_COUNT]
+    has_further = count.isdecimal() and int(count) > len(consumers) + len(unassigned)
+    if stream.value("retention") != "interest" or has_further:
+        return Coverage()
+    coverage = coverage_of(stream, [known.part for known in consumers], [known.part for known in unassigned])
+    if coverage.missed is not Missed.NOTHING:
+        key, value = (CONSUMER_COUNT, "0") if coverage.missed is Missed.SUBJECT else (FILTER_GAP, "true")
+        stream.entries[key] = stream.entries["subjects"]._replace(key=key, value=value)
+    return coverage
 
 
 def _read_streams(reading: Reading, streams: Sequence[Part], consumers: Sequence[tuple[str, Part]]) -> None:
@@ -334,11 +354,15 @@ def _read_streams(reading: Reading, streams: Sequence[Part], consumers: Sequence
     topics: dict[TopicId, Hashable] = {}
     descriptions: dict[TopicId, Description] = {}
     for name, files in by_name.items():
+        coverages = [_note_missed_subjects(part, consumers_of.get(name, ()), consumers_of[""]) for part in files]
         of_stream = tuple(signature(part, _may_decide) for part in files)
         main = max(files, key=lambda part: bool(part.file.deleted_by))
         parts[TopicId(name)] = (files, [])
         descriptions[TopicId(name)] = Description(
-            (name,) if "name" in main.entries else (), main, needs_consumer=main.value("retention") == "interest"
+            (name,) if "name" in main.entries else (),
+            main,
+            needs_consumer=main.value("retention") == "interest",
+            filters=frozenset(text for coverage in coverages for text in coverage.filters),
         )
         readers = [*consumers_of.get(name, ()), *consumers_of[""]]
         if not readers:
@@ -382,8 +406,8 @@ def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
             if stream.value(key, "false") != "false":
                 reading.cannot_build(stream.where(key), f"the lab cannot assess {what}; --topic picks another stream")
                 reading.keep_for_audit(f"topic.{key}", stream.entries[key])
-        if CONSUMER_COUNT in stream.entries:
-            reading.keep_for_audit(f"topic.{CONSUMER_COUNT}", stream.entries[CONSUMER_COUNT])
+        for key in stream.entries.keys() & {CONSUMER_COUNT, FILTER_GAP}:
+            reading.keep_for_audit(f"topic.{key}", stream.entries[key])
         for key, choices in KEYWORDS.items():
             if (
                 (word := stream.value(key)).isalpha()
@@ -392,7 +416,7 @@ def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
             ):
                 reading.refuse(stream.where(key), f"{key}: NATS takes only {' or '.join(choices)}")
         unset = [key for key, entry in stream.entries.items() if entry.value in ("false", "0")]  # as in Go
-        parts.append(reading.applicable(without(stream, [*unset, *UNBUILT_STREAMS]), STREAM))
+        parts.append(reading.applicable(without(stream, [*unset, *UNBUILT_STREAMS, FILTER_GAP]), STREAM))
     reading.apply("topic", parts, STREAM)
     for name in ("num_replicas", "storage", "persist_mode"):
         reading.belongs(f"topic.{name}", streams, name)

@@ -259,8 +259,9 @@ def _stream_lines(dump: Dump, name: str, copies: Sequence[tuple[Answer, dict[str
             consumers.setdefault(str(consumer.get("name")), (answer, consumer["config"]))
     if not consumers and _object(stream, "state").get("consumer_count"):
         dump.lacks(Lack.DETAIL, JSZ._replace(shows="the settings of the consumers"))
-    if not consumers and all(_object(copy, "state").get("consumer_count") == 0 for _, copy in copies):
-        yield ', "state": {"consumer_count": 0}', stream_place
+    counts = [_object(copy, "state").get("consumer_count") for _, copy in copies]
+    if all(isinstance(count, int) for count in counts):
+        yield f', "state": {{"consumer_count": {max(len(consumers), *filter(None, counts), 0)}}}', stream_place
     for consumer_name in sorted(consumers, key=lambda one: ("durable_name" not in consumers[one][1], one)):
         answer, config = consumers[consumer_name]
         yield f'}}, {{"stream_name": {json.dumps(name)},', place

@@ -12,7 +12,7 @@ from lab.settings.resolved import Resolved
 from lab.systems.files.api import Promise
 from lab.systems.files.outlook import SCALED_S, WRITEBACK_S, hazards_of
 from lab.systems.nats.promise import promise_of
-from lab.systems.nats.settings import CONSUMER_COUNT
+from lab.systems.nats.settings import CONSUMER_COUNT, FILTER_GAP
 from lab.systems.nats.units import SECOND, api_value, duration_text, nanoseconds
 
 SOURCES: Final = {
@@ -78,6 +78,8 @@ def _of_stream(values: Resolved, promise: Promise) -> Iterator[Hazard]:
         yield Hazard(HazardKind.NOT_PERSISTENT, "topic.storage", Remedy({"topic.storage": "file"}))
     if values.has("topic.retention", "interest") and values.has(f"topic.{CONSUMER_COUNT}", "0"):
         yield Hazard(HazardKind.NO_CONSUMER, "topic.retention")
+    if values.has("topic.retention", "interest") and values.has(f"topic.{FILTER_GAP}", "true"):
+        yield Hazard(HazardKind.FILTER_GAP, "topic.retention")
     if values.has("topic.no_ack", "true"):
         yield Hazard(HazardKind.NO_ACKNOWLEDGEMENT, "topic.no_ack", Remedy({"topic.no_ack": "false"}))
 

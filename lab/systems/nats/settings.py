@@ -14,7 +14,9 @@ JETSTREAM_SETTINGS: Final = ("sync_interval", "max_file_store", "max_memory_stor
 CONSUMER_FIELDS: Final = ("ack_policy", "ack_wait", "max_deliver", "max_ack_pending", "deliver_policy")
 """The settings of [client] that the servers keep as the configuration of the consumer."""
 CONSUMER_COUNT: Final = "consumer_count"
-"""No setting, but a part of a stream's state. The audit gets it as one of [topic] if a dump shows that it is 0."""
+"""No setting, but a part of a stream's state. The audit gets it as one of [topic] if it is 0 for some subject."""
+FILTER_GAP: Final = "filter_gap"
+"""Likewise no setting: "true" if the consumers' filters match only a part of a subject with wildcards."""
 
 _FILE_STORE: Final = "2GB"
 _SYNONYMS: Final = {

@@ -43,6 +43,7 @@ class Description(NamedTuple):
     is_assumed: bool = False  # no file describes it, and it stands for those that a policy matches
     unread: frozenset[str] = frozenset()  # as of a `Client`
     needs_consumer: bool = False  # it keeps no message while it has none
+    filters: frozenset[str] = frozenset()  # those of its consumers, if it deletes messages that they miss
 
 
 @dataclass(frozen=True, slots=True, eq=False)
