@@ -140,7 +140,9 @@ class Draft:
 
     def _changing(self, wanted: Wanted, editor: Editor) -> Changing:
         subject = self.state.subject(wanted.topic)
-        change = Changing(subject.name_of(wanted.setting), wanted.value, wanted.topic, subject.values)
+        name, overrides = subject.name_of(wanted.setting), self.state.configuration.deployment.overrides
+        overridden_on = tuple(override.node for override in overrides if override.name == name)
+        change = Changing(name, wanted.value, wanted.topic, subject.values, overridden_on=overridden_on)
         if wanted.topic and (description := self.state.configuration.inventory.descriptions.get(wanted.topic)):
             change = replace(change, full_name=description.key)
         with contextlib.suppress(NotEditableError, OSError, UnicodeError):
@@ -211,7 +213,7 @@ class Draft:
             return [ManualStep(StepKind.APPLICATION, f"Give the clients {assignment}.")]
         noun = self.state.configuration.inventory.noun
         whom = (change.topic or f"your {noun}s") if change.scope is Scope.TOPIC else f"the {change.scope}s"
-        if role := change.values.deciding_role(change.name):
+        if role := self._editing.nodes(change) or change.values.deciding_role(change.name):
             whom = f"the {role}s"
         return [ManualStep(StepKind.EDIT, f"Set {assignment} for {whom} yourself, since {reason}.")]
 

@@ -98,6 +98,7 @@ class ReplicaList(NamedTuple):
     place: Place
 
 
+<<<<<<< HEAD
 class OperatorTerms(NamedTuple):
     """Where the resource of an operator takes what a fix asks for, as phrases."""
 
@@ -119,6 +120,13 @@ class Volumes(NamedTuple):
         """Both kinds of paths, as the end of a clause."""
         targets = " and ".join(mount.value for mount in self.mounts[:2])
         return f"it writes to {self.store}" + (f", and its volume is at {targets}" if targets else "")
+=======
+class Override(NamedTuple):
+    """A setting of the servers that was changed at run time, and whose stored value overrules their files."""
+
+    name: str
+    node: str = ""  # its id; empty for all
+>>>>>>> 807e2026 (wip)
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,6 +185,7 @@ class Deployment:
     name: str = ""  # of its workload or resource
     outages: tuple[Outage, ...] = ()
     replica_lists: tuple[ReplicaList, ...] = ()
+    overrides: tuple[Override, ...] = ()
 
     def with_role(self, role: str = BROKER) -> list[NodeSet]:
         """Return the sets whose nodes have a role."""
@@ -223,6 +232,7 @@ class Deployment:
             self.stored_settings or other.stored_settings,
             outages=(*self.outages, *other.outages),
             replica_lists=(*self.replica_lists, *other.replica_lists),
+            overrides=(*self.overrides, *other.overrides),
         )
 
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from lab.settings.deployment import Fact, NodeSet
+from lab.settings.deployment import Fact, NodeSet, Override
 from lab.settings.formats.command_output import Output
 from lab.settings.formats.text_files import Place, TextFile
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, Kind, kind_of
@@ -27,6 +27,7 @@ CLUSTER_ID: Final = re.compile(r"ClusterId:[ \t]+(\S+)")
 FACTOR: Final = re.compile(r"ReplicationFactor:\s*(\d{1,6})")
 ONLY_CONTROLLER: Final = re.compile(r"(?m)^[ \t]*process\.roles[ \t=:]+controller\s*$")
 DEFAULT, OF_THE_CLUSTER, OF_THE_TOPIC = "DEFAULT_CONFIG", "DYNAMIC_DEFAULT_BROKER_CONFIG", "DYNAMIC_TOPIC_CONFIG"
+OF_ONE_BROKER: Final = "DYNAMIC_BROKER_CONFIG"
 KEPT_DEFAULTS: Final = ("log.dir",)  # it is in /tmp
 
 
@@ -125,6 +126,8 @@ def _nodes(dump: Dump, sections: Sequence[Section]) -> list[Section]:
 
 def _read_servers(dump: Dump, nodes: Sequence[Section], sections: Sequence[Section]) -> None:
     for node in nodes:
+        dump.overrides += [Override(name) for name in node.set_by(OF_THE_CLUSTER)]
+        dump.overrides += [Override(name, node.name) for name in node.set_by(OF_ONE_BROKER)]
         values = without_minor_defaults(node.values, DECLARED)
         for name in node.set_by(DEFAULT):
             deciding_role = CONTROLLER if DECLARED[name].role == CONTROLLER else BROKER

@@ -26,6 +26,10 @@ def _steps(change: Changing) -> Iterator[ManualStep]:
     elif change.name in (FACTOR, REPLICAS):
         unless = ", unless Strimzi has Cruise Control" if change.is_operated and change.name == REPLICAS else ""
         yield _reassignment(f"Existing topics keep their replicas{unless}", change.value)
+    elif change.overridden_on:
+        text = f"`{change.key}` was changed at run time, which overrules the files. Change the stored value:"
+        for broker in change.overridden_on:
+            yield _altering(text, assignment, "brokers", f"--entity-name={broker}" if broker else "--entity-default")
     elif change.name == MIN_IN_SYNC and has_eligible_replicas(change.values) and not change.is_operated:
         text = f"A running cluster has stored its `{MIN_IN_SYNC}`, and ignores the files. Change the stored value:"
         yield _altering(text, assignment, "brokers", "--entity-default")

@@ -9,7 +9,7 @@ from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.refused_lines import POSITIVE, Allowed, one_of, value_problem
 
 _ALLOWED: Final = {
-    "log.cleanup.policy": Allowed(r"(delete|compact)(, ?(delete|compact))*", "delete, compact or both"),
+    "log.cleanup.policy": Allowed(r"(delete|compact)( ?, ?(delete|compact))*", "delete, compact or both"),
     "compression.type": one_of("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"),
     FLUSH: POSITIVE,
     MIN_IN_SYNC: POSITIVE,

@@ -9,4 +9,10 @@ STATUS: Final = DumpCommand(
     "rabbitmqctl cluster_status --formatter json", "status.json", "the version and the number of nodes"
 )
 DEFINITIONS: Final = DumpCommand("rabbitmqctl export_definitions -", "definitions.json", "the queues and policies")
-DUMP_COMMANDS: Final = (ENVIRONMENT, STATUS, DEFINITIONS)
+QUEUE_MEMBERS: Final = DumpCommand(
+    "rabbitmqctl list_queues name members --formatter json",
+    "members.json",
+    "how many replicas the quorum queues really have",
+    "with -p for other virtual hosts",
+)
+DUMP_COMMANDS: Final = (ENVIRONMENT, STATUS, DEFINITIONS, QUEUE_MEMBERS)

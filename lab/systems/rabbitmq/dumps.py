@@ -1,14 +1,15 @@
 """Turns the output of rabbitmqctl's environment, cluster_status, status and report into rabbitmq.conf and facts."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from lab.settings.deployment import Fact, NodeSet, Outage
 from lab.settings.formats.command_output import JsonDocument, Output
 from lab.settings.formats.erlang_terms import Term, term_at
 from lab.settings.formats.text_files import Place, places_text
-from lab.systems.rabbitmq.dump_commands import DEFINITIONS, ENVIRONMENT, STATUS
+from lab.systems.rabbitmq.dump_commands import DEFINITIONS, ENVIRONMENT, QUEUE_MEMBERS, STATUS
+from lab.systems.rabbitmq.queue_members import MEMBERS as LISTED_MEMBERS
 from lab.systems.rabbitmq.queues import is_definitions
 from lab.systems.rabbitmq.settings import DECLARED, DEFAULT_GROUP_SIZE, DEFAULT_QUEUE_VERSION, PARTITION_HANDLING
 from lab.systems.reading.dump_reading import ONLY_RELEVANT, Dump, Values, unwrap_dumps, without_minor_defaults
@@ -50,6 +51,7 @@ JSON_MARK: Final = re.compile(r'"(?:running_nodes"\s*:\s*\[|cluster_partition_ha
 EXPORT_MARK: Final = re.compile(r'(?m)^\{\s*"(?:rabbit(?:mq)?_version|vhosts|users|permissions|bindings|queues)"\s*:')
 MEMBERS: Final = re.compile(r"(?:Disk|RAM|Running) Nodes[ \t]*\n((?:\s*+[^\s@]++@[^\s:]++[ \t]*+(?:\n|$))+)")
 MEMBERS_AS_TERMS: Final = re.compile(r"\{(?:disc|ram|running_nodes),\s*\[([^\[\]]*@[^\[\]]*)\]")
+QUEUE_MEMBERS_MARK: Final = re.compile(r'"members"\s*:\s*(?:\[\s*"[^"@]+@|"")')
 PARTITIONED: Final = re.compile(r"Node \S+ cannot communicate with |\{partitions,\s*\[\s*\{")
 NODE_NAME: Final = re.compile(r"(?<![\w.-])[\w.-]++@[\w.-]+")
 VERSION: Final = re.compile(
@@ -73,6 +75,7 @@ def _is_own(output: Output) -> bool:
         (" of node " in text and BANNER.search(text))
         or (" Nodes" in text and MEMBERS.search(text))
         or "{running_nodes," in text
+        or _lists_queues(output)
     ):
         return True
     is_export = '"queues"' in text and EXPORT_MARK.search(text)
@@ -88,12 +91,18 @@ def _is_own(output: Output) -> bool:
     )
 
 
+def _lists_queues(output: Output) -> bool:
+    return output.text.lstrip().startswith("[") and QUEUE_MEMBERS_MARK.search(output.text) is not None
+
+
 def _read(dump: Dump) -> None:
+    listings: list[tuple[Output, JsonDocument]] = []
     for output in dump.outputs:
         try:
             _read_text(dump, output)
             for document in output.json_documents():
                 _read_json(dump, output, document)
+                listings += [(output, document)] if _lists_queues(output) else []
         except ValueError as error:
             dump.refuse(output.file.place(), str(error), STATUS if '_nodes"' in output.text else ENVIRONMENT)
     definitions = dump.beside(is_definitions)
@@ -109,6 +118,17 @@ def _read(dump: Dump) -> None:
         dump.lacks(Lack.VERSION, STATUS._replace(shows="the version"))
     if not dump.topics:
         dump.lacks(Lack.TOPICS, DEFINITIONS)
+    else:
+        _add_members(dump, listings)
+
+
+def _add_members(dump: Dump, listings: Sequence[tuple[Output, JsonDocument]]) -> None:
+    """Add the listed queues to the definitions, as objects of a kind of their own."""
+    if not listings and any('"quorum"' in file.text for file in dump.topics):
+        dump.lacks(Lack.DETAIL, QUEUE_MEMBERS)
+    for output, document in listings:
+        place, head = output.place(document.start), f'{{"vhosts": [], "{LISTED_MEMBERS}":'
+        dump.add_topics("members.json", [(head, place), *output.lines(document.start, document.end), ("}", place)])
 
 
 def _read_text(dump: Dump, output: Output) -> None:

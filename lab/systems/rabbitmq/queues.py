@@ -25,6 +25,7 @@ from lab.systems.rabbitmq.mirrors import HA_MODE, is_mirrored
 from lab.systems.rabbitmq.modes import MIRRORED, QUEUE_TYPES
 from lab.systems.rabbitmq.policies import MIRRORING_REMOVED, is_number, policy_value
 from lab.systems.rabbitmq.promise import ignores_overflow
+from lab.systems.rabbitmq.queue_members import QueueMembers
 from lab.systems.rabbitmq.queue_setup import ONLY_CLASSIC
 from lab.systems.reading.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, may_be_json
 from lab.systems.reading.inventory import Description, TopicId
@@ -112,13 +113,22 @@ def apply_queue(reading: Reading, definitions: Definitions, nodes: Sequence[Part
     reading.inventory.unbuilt.mistakes += filter(None, [delayed.get(None)])
     dead_letters = DeadLetterRoutes(definitions.objects)
     reading.conditions += [] if reading.builds else dead_letters.assumptions([queue for queue, _ in queues])
+    members = QueueMembers(definitions.objects)
+    sizes = {name: members.size_of(queue) for name, (queue, _) in by_label.items()}
     topics = {
-        TopicId(name): (_signature(queue), matching(queue), dead_letters.signature(queue), delays[name] is not None)
+        TopicId(name): (
+            _signature(queue),
+            matching(queue),
+            dead_letters.signature(queue),
+            delays[name] is not None,
+            (size := sizes[name]) and size.value,
+        )
         for name, (queue, _) in by_label.items()
     }
 
     def apply(into: Reading, topic: TopicId | None) -> None:
-        _apply_queue(into, definitions, dead_letters, nodes, *((None, None) if topic is None else by_label[topic.name]))
+        queue, file = (None, None) if topic is None else by_label[topic.name]
+        _apply_queue(into, definitions, dead_letters, nodes, queue, file, sizes[topic.name] if topic else None)
         into.inventory.unbuilt.mistakes += filter(None, [delays[topic.name]] if topic else [])
 
     routes = _routes(definitions)
@@ -162,12 +172,15 @@ def _apply_queue(
     nodes: Sequence[Part],
     queue: JsonObject | None,
     file: TextFile | None,
+    listed_size: Entry | None,
 ) -> None:
     arguments = {} if queue is None or file is None else _members(queue.get("arguments"), file)
     vhost = "/" if queue is None else queue.get("vhost", "/")
     kind = _take_type(
         reading, definitions, nodes, vhost, _members(queue, file).get("type") if file else None, arguments
     )
+    if listed_size and kind == "quorum":
+        arguments[GROUP_SIZE] = listed_size
     if queue is None or isinstance(queue, QueueOfPolicy):
         reading.assumed.append(f"No definitions describe a queue, so it is a durable {kind} queue without arguments.")
         leave_out_policies(reading, definitions.objects, queue)

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.settings.declared import Declarations
-from lab.settings.deployment import Deployment, Fact, NodeSet, Outage, ReplicaList
+from lab.settings.deployment import Deployment, Fact, NodeSet, Outage, Override, ReplicaList
 from lab.settings.formats.command_output import Output, outputs_among
 from lab.settings.formats.text_files import Place, TextFile, places_text, unwrapped_file
 from lab.settings.resolved import Resolved
@@ -39,6 +39,7 @@ class Dump:
         self.stored_settings: Values = {}
         self.outages: list[Outage] = []
         self.replica_lists: list[ReplicaList] = []
+        self.overrides: list[Override] = []
         self.assumed: list[str] = []
         self.left_out: list[str] = []
         self.mistakes: list[str] = []
@@ -109,6 +110,7 @@ class Dump:
                 tuple(self.stored_settings.items()),
                 outages=tuple(outages.values()),
                 replica_lists=tuple(self.replica_lists),
+                overrides=tuple(dict.fromkeys(self.overrides)),
             ),
             assumed=[NOT_EDITABLE, *self.assumed] if self.servers else self.assumed,
             conditions=[mixed] if versions[1:] else [],

@@ -51,6 +51,7 @@ class Changing:
     values: Resolved
     is_operated: bool = False  # it is in a resource that an operator applies to the running cluster
     full_name: tuple[str, ...] = ()  # the `Description.key` of the topic or consumer, as the servers know it
+    overridden_on: tuple[str, ...] = ()  # the `Override.node` of each stored value that overrules the files
 
     @property
     def scope(self) -> Scope:
@@ -99,6 +100,8 @@ class Editing:
     has_blocks: bool = False  # a server's key "a.b" is written as a { b }
     beside: Callable[[Changing], str] = lambda change: ""
     """Returns a setting that belongs in the same files, for one that the reader does not locate."""
+    nodes: Callable[[Changing], str] = lambda change: ""
+    """Returns a noun for the servers that get a setting, if the others must not."""
     members: Callable[[str, Changing], Iterable[Member]] = lambda kind, change: ()
     """Yields the places of a setting in a kind of resource, or in `JSON`."""
     variable: Callable[[str, Sequence[str]], str] = lambda key, others: ""

@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 _WORD: Final = r"(?:[-+]?\d+\.\d+(?:[eE][-+]?\d+)?[a-zA-Z]{0,3}|[-+]?\w[\w-]{0,39})"
-PLAIN_VALUE: Final = re.compile(rf"(?:{_WORD}(?:(?: |, ?|;){_WORD}){{0,63}})?", re.ASCII)
+PLAIN_VALUE: Final = re.compile(rf"(?:{_WORD}(?:(?: | ?, ?|;){_WORD}){{0,63}})?", re.ASCII)
 """Numbers, sizes, durations and words. No address, path, class or placeholder has this form."""
 _PLACEHOLDER: Final = re.compile(r"\$[\w{(]|\{\{|<[\w -]+>|@[\w.-]+@|%\w+%")
 

@@ -35,4 +35,9 @@ def _spelling(change: Changing) -> Spelling | None:
     return Spelling(f"producer.set{change.key[0].upper()}{change.key[1:]}({change.value});")
 
 
-EDITING: Final = Editing(steps=_steps, spelling=_spelling, beside=_beside)
+EDITING: Final = Editing(
+    steps=_steps,
+    spelling=_spelling,
+    beside=_beside,
+    nodes=lambda change: "master" if change.name == "brokerRole" else "",
+)

@@ -143,6 +143,47 @@ def test_removing_the_last_consumer_of_an_interest_stream_promises_less(tmp_path
     assert added_by(new, old) == set()
 
 
+def filtered(folder, subjects, *filters, retention="interest", **state):
+    """Write a stream with these subjects, and a consumer for each filter. Both are words in a row."""
+    config = {"name": "ORDERS", "subjects": subjects.split(), "retention": retention, "num_replicas": 3}
+    consumers = [
+        {"stream_name": "ORDERS", "config": {"durable_name": f"c{number}", "filter_subjects": words.split()}}
+        for number, words in enumerate(filters)
+    ]
+    files = {"orders.json": json.dumps({"config": config, "state": state}), "billing.json": json.dumps(consumers)}
+    return written(edited(folder / "conf", "nats"), files)
+
+
+@pytest.mark.parametrize(
+    ("subjects", "filters", "options", "found"),
+    [
+        ("a b", ["a"], {}, {("no-consumer", E)}),
+        ("a.> b.*", ["a.>", "b.x.y"], {}, {("no-consumer", E)}),
+        ("$KV.a.> b", ["b"], {}, {("no-consumer", E)}),
+        ("a.>", ["a.x", "a.y"], {}, {("filter-gap", W)}),
+        ("a.>", ["a.*"], {}, {("filter-gap", W)}),
+        ("a.*.*", ["a.x.* a.*.y"], {}, {("filter-gap", W)}),
+        ("a.>", ["a.*", "a.*.>"], {}, set()),
+        ("a b.x", ["a *.x"], {}, set()),
+        ("a b", ["a", ""], {}, set()),
+        ("a b", ["${SUBJECT}"], {}, set()),
+        ("a b", ["a"], {"consumer_count": 2}, set()),
+        ("a b", ["a"], {"consumer_count": 1}, {("no-consumer", E)}),
+        ("a b", ["a"], {"retention": "workqueue"}, set()),
+    ],
+)
+def test_the_filters_must_match_all_subjects_of_an_interest_stream(tmp_path, subjects, filters, options, found):
+    findings = audit_of_folder(filtered(tmp_path, subjects, *filters, **options)).findings
+    assert {
+        (each.kind, each.level) for each in findings if each.kind != "unsynced" and "defect" not in each.kind
+    } == found
+
+
+@pytest.mark.parametrize(("new", "old"), [(["a.x"], ["a.>"]), (["a.x"], ["a.x", "a.y"])])
+def test_narrower_filters_do_not_pass_a_comparison(tmp_path, new, old):
+    added_by(filtered(tmp_path / "new", "a.>", *new), filtered(tmp_path / "old", "a.>", *old))
+
+
 def test_a_consumer_inherits_the_idle_limit_of_its_stream(tmp_path):
     interest, limit = ("ord*", "limits", "interest"), stream('"consumer_limits": {"inactive_threshold": 30000000000}')
     new, old = edited(tmp_path / "new", "nats", interest, limit), edited(tmp_path / "old", "nats", interest)
@@ -218,6 +259,31 @@ def test_weaker_dead_lettering_promises_less(tmp_path, as_policy):
     assert ("age-limit", E) in added_by(definitions(tmp_path / "gone", DLX, as_policy=as_policy), old)
 
 
+def listed(folder, asked, *sizes, vhosts="/"):
+    """Write a dump whose queues asked for so many members, and have these numbers."""
+    arguments = {"x-queue-type": "quorum", "x-quorum-initial-group-size": asked}
+    queues = [{"name": "q", "vhost": vhost, "arguments": arguments} for vhost in vhosts]
+    rows = (json.dumps([{"name": "q", "members": [f"rabbit@depot-{n}" for n in range(size)]}]) for size in sizes)
+    files = {f"members-{number}.json": row for number, row in enumerate(rows)}
+    return written(dump(folder, "rabbitmq"), {"definitions.json": json.dumps({"queues": queues})} | files)
+
+
+@pytest.mark.parametrize(
+    ("asked", "sizes", "vhosts", "place"),
+    [
+        (3, [1], "/", "members-0.json:1"),
+        (1, [3], "/", None),
+        (1, [], "/", "definitions.json:1"),
+        (1, [3], "/a", "definitions.json:1"),
+        (1, [3, 3], "/a", None),
+        (3, [3, 1], "/a", "members-1.json:1"),
+    ],
+)
+def test_the_members_of_a_quorum_queue_beat_its_argument(tmp_path, asked, sizes, vhosts, place):
+    findings = audit_of_folder(listed(tmp_path, asked, *sizes, vhosts=vhosts)).findings
+    assert {finding.where for finding in findings if finding.kind == "single-copy"} == {place} - {None}
+
+
 @pytest.mark.parametrize(("version", "level"), [("4.1.3", W), ("4.2.5", N)])
 def test_partition_handling_matters_little_with_khepri(tmp_path, version, level):
     folder = edited(tmp_path / "c", "rabbitmq", ("*.conf", "pause_minority", "ignore"))
@@ -242,5 +308,6 @@ def test_only_a_rule_for_one_change_bounds_the_time_until_a_snapshot(tmp_path):
 TRIGGERS = {
     "degraded": lambda folder: kafka(folder, "1,3,5/1"),
     "no-consumer": interest_dump,
+    "filter-gap": lambda folder: filtered(folder, "a.>", "a.x"),
     "dead-letters-dropped": lambda folder: definitions(folder, DLX),
 }

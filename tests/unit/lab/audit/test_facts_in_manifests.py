@@ -101,14 +101,27 @@ def spread(**more):
 @pytest.mark.parametrize(
     ("weaker", "sound", "findings"),
     [
-        (spread() | allowing(ZONE, "ab"), spread() | allowing(ZONE, "abc"), {("shared-zone", E)}),
+        (spread() | allowing(ZONE, "ab"), spread() | allowing(ZONE, "abc"), {("shared-zone", E), ("shared-host", W)}),
         (allowing(ZONE, "a", "b"), allowing(ZONE, "a", "bc"), {("shared-zone", E)}),
         (allowing(HOST, "ab"), allowing(HOST, "abc"), {("shared-host", E)}),
         (spread(), spread(minDomains=3), {("shared-zone", W), ("shared-host", W)}),
+        (spread(topologyKey=HOST), spread(topologyKey=HOST, minDomains=3), {("shared-host", W)}),
+        (
+            spread(topologyKey=HOST, minDomains=2),
+            spread(topologyKey=HOST) | allowing(HOST, "abc"),
+            {("shared-host", W)},
+        ),
     ],
 )
 def test_pods_are_only_as_far_apart_as_their_rules_guarantee(tmp_path, weaker, sound, findings):
     assert added_by(stateful_set(tmp_path / "new", pod=weaker), stateful_set(tmp_path / "old", pod=sound)) == findings
+
+
+@pytest.mark.parametrize("key", [HOST, ZONE])
+@pytest.mark.parametrize(("domains", "may_share"), [(3, True), (5, False)])
+def test_more_pods_than_domains_may_share_a_host(tmp_path, key, domains, may_share):
+    folder = stateful_set(tmp_path, pod=spread(topologyKey=key, minDomains=domains), spec={"replicas": 5})
+    assert ("shared-host" in kinds_in(folder)) is may_share
 
 
 @pytest.mark.parametrize(("zones", "service"), [("ab", "stops"), ("abc", "continues")])

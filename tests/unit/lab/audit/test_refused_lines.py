@@ -40,6 +40,7 @@ TAKEN = [
     ("rabbitmq", "", "disk_free_limit.relative = 1.5"),
     ("rabbitmq", "", "heartbeat = 30"),
     ("kafka", "", "log.cleanup.policy=delete"),
+    ("kafka", "", "log.cleanup.policy=compact , delete"),
     ("kafka", "", "acks=all"),
 ]
 
