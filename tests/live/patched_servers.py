@@ -1,5 +1,6 @@
 """Starts a real server with the files of an audit's example, in a network and with a /var/lib of its own."""
 
+import json
 import os
 import re
 import shlex
@@ -50,9 +51,12 @@ def _valkey(folder):
 
 
 def _rabbitmq(folder):
-    """The node starts without its peers."""
+    """The node starts without its peers, and imports the definitions, which then need their virtual host."""
     libraries, conf = server_folder("rabbitmq", VERSIONS["rabbitmq"]) / "lib", folder / "rabbitmq.conf"
-    conf.write_text(re.sub(r"(?m)^cluster_formation.*", "", conf.read_text()) + "log.console = true\n")
+    definitions = folder / "definitions.json"
+    definitions.write_text(json.dumps({"vhosts": [{"name": "/"}]} | json.loads(definitions.read_text())))
+    more = f"log.console = true\nload_definitions = {definitions}\n"
+    conf.write_text(re.sub(r"(?m)^cluster_formation.*", "", conf.read_text()) + more)
     node = SimpleNamespace(folder=folder, address="127.0.0.1", store="/var/lib/rabbitmq")
     variables = [f"{name}={value}" for name, value in environment(node, libraries).items()]
     return prints(folder, "Server startup complete", ["env", *variables, libraries / "rabbitmq/sbin/rabbitmq-server"])
@@ -71,12 +75,18 @@ def _kafka(folder):
 
 
 def _rocketmq(folder):
-    """One master starts without its name servers."""
-    shutil.copy(folder / "broker-a-0.conf", folder / "broker.conf")
-    program = java_program(release.resolve(VERSIONS["rocketmq"], "server"), "broker", folder)
-    return prints(
-        folder, "boot success", ["env", *(f"{key}={value}" for key, value in program.env.items()), *program.argv]
-    )
+    """A master and a slave start without their name servers. They ignore what they cannot read, so their logs must
+    repeat each line."""
+    for name in ("broker-a-0", "broker-a-1"):
+        (home := folder / name).mkdir()
+        lines = shutil.copy(folder / f"{name}.conf", home / "broker.conf").read_text().split()
+        program = java_program(release.resolve(VERSIONS["rocketmq"], "server"), "broker", home)
+        variables = (f"{key}={value}" for key, value in program.env.items())
+        if not prints(home, "boot success", ["env", *variables, *program.argv]):
+            return False
+        logged = {word for log in home.rglob("broker.log") for word in log.read_text().split()}
+        assert {*lines} - logged == set()
+    return True
 
 
 STARTS = {"nats": _nats, "valkey": _valkey, "rabbitmq": _rabbitmq, "kafka": _kafka, "rocketmq": _rocketmq}
