@@ -109,7 +109,7 @@ class TableRuns:
         self._resources = ExitStack()
         self._results = self._resources.enter_context(ResultFile(path, batch, CellRun, show, fresh=execution.fresh))
         # what the machine refused or Ctrl-C ended in an earlier call says nothing about its cell, and is tried again
-        self._results.results = [run for run in self._results.results if run.outcome.ran]
+        self._results.results = [run for run in self._results.results if run.outcome.ran or run.outcome.refusal]
         self._earlier = tuple(self._results.results)
         if self._earlier:
             show.line(f"continuing an earlier call with {len(self._earlier)} finished runs (--fresh starts over)")

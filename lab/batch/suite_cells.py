@@ -167,5 +167,7 @@ def next_run(
         return seed, cell.rate
     if running or state(cell, runs) is not State.OPEN or started >= planned + cell.more_runs:
         return None
+    if any(run.outcome.refusal and not run.outcome.ran for run in runs):  # the plan's mistake prevents every start
+        return None
     double_rate = cell.expected == INVALID and any(run.outcome.verdict == VALID for run in runs)
     return seed, runs[-1].rate * 2 if double_rate else cell.rate

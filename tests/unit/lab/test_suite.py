@@ -25,7 +25,7 @@ from lab.plans.duration import Duration
 from lab.plans.plan import FaultStep, Plan
 from lab.plans.shipped_plans import SHIPPED
 from lab.show import Silent
-from lab.stored.outcome import NOT_RUN, Fault, Outcome
+from lab.stored.outcome import NOT_RUN, REFUSAL, Fault, Outcome
 from tests.examples import thorough
 from tests.unit.lab.judged_outcomes import interrupted_run, judged
 
@@ -300,3 +300,18 @@ def test_a_table_continues_after_an_interruption_with_the_cells_that_have_no_ver
     with TableRuns(tmp_path / FILE, "batch", tmp_path, Execution(), Silent()) as runs:
         runs.carry_out(cells, planned)
     assert (runs.interrupted, asked[4:]) == (False, ["changed", "refused", "interrupted"])
+
+
+def test_a_start_that_the_plans_mistake_prevents_is_a_result_and_is_not_repeated(tmp_path, monkeypatch):
+    starts = []
+
+    def refused(*_):
+        starts.append(Outcome(examined={REFUSAL: "n2 logged: duplicate server name"}))
+        return starts[-1]
+
+    monkeypatch.setattr(LocalExecutor, "_carry_out", refused)
+    for _ in range(2):
+        with TableRuns(tmp_path / FILE, "batch", tmp_path, Execution(), Silent()) as runs:
+            runs.carry_out([QUESTION], lambda *_: Plan())
+        assert [run.outcome.refusal for run in runs.of(QUESTION)] == [start.refusal for start in starts]
+    assert len(starts) == 1
