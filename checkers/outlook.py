@@ -138,6 +138,10 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     """How many groups of replicas take the sends of one topic in each other's place."""
     leads_with_full_disk: bool = False
     """A leader whose disk is full may stop serving without giving up its role."""
+    isolated_leader_keeps_consumers: bool = False
+    """A leader that is cut off from the other nodes goes on answering its consumers, who so miss the next leader."""
+    acknowledges_at_delivery: bool = False
+    """The server counts a message as consumed when it sends it, so one that does not arrive is never sent again."""
     port_needs_peers: bool = False
     """After a stop of all brokers, one may open its port only when it reaches others."""
     store_has_host_name: bool = False

@@ -102,13 +102,16 @@ class Event:
     def promised(self, claims: Claims) -> Promised:
         """Return whether a cluster with these claims promises to survive the event and the operator's step, and why."""
         if self.loses_only_deliveries(claims):
-            return Promised(False, "A request removes a message even if its answer never reaches the consumer.")
+            if claims.pops_singly:
+                return Promised(False, "A request removes a message even if its answer never reaches the consumer.")
+            return Promised(False, "A message counts as consumed once it is sent, even if no consumer gets it.")
         return self._own_promise(claims)
 
     def loses_only_deliveries(self, claims: Claims) -> bool:
-        """Return whether the cluster keeps its messages, while a consumer's request that removes one may fail."""
+        """Return whether the cluster keeps its messages, while a delivery that is never repeated may fail."""
         spares_requests = self.role or Failure.FOLLOWER_DOWN in self.failures
-        return claims.pops_singly and not spares_requests and self._own_promise(claims).holds
+        delivers_once = claims.pops_singly or claims.outlook.acknowledges_at_delivery
+        return delivers_once and not spares_requests and self._own_promise(claims).holds
 
     def _own_promise(self, claims: Claims) -> Promised:
         return self.promise(with_promotion(claims) if self.operator is Operator.PROMOTES else claims)

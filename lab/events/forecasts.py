@@ -48,7 +48,7 @@ def with_findings(forecast: Forecast, findings: Sequence[Finding]) -> Forecast:
 def _service_despite(finding: Finding, failures: frozenset[Failure]) -> Service:
     """Return the best service that a finding leaves in an event. A failed follower needs no failover."""
     if Failure.BROKER_DOWN not in failures:
-        return Service.CONTINUES
+        return finding.service_without_fault
     if Failure.FOLLOWER_DOWN in failures and finding.service is Service.NEEDS_OPERATOR:
         return Service.DEGRADED
     return finding.service
@@ -67,7 +67,8 @@ def with_defects(forecast: Forecast, defects: Mapping[str, KnownLoss]) -> Foreca
 def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | None]:
     outlook, failures = claims.outlook, event.failures
     if event.loses_only_deliveries(claims):
-        return Loss.BOUNDED, "one message for each consumer", None
+        extent = "one message for each consumer" if claims.pops_singly else "what is on its way to consumers"
+        return Loss.BOUNDED, extent, None
     if Failure.CONSUMER_DOWN in failures:
         return Loss.BOUNDED, "what the consumer holds", None
     stays = claims.successor == "never" or (claims.successor == "by-hand" and event.operator is Operator.WAITS)
@@ -119,7 +120,8 @@ def _service(event: Event, claims: Claims) -> Service:
     elif Failure.SECOND_FAILURE in event.failures and claims.successor == "in-sync" and claims.copies == 1:
         of_group = Service.STOPS  # the lost leader was the only replica that may lead
     elif claims.fails_over or claims.successor == "leaderless":
-        return Service.CONTINUES
+        keeps_consumers = Failure.LEADER_ALONE in event.failures and claims.outlook.isolated_leader_keeps_consumers
+        return Service.DEGRADED if keeps_consumers else Service.CONTINUES
     else:
         is_promoted = claims.successor == "by-hand" and Failure.REPLACEMENT not in event.failures
         of_group = Service.NEEDS_OPERATOR if is_promoted else Service.STOPS

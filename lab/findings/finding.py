@@ -151,6 +151,7 @@ class Finding:
     harmed_by: tuple[frozenset[Failure], ...] = ()
     """An event with all failures of one of these sets does the harm, although the lab's run may not show it."""
     service: Service = Service.CONTINUES  # the best that remains when a leader fails
+    service_without_fault: Service = Service.CONTINUES
     is_error: bool = False  # it makes the exit code 1 unless it is accepted
     is_undecided: bool = False  # it makes the exit code 3 unless it is accepted
     is_accepted: bool = False

@@ -43,6 +43,7 @@ class Match:
     topics: tuple[str, ...] = ()
     harmed_by: tuple[frozenset[Failure], ...] = ()
     service: Service = Service.CONTINUES
+    service_without_fault: Service = Service.CONTINUES
     is_undecided: bool = False
 
 
@@ -114,6 +115,7 @@ class Rule(Generic[T]):
             topics=match.topics,
             harmed_by=match.harmed_by or (self.harmed_by if severity is Severity.LOSS else ()),
             service=match.service,
+            service_without_fault=match.service_without_fault,
             is_error=self.is_error(severity),
             is_undecided=match.is_undecided,
         )

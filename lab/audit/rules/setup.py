@@ -16,6 +16,7 @@ class _Consequence(NamedTuple):
     cost: str
     harmed_by: tuple[frozenset[Failure], ...]
     service: Service = Service.CONTINUES
+    service_without_fault: Service = Service.CONTINUES
 
 
 _OF_SECRETS: Final = (MistakeKind.NOT_ADMITTED, MistakeKind.RENAMED_COMMAND)
@@ -23,10 +24,18 @@ _OF_SECRETS: Final = (MistakeKind.NOT_ADMITTED, MistakeKind.RENAMED_COMMAND)
 _WITH_BROKER: Final = (frozenset({Failure.BROKER_DOWN}),)
 _CONSEQUENCES: Final = {
     Damage.NO_CLUSTER: _Consequence(
-        Severity.LOSS, "the nodes do not form one cluster, so copies are missing", WITH_DISK, Service.STOPS
+        Severity.LOSS,
+        "the nodes do not form one cluster, so copies are missing",
+        WITH_DISK,
+        Service.STOPS,
+        Service.STOPS,
     ),
     Damage.FEWER_NODES: _Consequence(
-        Severity.OUTAGE, "the cluster has fewer working nodes than it seems", _WITH_BROKER
+        Severity.OUTAGE,
+        "the cluster has fewer working nodes than it seems",
+        _WITH_BROKER,
+        Service.DEGRADED,
+        Service.DEGRADED,
     ),
     Damage.MISSING_REPLICAS: _Consequence(
         Severity.OUTAGE,
@@ -42,6 +51,7 @@ _CONSEQUENCES: Final = {
         Severity.LOSS,
         "they overwrite each other's files or do not start, and there is one copy",
         (*_WITH_BROKER, frozenset({Failure.ALL_DOWN})),
+        Service.STOPS,
         Service.STOPS,
     ),
     Damage.OUTDATED_START: _Consequence(
@@ -67,6 +77,7 @@ def _rule(kind: MistakeKind, finds: str, severity: Severity, change: str, about:
                     role=mistake.role,
                     harmed_by=consequence.harmed_by,
                     service=consequence.service,
+                    service_without_fault=consequence.service_without_fault,
                     event="kill-leader" if mistake.node_values else "",
                 )
 

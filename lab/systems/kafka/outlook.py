@@ -53,6 +53,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         unsynced=None if promise.synced else Bound(WRITEBACK_S, FLUSH),
         quorums=quorums,
         hazards=tuple(_hazards(values, promise)),
+        isolated_leader_keeps_consumers=True,  # until their next refresh of the metadata
         port_needs_peers=any(one.purpose is Purpose.FAILOVER and one.role == BROKER for one in quorums),
         rests_on=("acks", REPLICAS, MIN_IN_SYNC),
         consumers_rest_on=("enable.auto.commit",) if is_java(values) else (EARLY_STORE,),

@@ -36,6 +36,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         quorums=tuple(_quorums(values, promise.replicas or nodes, nodes)),
         hazards=(*_of_stream(values, promise), *_of_consumer(values)),
         capacity=Capacity(_least(values, "max_msgs", "max_msgs_per_subject"), _least(values, "max_bytes")),
+        acknowledges_at_delivery=values.has("client.ack_policy", "none"),
         rests_on=("topic.num_replicas", "topic.storage", "sync_interval"),
         consumers_rest_on=("client.ack_policy",),
         sources=SOURCES,

@@ -60,6 +60,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         dead_letters=_dead_letters(values) if promise.consuming_removes else None,
         dead_letter_setting=DEAD_LETTER_EXCHANGE,
         leads_with_full_disk=True,
+        acknowledges_at_delivery=values.has("client.auto_ack", "true"),
         port_needs_peers=nodes > 1,
         store_has_host_name=True,
         rests_on=(QUEUE_TYPE, "client.confirms", *(() if replicas > 1 else ("client.delivery_mode",))),

@@ -49,6 +49,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         limit=LIMIT,
         quorums=tuple(_quorums(values, nodes)),
         hazards=tuple(_hazards(values, promise)),
+        acknowledges_at_delivery=values.has("client.noack", "true"),
         rests_on=("appendonly", "appendfsync", "wait") if nodes > 1 else ("appendonly", "appendfsync"),
         consumers_rest_on=(RECEIVE,) if uses_list(values) else (RECEIVE, "client.noack"),
         to_keep_serving=_to_fail_over(values, nodes),

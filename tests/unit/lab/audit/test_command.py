@@ -171,7 +171,7 @@ def test_a_dump_of_rocketmq_is_not_taken_for_the_file_of_one_broker():
     assert "inSyncReplicas" in Path(errors["in-sync-replicas"]["file"]).read_text()
 
 
-@pytest.mark.parametrize(("in_sync", "service"), [(1, "stops"), (2, "continues")])
+@pytest.mark.parametrize(("in_sync", "service"), [(1, "stops"), (2, "degraded")])
 def test_nobody_follows_a_leader_that_was_alone_in_sync(in_sync, service):
     _, result = audited(EXAMPLES / "kafka", "--set", f"min.insync.replicas={in_sync}")
     assert forecast(result, "lag-then-lose-leader")["service"] == service
