@@ -4,6 +4,7 @@
 * `rendering`: the screen, Markdown and the page; it decides nothing
 * `conclusions`: what follows from the rows; `trials`: the runs, their rows and the search for advice
 * `audited_rows`: puts the findings and forecasts of `lab.audit` into rows; `patching`: writes advice as patches
+* `contradictions`: whether a run has done worse than its forecast
 * `variant`: a cluster with or without changed settings
 * `progress`: how far the runs have come; `result`: what came of the events of `lab.events`
 """

@@ -3,8 +3,8 @@
 import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import Final
 
+from lab.assessment.contradictions import contradiction_text
 from lab.assessment.result import Candidate, Row
 from lab.audit.audit import audit_of
 from lab.audit.report import topic_choice
@@ -15,13 +15,9 @@ from lab.events import Event
 from lab.events.forecasts import forecast_of, with_findings
 from lab.events.subject import Subject
 from lab.findings.finding import Finding
-from lab.findings.forecast import Failure, Forecast, Loss, Service
+from lab.findings.forecast import Failure
 from lab.plans.plan import Plan
 from lab.systems.reading.configuration import Configuration
-
-TIMER_SLACK: Final = 1.5
-TIMER_SLACK_S: Final = 2.0
-"""Servers check their timers about once a second, so a loss may exceed its bound by that factor and these seconds."""
 
 
 class AuditedRows:
@@ -54,7 +50,8 @@ class AuditedRows:
         forecast = forecast or with_findings(forecast_of(event, judged.subject.claims), judged.findings)
         findings = (*judged.findings, *self._further)
         against = tuple({one.kind: one for one in reversed(findings) if one.harms(forecast.failures)}.values())
-        row = replace(row, forecast=forecast, contradicted_by=against, against_forecast=_surprise(row, forecast))
+        row = replace(row, forecast=forecast, contradicted_by=against)
+        row = replace(row, against_forecast=contradiction_text(row, forecast))
         if not row.is_promised or not (against or forecast.loss):
             return row
         reasons = " ".join(f"{one.where}: {one.sentence}" for one in against) or forecast.why
@@ -91,18 +88,3 @@ def _of_consumer(judged: Judged) -> Iterator[Finding]:
     for finding in judged.findings:
         if finding.kind == "early-acknowledgement" or finding.harms(death):
             yield replace(finding, harmed_by=(death,))
-
-
-def _surprise(row: Row, forecast: Forecast) -> str:
-    """Return how a run did worse than the forecast allows. A forecast names the worst, so a better run fits it."""
-    oldest_s = row.lost_age_s[0] if row.lost and row.lost_age_s else 0.0
-    has_bound = forecast.bound_s is not None and Failure.LEADER_ALONE not in forecast.failures
-    if row.lost and row.lost > row.removed_by_limit and forecast.loss is Loss.NONE:
-        contrast = f"The forecast was no loss, and the run lost {row.lost:,}"
-    elif has_bound and oldest_s > TIMER_SLACK * (forecast.bound_s or 0.0) + TIMER_SLACK_S:
-        contrast = f"The forecast was a loss of {forecast.extent}, and a lost message was {oldest_s:.0f} s old"
-    elif forecast.service is Service.CONTINUES and (row.never_recovered or row.stalls):
-        contrast = "The forecast was that the service continues, and it stopped"
-    else:
-        return ""
-    return f"{contrast}. That is a defect of the broker or of the lab's claims."

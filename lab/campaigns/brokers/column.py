@@ -11,8 +11,8 @@ from checkers.text.formatting import sentence
 from lab.assessment.conclusions.table import Result, Table, result_of
 from lab.assessment.rendering import phrases, steps
 from lab.assessment.result import AdviceStep, Assessment, Candidate, Goal, Row, Worse
-from lab.campaigns.brokers.forecast_fit import Fit, fit_of
 from lab.campaigns.brokers.older_columns import add_typed_values
+from lab.campaigns.forecast_fit import Fit, fit_of
 
 
 @dataclass(frozen=True, slots=True)

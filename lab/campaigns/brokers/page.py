@@ -8,8 +8,8 @@ from lab.assessment.rendering.steps import LABELS
 from lab.assessment.result import Result
 from lab.campaigns.brokers.clusters import CLUSTERS, Cluster
 from lab.campaigns.brokers.column import Cell, Column
-from lab.campaigns.brokers.forecast_fit import Fit
 from lab.campaigns.brokers.stalls import EVENTS, Stall, Stalls
+from lab.campaigns.forecast_fit import Fit
 from lab.stored.formatting import NOTHING
 
 HEAD: Final = """# What each broker survives

@@ -13,8 +13,8 @@ from lab.campaigns.brokers import __main__ as program
 from lab.campaigns.brokers import stalls
 from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.campaigns.brokers.column import column_of, read_columns, write_columns
-from lab.campaigns.brokers.forecast_fit import Fit, fit_of
 from lab.campaigns.brokers.page import NOT_ANNOUNCED, page
+from lab.campaigns.forecast_fit import Fit, fit_of
 from lab.errors import ExitCode, SetupError
 from lab.events import EVENTS
 from lab.findings.forecast import Forecast, Loss, Service

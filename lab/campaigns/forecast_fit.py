@@ -2,8 +2,9 @@
 
 from enum import StrEnum, auto
 
-from lab.assessment.result import PRODUCERS, Result, Row
-from lab.findings.forecast import Loss, Service
+from lab.assessment.contradictions import measured_service
+from lab.assessment.result import Result, Row
+from lab.findings.forecast import Loss
 
 
 class Fit(StrEnum):
@@ -23,12 +24,4 @@ def fit_of(row: Row) -> Fit | None:
     if row.result in (Result.FAILED_CHECK, Result.ENDLESS_DOWNTIME):  # a forecast has no value for these
         return Fit.COMPATIBLE
     has_same_loss = bool(row.lost) == (row.forecast.loss is not Loss.NONE)
-    return Fit.EXACT if has_same_loss and _service(row) is row.forecast.service else Fit.COMPATIBLE
-
-
-def _service(row: Row) -> Service:
-    if row.breakdown or row.never_recovered or row.stalls or PRODUCERS in row.waited_for_healing:
-        return Service.STOPS
-    if row.groups_down:
-        return Service.DEGRADED
-    return Service.NEEDS_OPERATOR if row.needs_promotion else Service.CONTINUES
+    return Fit.EXACT if has_same_loss and measured_service(row) is row.forecast.service else Fit.COMPATIBLE

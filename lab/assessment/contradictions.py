@@ -1,0 +1,72 @@
+"""Whether a run has done worse than its forecast allows. A forecast names the worst, so a better run fits it. Pure."""
+
+from enum import Enum, auto
+from typing import Final
+
+from lab.assessment.result import CONSUMERS, PRODUCERS, Result, Row
+from lab.findings.forecast import Failure, Forecast, Loss, Service
+
+TIMER_SLACK: Final = 1.5
+TIMER_SLACK_S: Final = 2.0
+"""Servers check their timers about once a second, so a loss may exceed its bound by that factor and these seconds."""
+
+
+class Contradiction(Enum):
+    """What a run has shown, although its forecast ruled that out."""
+
+    LOSS = auto()
+    OLDER_LOSS = auto()  # than the bound
+    NO_START = auto()
+    NO_SERVICE = auto()
+
+
+def measured_service(row: Row) -> Service:
+    """Return how the clients fared while the fault lasted, in the terms of a forecast."""
+    if row.breakdown is Result.NO_FAILOVER:
+        return Service.NEEDS_OPERATOR
+    if row.breakdown or row.never_recovered or row.stalls or _have_waited(row, PRODUCERS):
+        return Service.STOPS
+    is_consumer_victim = row.forecast is not None and Failure.CONSUMER_DOWN in row.forecast.failures
+    if row.groups_down or (_have_waited(row, CONSUMERS) and not is_consumer_victim):
+        return Service.DEGRADED
+    return Service.NEEDS_OPERATOR if row.needs_promotion else Service.CONTINUES
+
+
+def _have_waited(row: Row, who: str) -> bool:
+    """Return whether producers or consumers were not served again before the fault ended, or not even after that."""
+    down_s = row.down_s(who)
+    is_endless = row.result is Result.ENDLESS_DOWNTIME and down_s is not None and down_s[1] is None
+    return is_endless or who in row.waited_for_healing
+
+
+def contradiction_of(row: Row, forecast: Forecast) -> Contradiction | None:
+    """Return the worst that the row has against the forecast. What a limit of the topic has removed does not count."""
+    has_bound = forecast.bound_s is not None and Failure.LEADER_ALONE not in forecast.failures
+    if row.lost and row.lost > row.removed_by_limit and forecast.loss is Loss.NONE:
+        return Contradiction.LOSS
+    if has_bound and _oldest_loss_s(row) > TIMER_SLACK * (forecast.bound_s or 0.0) + TIMER_SLACK_S:
+        return Contradiction.OLDER_LOSS
+    if forecast.service is not Service.CONTINUES or measured_service(row) is Service.CONTINUES:
+        return None
+    return Contradiction.NO_START if row.breakdown is Result.NO_START else Contradiction.NO_SERVICE
+
+
+def _oldest_loss_s(row: Row) -> float:
+    return row.lost_age_s[0] if row.lost and row.lost_age_s else 0.0
+
+
+def contradiction_text(row: Row, forecast: Forecast) -> str:
+    """Return the contradiction as sentences; empty if there is none."""
+    match contradiction_of(row, forecast):
+        case None:
+            return ""
+        case Contradiction.LOSS:
+            contrast = f"no loss, and the run lost {row.lost:,}"
+        case Contradiction.OLDER_LOSS:
+            contrast = f"a loss of {forecast.extent}, and a lost message was {_oldest_loss_s(row):.0f} s old"
+        case Contradiction.NO_START:
+            contrast = "that the service continues, and the cluster did not start"
+        case Contradiction.NO_SERVICE:
+            whom = " for some clients" if measured_service(row) is Service.DEGRADED else ""
+            contrast = f"that the service continues, and it stopped{whom}"
+    return f"The forecast was {contrast}. That is a defect of the broker or of the lab's claims."

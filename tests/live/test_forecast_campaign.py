@@ -1,0 +1,38 @@
+"""A few draws of `make forecasts` on real servers."""
+
+from dataclasses import replace
+
+import pytest
+
+from lab.batch.suite import Execution
+from lab.campaigns.forecasts.draws import draw_of
+from lab.campaigns.forecasts.score import Agreement, Comparison, report_lines
+from lab.campaigns.forecasts.trials import comparisons_of
+from lab.findings.forecast import Loss, Service
+from lab.show import Silent
+from tests.servers import server_or_skip
+
+pytestmark = [pytest.mark.live("private-mounts", "loop-ext4", "fuse"), pytest.mark.thorough, pytest.mark.headline]
+
+SEEDS = (("nats", 5), ("nats", 11), ("valkey", 1), ("valkey", 4))
+
+
+def test_real_servers_confirm_the_forecasts_and_contradict_planted_ones(tmp_path):
+    for system in dict(SEEDS):
+        server_or_skip(system)
+    draws = [draw_of(system, seed, tmp_path) for system, seed in SEEDS]
+    comparisons = comparisons_of(draws, tmp_path, Execution(len(draws)), Silent())
+    agreements, report = {one.agreement for one in comparisons}, "\n".join(report_lines(comparisons))
+    assert Agreement.CONTRADICTED not in agreements, report
+    assert Agreement.SAFE in agreements, report
+
+    harmed = [one for one in comparisons if one.agreement in (Agreement.HARM_SHOWN, Agreement.NO_START)]
+    assert harmed, report
+    for comparison in harmed:
+        planted = replace(comparison.draw.forecast, loss=Loss.NONE, service=Service.CONTINUES)
+        assert (
+            Comparison(replace(comparison.draw, forecast=planted), comparison.row).agreement is Agreement.CONTRADICTED
+        )
+
+    resumed = comparisons_of(draws, tmp_path, Execution(), Silent())
+    assert [(one.row.is_resumed, one.agreement) for one in resumed] == [(True, one.agreement) for one in comparisons]
