@@ -98,7 +98,6 @@ class ReplicaList(NamedTuple):
     place: Place
 
 
-<<<<<<< HEAD
 class OperatorTerms(NamedTuple):
     """Where the resource of an operator takes what a fix asks for, as phrases."""
 
@@ -120,13 +119,13 @@ class Volumes(NamedTuple):
         """Both kinds of paths, as the end of a clause."""
         targets = " and ".join(mount.value for mount in self.mounts[:2])
         return f"it writes to {self.store}" + (f", and its volume is at {targets}" if targets else "")
-=======
+
+
 class Override(NamedTuple):
     """A setting of the servers that was changed at run time, and whose stored value overrules their files."""
 
     name: str
     node: str = ""  # its id; empty for all
->>>>>>> 807e2026 (wip)
 
 
 @dataclass(frozen=True, slots=True)

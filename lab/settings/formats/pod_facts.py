@@ -149,7 +149,6 @@ def _spread(pod: Table, domain: str, labels: Sequence[Labels], pods: int = 0) ->
     return None
 
 
-<<<<<<< HEAD
 def _idle_selectors(pod: Table, labels: Sequence[Labels]) -> Iterator[Fact[str]]:
     """Yield the labels in spread constraints for which all of the pods have another value, each with one of those."""
     for constraint in pod.tables("topologySpreadConstraints") if labels else ():
@@ -159,14 +158,9 @@ def _idle_selectors(pod: Table, labels: Sequence[Labels]) -> Iterator[Fact[str]]
                 yield Fact(f"{key}: {labels[0][key]}", wanted.text(key).placed.place)
 
 
-def _is_strict(constraint: Table, pod: Table, domain: str) -> bool:
-    """Return whether a spread constraint keeps pods apart. The scheduler counts only the zones that have a host, so
-    one zone satisfies it, unless minDomains or a list of zones says that there are more."""
-=======
 def _is_strict(constraint: Table, pod: Table, domain: str, pods: int) -> bool:
     """Return whether a spread constraint keeps pods apart. The scheduler counts only the hosts and zones that exist, so
     a single one satisfies it, unless minDomains or a list says that there are more."""
->>>>>>> 807e2026 (wip)
     if constraint.text("whenUnsatisfiable") == "ScheduleAnyway" or constraint.text("maxSkew") != "1":
         return False
     least, listed = _number(constraint.text("minDomains")), len(_listed(pod, domain))
