@@ -3,8 +3,10 @@
 So their plans, files, settings and faults must exist and fit together. test_documents.py parses all other commands.
 """
 
+import re
 import shlex
 import shutil
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -13,7 +15,7 @@ from click.testing import CliRunner
 from lab.commands.cli import main
 from lab.plans.system_names import ENTRIES
 from lab.systems.registry import product_named
-from tests.unit.lab.test_documents import PAGES, ROOT, typed
+from tests.unit.lab.test_documents import BLOCK, PAGES, ROOT, typed
 
 USERS_FILES = {
     "kafka/server.properties": "process.roles=broker,controller\nnode.id=1\ndefault.replication.factor=3\n"
@@ -77,6 +79,18 @@ def test_the_commands_of_a_chapter_pass_as_dry_runs(page: Path, readers_folder):
 @pytest.mark.parametrize("system", ENTRIES)
 def test_the_commands_of_the_known_losses_pass_as_dry_runs(system, readers_folder):
     assert failures(f"lab run {loss.run}" for loss in product_named(system).known_losses()) == []
+
+
+@pytest.mark.parametrize("command", ["lab check ", "lab audit "])
+def test_the_readme_shows_what_its_commands_without_a_cluster_print(command, tmp_path, monkeypatch):
+    """The block with the command is carried out in an empty folder; the next block has excerpts of its output."""
+    monkeypatch.chdir(tmp_path)
+    blocks = BLOCK.findall((ROOT / "README.md").read_text())
+    ((commands, excerpts),) = (pair for pair in pairwise(blocks) if command in pair[0])
+    for name, text in re.findall(r"^cat > (\S+) <<'END'\n(.*?)^END$", commands, re.MULTILINE | re.DOTALL):
+        Path(name).write_text(text)
+    output = "".join(CliRunner().invoke(main, shlex.split(line)[1:]).output for line in typed(f"```\n{commands}```"))
+    assert [excerpt for excerpt in excerpts.split("…\n") if excerpt not in output] == []
 
 
 def test_a_wrong_plan_fault_or_folder_is_found(readers_folder):
