@@ -9,22 +9,28 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.text.formatting import many
 from lab.assessment.chosen_load import with_load
+from lab.assessment.chosen_programs import application_of
 from lab.assessment.event_choice import refuse_unknown_events
 from lab.assessment.patching import with_patches
 from lab.assessment.progress import OnProgress
 from lab.assessment.rendering import PAGE, render_row, write_page
+from lab.assessment.rendering.programs import programs_line
 from lab.assessment.result import Assessment
 from lab.assessment.trials.agenda import AssessmentAgenda
 from lab.assessment.trials.candidate_runs import CandidateRuns, Gate, Method
 from lab.assessment.trials.costs import runs_at_once
 from lab.assessment.trials.examination import Examination
 from lab.assessment.trials.latency_cost import latency_cost_in, latency_in, measure_latency, measure_latency_cost
+from lab.assessment.trials.program_runs import ProgramRuns
 from lab.assessment.variant import common_load
+from lab.background.trial import Application
 from lab.batch.machine_load import machine_load
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
 from lab.errors import PlanError
+from lab.events.program_steps import FOR_PROGRAMS
 from lab.plan_checks.options import version_named
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
@@ -53,6 +59,7 @@ class Request:
     command: str = ""
     upgrade_to: str | None = None  # one version, or one for each candidate
     is_thorough: bool = False
+    application: Application | None = None  # the user's own programs
 
 
 def assess(
@@ -79,13 +86,22 @@ def assess(
     rate: int | None = None,
     size: int | None = None,
     zones: str | int | None = None,
+    producer: str | None = None,
+    consumer: str | Iterable[str] = (),
+    acknowledged: str | None = None,
+    handled: str | None = None,
+    key: str | None = None,
+    restart: bool = False,
+    resume_within: float | None = None,
 ) -> Assessment:
-    """Do what `lab assess` does, with its arguments and options; `downtime` is in seconds.
+    """Do what `lab assess` does, with its arguments and options; `downtime` and `resume_within` are in seconds.
 
     The result is true if the gate is passed. Raises PlanError for a mistake in the files or the arguments, and
     SetupError if a server cannot be had. After Ctrl-C the same call continues the assessment.
     """
-    assignments = [f"{key}={value}" for key, value in (settings or {}).items()]
+    patterns = {"acknowledged": acknowledged, "handled": handled, "key": key}
+    application = application_of(producer, consumer, topic=topic, restart=restart, resume_s=resume_within, **patterns)
+    assignments = [f"{name}={value}" for name, value in (settings or {}).items()]
     read = partial(
         read_candidates,
         [*map(Path, sources)],
@@ -105,7 +121,15 @@ def assess(
         configurations = with_load(read(), rate, size)  # a server tells which of the settings it knows
     gate, execution = Gate(downtime, event_names(accept)), Execution(jobs, scheduler, fresh)
     request = Request(
-        event_names(only), gate, advice, latency, execution, Path(out), upgrade_to=upgrade_to, is_thorough=thorough
+        event_names(only),
+        gate,
+        advice,
+        latency,
+        execution,
+        Path(out),
+        upgrade_to=upgrade_to,
+        is_thorough=thorough,
+        application=application,
     )
     assessment = carry_out_assessment(configurations, request, Silent())
     if assessment.is_interrupted:
@@ -201,6 +225,9 @@ def preview_text(configurations: Sequence[Configuration], request: Request) -> s
     load = common_load(configurations, is_thorough=request.is_thorough)
     events = ", ".join(request.only) or "all that the cluster can have"
     lines = [f"Load: {_load_text(load)}", f"Events: {events}"]
+    if request.application is not None:
+        tried = [name for name in FOR_PROGRAMS if not request.only or name in request.only]
+        lines.append(f"Events with your programs: {', '.join(tried) or 'none'}")
     lines += [f"Upgrade to: {request.upgrade_to}"] if request.upgrade_to else []
     lines += [] if request.gate.downtime_s is None else [f"Allowed downtime: {request.gate.downtime_s:g} s"]
     lines.append(f"Page: {_folder_of(_distinct_names(configurations), request) / PAGE}")
@@ -238,6 +265,7 @@ def carry_out_assessment(
         for configuration, name, to in zip(configurations, names, upgrades, strict=True)
     ]
     omitted = _select_events(candidates, request)
+    programs = _program_runs(candidates, folder, request)
     cpus = machine_load().cpus if request.execution.is_admitted else math.inf
     with_latency = request.with_advice and request.with_latency
     for candidate in candidates:
@@ -248,6 +276,7 @@ def carry_out_assessment(
     ) as runs:
         for candidate in candidates:
             candidate.resume(runs)
+        _try_programs(programs.values(), show)
         at_once = min(runs.jobs, *(runs_at_once(each.users, cpus) for each in candidates))
         agenda = AssessmentAgenda(candidates, runs, at_once, on_progress)
         runs.carry_out(agenda, agenda.plan_of, describe=None if on_progress else partial(_described, agenda))
@@ -261,10 +290,29 @@ def carry_out_assessment(
     results = tuple(
         with_patches(each.result(runs), folder / each.name if candidates[1:] else folder) for each in candidates
     )
+    results = tuple(programs[each.name].added_to(each) if programs else each for each in results)
     assessment = Assessment(
         results, _load_text(load), request.gate.downtime_s, request.command, runs.interrupted, folder, None, omitted
     )
     return replace(assessment, page=write_page(assessment, folder / PAGE))
+
+
+def _program_runs(candidates: Sequence[CandidateRuns], folder: Path, request: Request) -> dict[str, ProgramRuns]:
+    """Return the runs with the user's programs by the names of the candidates. Raises PlanError."""
+    if request.application is None:
+        return {}
+    return {
+        each.name: ProgramRuns(each, request.application, folder / each.name / "programs", request.gate)
+        for each in candidates
+    }
+
+
+def _try_programs(programs: Iterable[ProgramRuns], show: Show) -> None:
+    """They come before the lab's own runs, so that a mistake in their options shows at once."""
+    for runs in programs:
+        show.line(f"{runs.name}: your programs go through {many(len(runs.events), 'event')}, one after the other")
+        for event, row in runs.carry_out():
+            show.line(f"{event.name} with your programs: {programs_line(row)}")
 
 
 def _load_text(load: Mapping[str, object]) -> str:

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterator, Sequence
 
+from lab.assessment.program_result import CONSUMER_START
 from lab.errors import PlanError
 from lab.events import EVENTS
 from lab.plan_checks.checked_plan import NOWHERE, plan_to_show
@@ -13,7 +14,7 @@ from lab.systems.registry import product_of
 
 def refuse_unknown_events(known: Sequence[str], only: Collection[str], accepted: Collection[str]) -> None:
     """Raise PlanError with each name that is not among the known ones."""
-    named = [*(("--only", name) for name in only), *(("--accept", name) for name in accepted)]
+    named = [*(("--only", name) for name in only), *(("--accept", name) for name in accepted if name != CONSUMER_START)]
     unknown = [
         f"{option}: no event is called {name!r}{nearest(name, known)}" for option, name in named if name not in known
     ]

@@ -14,6 +14,7 @@ import msgspec
 from checkers.facts.group_outages import GroupOutage
 from checkers.remedy import ChangeKind, Remedy, topology_phrase
 from checkers.summary import VERDICT_EXIT, Cause, ExitCode, Interval
+from lab.assessment.program_result import ProgramRow, Programs
 from lab.events.claimed_advice import Goal as Goal
 from lab.events.event import Victim
 from lab.events.exposures import Exposure as Exposure
@@ -230,6 +231,7 @@ class Row:
     causes: tuple[Cause, ...] = ()  # of the lost messages, the largest first
     victim: Victim = Victim.PART_OF_CLUSTER  # of its event
     is_left_out: bool = False  # it has no run, since the user's timers make it so long that --only must name it
+    programs: ProgramRow | None = None  # the same event with the user's own programs, if they took part
 
     @property
     def is_at_risk(self) -> bool:
@@ -321,6 +323,7 @@ class Row:
             "accepted": self.is_accepted,
             "excused": self.is_excused,
             "applicable": self.is_applicable,
+            "programs": self.programs and self.programs.to_json(),
             "step": self.step and self.step.value,
             "skipped": self.is_skipped,
             "shared_with": list(self.shared_with),
@@ -417,6 +420,7 @@ class Candidate:
     added_by_modes: Mapping[str, tuple[KnownLoss, ...]] = field(default_factory=dict)  # defects, by `compared_modes`
     mode_choice: ModeChoice | None = None
     groups: int = 1  # of brokers, each with its own `replicas` nodes
+    programs: Programs | None = None  # None if the user has named none
 
     @property
     def worse(self) -> dict[str, str]:
@@ -425,8 +429,9 @@ class Candidate:
 
     @property
     def verdict(self) -> str:
-        """Valid, invalid or unknown, for the user's settings and never for the advised ones."""
-        return _worst(row.gate for row in self.rows if row.is_applicable)
+        """Valid, invalid or unknown, for the user's settings and never for the advised ones. Programs count, too."""
+        of_programs = (column.gate for column in (*(row.programs for row in self.rows), self.programs) if column)
+        return _worst([*(row.gate for row in self.rows if row.is_applicable), *of_programs])
 
     def to_json(self) -> dict[str, Any]:
         """Return the candidate as plain JSON values."""
@@ -440,6 +445,7 @@ class Candidate:
             **self.configuration.to_json(),
             "notes": list(self.notes),
             "findings": [finding.to_json() for finding in self.findings],
+            "programs": self.programs and self.programs.to_json(),
             "topic_choice": self.topic_choice or None,
             "rows": [row.to_json() for row in self.rows],
             "changes": [change.to_json() for change in self.changes],

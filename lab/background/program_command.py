@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,6 +11,16 @@ from typing import Final
 from lab.errors import PlanError
 
 INTERPRETERS: Final = re.compile(r"(python|java|node|sh|bash|ruby|perl|php)[\d.]*")
+
+
+def words_of(command: str, option: str) -> list[str]:
+    """Split the value of an option as a shell would; no shell runs it. Raises PlanError."""
+    try:
+        if words := shlex.split(command):
+            return words
+    except ValueError as error:
+        raise PlanError(f"{option}: {error}") from None
+    raise PlanError(f"{option}: the command is empty")
 
 
 def command_of(program: str | Path, arguments: Sequence[object], cwd: Path, path: str | None) -> list[str]:

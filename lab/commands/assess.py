@@ -11,10 +11,12 @@ from lab.cluster.kernel.netns import is_machine_root
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.commands.console import end, enter_namespace, out_option, parse_time
 from lab.commands.preparation import downloads_allowed, prepared_by
+from lab.commands.program_options import restart_option, seconds_of
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.plans.system_names import names_text
 
 if TYPE_CHECKING:
+    from lab.background.trial import Application
     from lab.systems.reading.configuration import Configuration
 
 
@@ -52,11 +54,21 @@ def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run:
     return with_load(configurations, asked["rate"], asked["size"])
 
 
+def _application(asked: Mapping[str, Any]) -> "Application | None":
+    """Return the programs that the command names. Raises PlanError."""
+    from lab.assessment.chosen_programs import application_of
+
+    resume_s = None if asked["resume_within"] is None else seconds_of(asked["resume_within"], "--resume-within")
+    options = {name: asked[name] for name in ("acknowledged", "handled", "topic", "key", "restart")}
+    return application_of(asked["producer"], asked["consumers"], resume_s=resume_s, **options)
+
+
 def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
     """Print what is known without a server, and download what is missing."""
     from lab.assessment.assess import event_names, fetch_servers
     from lab.assessment.rendering.opening import opening_lines
 
+    _application(asked)  # a mistake is refused before any download
     configurations = _candidates(sources, asked, for_run=False)
     has_root = is_machine_root() or click.get_current_context().params.get("sudo") or asked["scheduler"]
     for line in opening_lines(configurations, event_names(asked["only"]), has_root=bool(has_root)):
@@ -88,9 +100,18 @@ def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
 @click.option(
     "--zones", metavar="N|ZONE,…", help="The number of availability zones, or the zone of each broker: a,a,b."
 )
-@click.option("--topic", metavar="NAME", help="The topic, stream or queue, if the files have several.")
+@click.option(
+    "--topic", metavar="NAME", help="The topic, stream or queue, if the files have several; that of your programs."
+)
 @click.option("--rate", type=click.IntRange(10, 100_000), metavar="N", help="Sends a second; by default 20 to 50.")
 @click.option("--size", metavar="BYTES", help="The size of a message, such as 2048 or 2KiB; by default 300.")
+@click.option("--producer", metavar="COMMAND", help="Also take this program of yours through five of the events.")
+@click.option("--consumer", "consumers", multiple=True, metavar="COMMAND", help="And this consumer; repeatable.")
+@click.option("--acknowledged", metavar="PATTERN", help="Matches the key of an acknowledged message in its output.")
+@click.option("--handled", metavar="PATTERN", help="Matches the key of a handled message in the consumers' output.")
+@click.option("--key", metavar="PATTERN", help="Matches the key in a message's body, if the message has no key.")
+@restart_option
+@click.option("--resume-within", metavar="TIME", help="How long a program may stall after a healing, as for `lab try`.")
 @click.option("--only", multiple=True, metavar="EVENT,…", help="Only these events; repeatable.")
 @click.option("--accept", multiple=True, metavar="EVENT,…", help="These rows do not count for the exit code.")
 @click.option("--downtime", metavar="TIME", help="The longest allowed downtime of clients, such as 30s.")
@@ -118,8 +139,8 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
     or a plan; several stand side by side. The events run in parallel.
     The result is a table and one page.
 
-    Exits with 1 if a row with your settings is invalid or exceeds --downtime; else with 3 if one is unknown or this
-    machine could not try it; else with 0. Continues an interrupted call.
+    Exits with 1 if a row with your settings or your programs is invalid or exceeds --downtime; else with 3 if one is
+    unknown or this machine could not try it; else with 0. Continues an interrupted call.
     """
     import msgspec
 
@@ -149,6 +170,7 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
         masked_command(lab_command(*sys.argv[1:])),
         asked["upgrade_to"],
         is_thorough=asked["thorough"],
+        application=_application(asked),
     )
     configurations = _candidates(sources, asked, for_run=not asked["dry_run"])
     if asked["dry_run"] and as_json:

@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from lab.commands.console import RUNS, RunPath, end, enter_namespace, out_option, parse_time, yes_option
-from lab.commands.program_options import restart_option, seconds_of, words_of
+from lab.commands.program_options import restart_option, seconds_of
 from lab.errors import VERDICT_EXIT, ExitCode
 from lab.plans.system_names import names_text
 
@@ -106,6 +106,7 @@ def try_(
     pause:consumer and partition:isolate-consumer then hit the first consumer. The target `connected` is the broker to
     which your program is connected.
     """
+    from lab.background.program_command import words_of
     from lab.background.trial import Application, checked_trial, refuse_mistakes, try_program
     from lab.commands.trial_plan import tables_of_trial
     from lab.plan_checks.options import RunOptions

@@ -1,22 +1,10 @@
 """The options with which `lab try` and `lab assess` take a user's programs."""
 
-import shlex
-
 import click
 
 restart_option = click.option(
     "--restart", is_flag=True, help="Start a program again a second after it exits, as a supervisor would."
 )
-
-
-def words_of(command: str, option: str) -> list[str]:
-    """Split the value of an option as a shell would; no shell runs it."""
-    try:
-        if words := shlex.split(command):
-            return words
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint=option) from None
-    raise click.BadParameter("the command is empty", param_hint=option)
 
 
 def seconds_of(text: str, option: str) -> float:

@@ -10,5 +10,5 @@ UNTRIED: Final = (
     "Memory runs out, or a clock jumps.",
     "A link fails in one direction only, or fails again while the cluster recovers.",
     "A node recovers much more data than a short run writes.",
-    "Your own producers and consumers differ from the lab's; `lab try` tests them.",
+    "Your own producers and consumers differ from the lab's, and are tried only with `--producer` or `lab try`.",
 )

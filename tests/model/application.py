@@ -12,6 +12,13 @@ from tests.model.scenario import COPY, DROP, SKIP, TIMEOUT_S, Fault, Scenario, s
 from tests.model.system import RETRY_S, Client, ModelSystem
 
 TOPIC = "orders"
+REPORTS_FAILED_SENDS, GIVES_UP, EXITS, STARTS_LATE, DROPS_AT_START = (
+    "the producer prints a key although its send has failed",
+    "the producer hangs after a failed send",
+    "the producer exits after a failed send",
+    "the consumer skips the first three messages",
+    "the consumer skips the first message after a restart",
+)
 
 
 @dataclass(frozen=True)
@@ -23,6 +30,8 @@ class Shop:
     batch: int = 1  # the producer prints so many keys in a line, with commas between them
     prints: int = 1  # and each line so often
     once: tuple[str, ...] = ()
+    connections: int = 0  # to so many brokers the producer seems to be connected
+    flaw: str = ""  # of the programs
 
     def key_of(self, value):
         number = int(value.removeprefix("order-"))
@@ -60,23 +69,31 @@ class Programs:
     async def produce(self, say, stop):
         shop, client = self._shop, Client(self._broker)
         while not stop.is_set():
-            with contextlib.suppress(OSError, NotStored):
+            try:
                 batch = [await self._send(client) for _ in range(shop.batch)]
-                self.placed += batch
-                for _ in range(shop.prints):
-                    say(f"placed {','.join(shop.key_of(message.value) for message in batch)}")
+            except (OSError, NotStored):
+                if shop.flaw == GIVES_UP:
+                    await stop.wait()
+                if shop.flaw == EXITS:
+                    return
+                continue
+            self.placed += batch
+            for _ in range(shop.prints):
+                say(f"placed {','.join(shop.key_of(message.value) for message in batch)}")
 
     async def _send(self, client):
         await asyncio.sleep(1 / self._scenario.rate)
         number = next(self._numbers)
         value = f"order-{number}"
         body = f"{value} {self._shop.key_of(value)} of a shop".encode()
-        await client.send(TOPIC, body, TIMEOUT_S, number % self._scenario.shape.partitions)
+        with contextlib.suppress(*((OSError, NotStored) if self._shop.flaw == REPORTS_FAILED_SENDS else ())):
+            await client.send(TOPIC, body, TIMEOUT_S, number % self._scenario.shape.partitions)
         return self._broker.record.messages[value]
 
     async def consume(self, say, stop):
         """Acknowledge the deliveries only after the next ones have come, so that a kill brings some again."""
         consumer, handled = None, []
+        to_skip = {STARTS_LATE: 3 * (not self.billed), DROPS_AT_START: bool(self.billed)}.get(self._shop.flaw, 0)
         while not stop.is_set():
             try:
                 consumer = consumer or await ModelSystem().consumer((), TOPIC, "billing", "billing")
@@ -89,6 +106,9 @@ class Programs:
             for delivery in deliveries:
                 await asyncio.sleep(self._scenario.handling_s)
                 message = delivery.receipt[1].message
+                if to_skip and not self.billed.get(message):
+                    to_skip -= 1
+                    continue
                 message.handled_s = message.handled_s or self._broker.now
                 self.billed[message] += 1
                 say(f"billed {self._shop.key_of(message.value)}")

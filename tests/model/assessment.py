@@ -1,9 +1,10 @@
 """Draws an assessment from a seed, and lets `lab assess` carry it out with the model in virtual time."""
 
 import contextlib
+from collections.abc import Mapping
 from concurrent.futures import Future
 from contextvars import copy_context
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from math import inf
 
 from lab.assessment.assess import assess
@@ -56,6 +57,7 @@ class Order:
     has_costly_start: bool = False  # so that events may share a cluster
     first_defects: tuple[Defect, ...] = ()
     rebuilt_defects: tuple[Defect, ...] = ()
+    options: Mapping[str, object] = field(default_factory=dict)  # further arguments of `assess`
 
     @property
     def final_scenario(self):
@@ -187,7 +189,12 @@ def _assessed(order, folder):
             "lab.assessment.variant.Variant.has_costly_start": order.has_costly_start,
         }
         with replaced(replacements):
-            options = {"only": order.events, "downtime": order.downtime_s, "thorough": order.is_thorough}
+            options = {
+                "only": order.events,
+                "downtime": order.downtime_s,
+                "thorough": order.is_thorough,
+                **order.options,
+            }
             return assess(plan, zones=scenario.shape.zones, latency=False, jobs=1, out=folder, **options), executor.runs
 
     if order.rebuilt_defects:

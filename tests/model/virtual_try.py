@@ -53,14 +53,19 @@ def tried(shop, folder):
         resume_s=8.0,
     )
     checked, written = checked_trial(scenario.plan_tables(write_system_file(scenario, folder)), NOWHERE, application)
-    background = _Background(shop, *model_cluster(scenario, checked, folder))
-    with calls_in_virtual_time(), replaced(background.replacements()), contextlib.closing(background):
-        trial = try_program(checked, application, folder, Silent(), written)
-        record = background.broker.finish()
+    trial, background, record = model_trial(shop, checked, application, folder, written)
     cluster = background.cluster
     lost = frozenset(key for keys in cluster.losses for key in keys)
     answer = TryAnswer(trial.verdict, trial.explanation, lost, tuple(cluster._recording.findings))
     return answer, background.programs, record
+
+
+def model_trial(shop, checked, application, folder, written):
+    """Do what `try_program` does with the programs of a shop; return its result, the background and the record."""
+    background = _Background(shop, *model_cluster(shop.scenario, checked, folder))
+    with calls_in_virtual_time(), replaced(background.replacements()), contextlib.closing(background):
+        trial = try_program(checked, application, folder, Silent(), written)
+        return trial, background, background.broker.finish()
 
 
 class _Background:
@@ -70,6 +75,7 @@ class _Background:
         self._folder, self._infrastructure, self.broker = folder, infrastructure, infrastructure.broker
         self.programs, self._outputs = Programs(shop, self.broker), {}
         self.cluster = self._server = None
+        self._connected = list(self.broker.nodes)[: shop.connections]
         infrastructure.processes.run_program = self._run_program
         infrastructure.hosts.fd = lambda host: 0  # nobody enters a namespace
 
@@ -87,7 +93,7 @@ class _Background:
             "lab.background.cluster.Program": self._program,
             "lab.background.cluster.ClientThread": mock.Mock(),
             "lab.background.consumer_start.connections_of": lambda pid: None,  # its pid is none of this machine
-            "lab.background.hosted_programs.peer_addresses": lambda pid: set(),
+            "lab.background.hosted_programs.peer_addresses": self._peer_addresses,
             "lab.background.cluster.wait_for_end": lambda pid: None,
             "lab.background.application_report.write_report": lambda *_: "the model writes none",
         }
@@ -98,6 +104,9 @@ class _Background:
         if self._server is not None:
             self._server._journal.close()
             self._nodes.system._library_log.close()
+
+    def _peer_addresses(self, pid):
+        return {self._infrastructure.hosts.address(node) for node in self._connected}
 
     def _sleep(self, seconds):
         self._infrastructure.run(asyncio.sleep(max(seconds, SHORTEST_SLEEP_S)))

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from lab.assessment.conclusions.programs import program_table
 from lab.assessment.conclusions.table import Result, Table, is_safe_and_serves, result_of
 from lab.assessment.result import Candidate, Row
 
@@ -39,6 +40,8 @@ class Differences:
 def recommendation(first: Candidate, others: Sequence[Candidate]) -> Recommendation | None:
     """Return the recommendation; None unless the first is safe with its advice, and each other one is proven unsafe."""
     advised = Table(first.advised_rows).unaccepted
+    if program_table(first).loses:  # no run has shown that the advice helps them
+        return None
     if not advised.is_safe or not all(Table(each.advised_rows or each.rows).unaccepted.is_unsafe for each in others):
         return None
     supported = [each for each in others if not each.is_deprecated] if advised.stalling else []

@@ -5,7 +5,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from lab.assessment.conclusions.downtime import Stop, downtime_of, stop_of
+from lab.assessment.conclusions.programs import ProgramTable, program_table
 from lab.assessment.conclusions.table import Result, Table, result_of
+from lab.assessment.program_result import ProgramResult
 from lab.assessment.result import CONSUMERS, PRODUCERS, Assessment, Candidate, Row
 from lab.findings.finding import Finding
 
@@ -29,24 +31,33 @@ class Risks:
     longest_outage_s: float | None  # of the rows without a stop; None if none was measured
     untried: int  # events that the cluster can have, with those that --only has left out
     beyond_runs: list[Finding]  # of the audit: harm that the lab's own cluster may not show, one of each kind
+    programs: ProgramTable
 
     @property
     def level(self) -> Level:
         """The worst of all this."""
-        if self.table.failures or self.table.too_slow:
+        programs = self.programs
+        if self.table.failures or self.table.too_slow or programs.loses or programs.having(ProgramResult.LONG_DOWNTIME):
             return Level.FAILS
-        if self.stops:
+        if self.stops or programs.having(ProgramResult.STUCK, ProgramResult.STALL):
             return Level.STOPS
-        if self.untried or self.table.undecided or not self.table.valid:
+        if self.untried or self.table.undecided or not self.table.valid or programs.without_result:
             return Level.UNKNOWN
-        return Level.UNPROMISED if self.table.lucky or self.beyond_runs else Level.SAFE
+        return Level.UNPROMISED if self.table.lucky or self.beyond_runs or not programs.has_passed else Level.SAFE
 
 
 def risks_of(candidate: Candidate, omitted_events: Sequence[str] = ()) -> Risks:
     """Return the risks of a candidate. `omitted_events` are those of its assessment."""
     rows = candidate.rows
     untried = sum(result_of(row) is Result.NOT_TRIED for row in rows) + len(omitted_events)
-    return Risks(Table(rows), rows_by_stop(rows), _longest_outage_s(rows), untried, findings_beyond_runs(candidate))
+    return Risks(
+        Table(rows),
+        rows_by_stop(rows),
+        _longest_outage_s(rows),
+        untried,
+        findings_beyond_runs(candidate),
+        program_table(candidate),
+    )
 
 
 def level_of(assessment: Assessment) -> Level:

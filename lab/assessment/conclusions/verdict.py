@@ -5,6 +5,7 @@ from enum import Enum, auto
 
 from lab.assessment.conclusions.downtime import stop_of
 from lab.assessment.conclusions.known_losses import added_by_upgrade
+from lab.assessment.conclusions.programs import program_table
 from lab.assessment.conclusions.table import Table
 from lab.assessment.result import INVALID, UNKNOWN, VALID, Assessment, Candidate
 
@@ -13,11 +14,13 @@ class Ground(Enum):
     """Why an assessment is invalid or unknown, or how far it is valid."""
 
     LOSS = auto()
+    LOSS_BY_PROGRAMS = auto()  # and none with the lab's clients
     NO_START = auto()
     NO_FAILOVER = auto()
     NO_RECOVERY = auto()
     FAILED_CHECK = auto()
     LONG_DOWNTIME = auto()
+    STUCK_PROGRAM = auto()
     INCOMPLETE = auto()
     VALID_BUT_EXCUSED = auto()  # an event has a result that counts only if --only names it
     VALID_BUT_ACCEPTED = auto()
@@ -51,7 +54,11 @@ def headline_of(assessment: Assessment) -> Headline:
     candidates = assessment.candidates
     risky = [each.upgrade_to for each in candidates if assessment.verdict == VALID and added_by_upgrade(each)]
     are_all_unsafe = len(candidates) > 1 and all(Table(each.rows).is_unsafe for each in candidates)
-    cured = [each.name for each in candidates if are_all_unsafe and Table(each.advised_rows).is_safe]
+    cured = [
+        each.name
+        for each in candidates
+        if are_all_unsafe and Table(each.advised_rows).is_safe and program_table(each).has_passed
+    ]
     stopping = {row.event for row in assessment.rows if stop_of(row)} if assessment.verdict == VALID else set()
     return Headline(*_ground(assessment), tuple(dict.fromkeys(risky)), tuple(cured), len(stopping))
 
@@ -59,20 +66,28 @@ def headline_of(assessment: Assessment) -> Headline:
 def standing_of(candidate: Candidate) -> Standing:
     """Return the standing. An accepted event is not held against a candidate, and does not make it safe either."""
     table = Table(candidate.rows)
-    if table.unaccepted.failures:
-        return Standing.LOSES if table.unaccepted.losing else Standing.FAILS
-    if table.has_survived:
-        return Standing.SAFE if table.is_safe else Standing.LUCKY
+    programs = program_table(candidate)
+    if table.unaccepted.failures or programs.fails_gate_by_loss:
+        return Standing.LOSES if table.unaccepted.losing or programs.fails_gate_by_loss else Standing.FAILS
+    if table.has_survived and not (programs.loses or programs.stuck or programs.without_result):
+        return Standing.SAFE if table.is_safe and programs.has_passed else Standing.LUCKY
     return Standing.OPEN
 
 
 def _ground(assessment: Assessment) -> tuple[Ground, int]:
     table = Table(assessment.rows)
+    programs = [*map(program_table, assessment.candidates)]
     if assessment.verdict == INVALID:
-        return _worst_failure(Table(row for row in table.rows if row.gate == INVALID)), 0
+        failing = Table(row for row in table.rows if row.gate == INVALID)
+        is_by_programs = not failing.losing and any(each.fails_gate_by_loss for each in programs)
+        return Ground.LOSS_BY_PROGRAMS if is_by_programs else _worst_failure(failing), 0
     if assessment.verdict == UNKNOWN:
-        return Ground.INCOMPLETE, 0
-    accepted = sum(row.verdict != VALID or row.exceeds_downtime for row in table.rows if row.is_accepted)
+        is_stuck = any(each.fails_gate_by_standstill for each in programs)
+        return Ground.STUCK_PROGRAM if is_stuck else Ground.INCOMPLETE, 0
+    accepted_rows = [
+        row.event for row in table.rows if row.is_accepted and (row.verdict != VALID or row.exceeds_downtime)
+    ]
+    accepted = len(accepted_rows) + sum(len(each.accepted_failures.difference(accepted_rows)) for each in programs)
     if excused := sum(row.is_excused for row in table.unaccepted.rows):
         return Ground.VALID_BUT_EXCUSED, excused + accepted
     if accepted:

@@ -35,7 +35,7 @@ def candidate_tone(assessment: Assessment, candidate: Candidate) -> Tone:
 def one_sentence(assessment: Assessment) -> str:
     """Return the verdict. It names no event, since the table follows."""
     ground, table = headline_of(assessment).ground, Table(assessment.rows)
-    if table.losing:
+    if table.losing and ground is not Ground.LOSS_BY_PROGRAMS:
         excuse = "" if ground is Ground.LOSS else ", which the exit code ignores"
         return f"Messages were lost {_share_of_losses(assessment.candidates)}{excuse}."
     text = summary.headline(assessment) if len(assessment.candidates) == 1 else summary.reason_text(assessment)

@@ -7,6 +7,7 @@ from typing import Final
 from checkers.text.formatting import many
 from lab.assessment.conclusions.downtime import stop_of
 from lab.assessment.conclusions.table import Result, result_of
+from lab.assessment.program_result import ProgramResult
 from lab.assessment.result import Candidate, Row
 from lab.stored.formatting import cell
 
@@ -46,6 +47,8 @@ def worst_first(rows: Sequence[Row]) -> list[Row]:
 def has_passed(row: Row) -> bool:
     """Return whether a row has kept its promise in every run, and the service resumed by itself."""
     is_disputed = any(run.verdict != row.verdict for run in row.other_runs)
+    if row.programs and (row.programs.result is not ProgramResult.NO_LOSS or row.programs.has_duplicates):
+        return False
     return result_of(row) is Result.PROMISED and not (stop_of(row) or is_disputed)
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from checkers.text.escaping import markdown_cell, visible_line
 from checkers.text.tables import render_markdown
 from lab.assessment.conclusions.advice import steps_of
-from lab.assessment.rendering import differences, phrases, steps, summary
+from lab.assessment.rendering import differences, phrases, programs, steps, summary
 from lab.assessment.rendering import tradeoffs as costs
 from lab.assessment.rendering.comparison import comparisons, mode_choices
 from lab.assessment.rendering.differences import differing_settings
@@ -69,6 +69,7 @@ def _candidate(candidate: Candidate, level: str) -> Iterator[str]:
             yield from _step(candidate, step)
         yield from map(_prose, steps.closing_remarks(candidate))
     yield from (patch_markdown(patch, level) for patch in candidate.patches)
+    yield from _programs(candidate, level)
     losses, standstills, _ = summary.three_answers(candidate)
     yield from (f"{level} The events", _items((losses, standstills)), *_rows(candidate.rows))
     for title, rows in phrases.CAUTIONS.items():
@@ -86,6 +87,14 @@ def _candidate(candidate: Candidate, level: str) -> Iterator[str]:
         yield from (f"{level} Settings that decide", _items([*map(str, settings)]))
     for title, lines in phrases.differences_from_files(candidate).items():
         yield from (f"{level} {title}", _items(lines))
+
+
+def _programs(candidate: Candidate, level: str) -> Iterator[str]:
+    if events := programs.shown_programs(candidate):
+        cells = [(shown.row.title, *shown.cells[1:]) for shown in events]
+        remarks = [f"{shown.row.title}: {' '.join(shown.remarks)}" for shown in events if shown.remarks]
+        yield from (f"{level} {programs.TITLE}", _table(programs.HEAD, cells))
+        yield _items([*remarks, *programs.common_remarks(candidate)])
 
 
 def patch_markdown(patch: Patch, level: str = "##") -> str:

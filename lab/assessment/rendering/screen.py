@@ -9,7 +9,7 @@ from checkers.text.escaping import visible_line
 from checkers.text.formatting import joined
 from lab.assessment.conclusions.advice import steps_of
 from lab.assessment.conclusions.table import result_of
-from lab.assessment.rendering import differences, first_screen, phrases, steps, summary
+from lab.assessment.rendering import differences, first_screen, phrases, programs, steps, summary
 from lab.assessment.rendering import tradeoffs as costs
 from lab.assessment.rendering.comparison import CHOICE, comparisons, mode_choices
 from lab.assessment.rendering.known_losses import known_losses
@@ -44,6 +44,7 @@ def render_text(assessment: Assessment, width: int | None = None, *, verbose: bo
         blocks += [_heading(candidate, width), [*_advice(candidate, width)]]
         blocks += [[*patch_lines(patch, width)] for patch in candidate.patches]
         blocks.append(events_table(candidate.rows, width, candidate.configuration.settings, folds=not verbose))
+        blocks.append(programs.screen_lines(candidate, width, verbose=verbose))
     blocks.append(titled_items("Note", first_screen.cautions(assessment), width))
     blocks += ([*_three_lines(assessment, candidate, width)] for candidate in candidates)
     blocks.append(titled_items(CHOICE, comparisons(assessment).get(CHOICE, ()), width))

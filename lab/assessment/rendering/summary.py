@@ -79,6 +79,8 @@ def _reason(assessment: Assessment, found: Headline) -> str:
     excepted = found.excepted_events
     reason = {
         Ground.LOSS: f"messages were lost {_where_lost(assessment.candidates)}",
+        Ground.LOSS_BY_PROGRAMS: "your programs lost messages",
+        Ground.STUCK_PROGRAM: "one of your programs never resumed",
         Ground.NO_START: "the cluster did not start",
         Ground.NO_FAILOVER: "the cluster did not fail over",
         Ground.NO_RECOVERY: "the cluster did not recover",

@@ -22,7 +22,7 @@ from lab.assessment.conclusions.tradeoff import (
     remaining_known_losses,
     steps_in_turn,
 )
-from lab.assessment.rendering import steps, summary
+from lab.assessment.rendering import programs, steps, summary
 from lab.assessment.rendering.phrases import NAMED, named_events, when
 from lab.assessment.result import AdviceStep, Assessment, Candidate, Row, Worse
 from lab.stored.formatting import cell, count
@@ -61,7 +61,7 @@ class Line:
 def three_lines(assessment: Assessment, candidate: Candidate) -> list[Line]:
     """Return the lines of one candidate, in the order of `LABELS`."""
     risks = risks_of(candidate, assessment.omitted_events)
-    risk = [*_harms(risks), *_unknowns(assessment, candidate, risks)]
+    risk = [*programs.with_risks_of_programs(candidate, [*_harms(risks)]), *_unknowns(assessment, candidate, risks)]
     if advice := steps_in_turn(candidate):
         change = [_changes(advice), *_benefits(benefit_of(candidate), advice), *_known_losses(candidate)]
         cost = [*_costs(cost_of(candidate, advice))]
@@ -71,6 +71,7 @@ def three_lines(assessment: Assessment, candidate: Candidate) -> list[Line]:
         change = [_without_advice(assessment, candidate, risks, state)]
         is_free = state is AdviceState.NOT_NEEDED and risks.level is Level.SAFE
         cost = ["Nothing, since nothing changes." if is_free else "Not measured, since no change was confirmed."]
+    change = programs.with_changes_of_programs(candidate, change, has_advice=bool(advice))
     lines = zip(LABELS, (risk, change, cost), strict=True)
     return [Line(label, first, " ".join(further)) for label, (first, *further) in lines]
 

@@ -1,0 +1,48 @@
+"""The programs that a user names for an assessment."""
+
+from collections.abc import Iterable
+
+from lab.background.program_command import words_of
+from lab.background.trial import Application, refuse_mistakes
+from lab.errors import PlanError
+
+
+def application_of(
+    producer: str | None,
+    consumers: str | Iterable[str],
+    *,
+    acknowledged: str | None,
+    handled: str | None,
+    topic: str | None,
+    key: str | None,
+    restart: bool,
+    resume_s: float | None,
+) -> Application | None:
+    """Return the programs of these options; None without any. Commands are split as a shell would, and no shell runs
+    them. Raises PlanError."""
+    commands = [consumers] if isinstance(consumers, str) else list(consumers)
+    if producer is None:
+        if commands or acknowledged or handled or key or restart or resume_s:
+            raise PlanError("--producer COMMAND is needed: the other options of programs describe it and its consumers")
+        return None
+    if not acknowledged:
+        raise PlanError(
+            "--acknowledged PATTERN is needed: it finds the keys of the messages that the producer has sent"
+        )
+    if not topic:
+        raise PlanError("--topic NAME is needed: it is the topic, stream or queue of your programs")
+    if commands and not handled:
+        raise PlanError("--handled PATTERN is needed: it finds the keys that a consumer has handled")
+    words = [words_of(command, "--consumer") for command in commands]
+    application = Application(
+        words_of(producer, "--producer"),
+        acknowledged,
+        topic,
+        key,
+        words,
+        handled,
+        resume_s=resume_s,
+        restarts=restart,
+    )
+    refuse_mistakes(application)
+    return application

@@ -1,0 +1,66 @@
+"""What the programs' column of a candidate shows."""
+
+from dataclasses import dataclass
+
+from lab.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow, Programs
+from lab.assessment.result import Candidate, Row
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramTable:
+    """The events that the programs took part in, each with the row of the lab's clients and with theirs. It is empty
+    for an assessment without programs."""
+
+    pairs: tuple[tuple[Row, ProgramRow], ...]
+    common: Programs
+
+    def having(self, *results: ProgramResult) -> list[Row]:
+        """Return the events in which the programs had one of these results."""
+        return [row for row, programs in self.pairs if programs.result in results]
+
+    @property
+    def without_result(self) -> list[Row]:
+        """The events in which the programs are undecided, or could not be tried."""
+        return self.having(ProgramResult.UNDECIDED, ProgramResult.NOT_TRIED)
+
+    @property
+    def stuck(self) -> list[Row]:
+        """The events after which a program never went on, with or without a loss."""
+        return [row for row, programs in self.pairs if programs.stuck]
+
+    @property
+    def stuck_programs(self) -> list[str]:
+        """The names of those programs."""
+        return list(dict.fromkeys(name for _, programs in self.pairs for name in programs.stuck))
+
+    @property
+    def loses(self) -> bool:
+        """Whether the programs have lost or skipped messages, even if that is accepted."""
+        return bool(self.having(ProgramResult.LOSS) or self.common.skipped_at_start)
+
+    @property
+    def fails_gate_by_loss(self) -> bool:
+        """Whether such a loss counts for the exit code."""
+        return self.common.gate != "valid" or any(row.lost and not row.is_accepted for _, row in self.pairs)
+
+    @property
+    def fails_gate_by_standstill(self) -> bool:
+        """Whether a program that never went on counts for the exit code."""
+        return any(row.stuck and not row.is_accepted for _, row in self.pairs)
+
+    @property
+    def accepted_failures(self) -> set[str]:
+        """The names of the events, and of the start, whose result only --accept keeps from the exit code."""
+        events = {row.event for row, programs in self.pairs if programs.gate != programs.result.gate}
+        return events | ({CONSUMER_START} if self.common.skipped_at_start and self.common.is_start_accepted else set())
+
+    @property
+    def has_passed(self) -> bool:
+        """Whether nothing speaks against the programs."""
+        return not self.loses and all(programs.result is ProgramResult.NO_LOSS for _, programs in self.pairs)
+
+
+def program_table(candidate: Candidate) -> ProgramTable:
+    """Return the programs' column of a candidate."""
+    pairs = tuple((row, row.programs) for row in candidate.rows if row.programs is not None)
+    return ProgramTable(pairs, candidate.programs or Programs())

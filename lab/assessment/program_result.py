@@ -1,0 +1,109 @@
+"""What the events did to a user's own programs: the column that stands beside that of the lab's clients."""
+
+from dataclasses import dataclass
+from enum import StrEnum, auto
+from pathlib import Path
+from typing import Any, Final
+
+CONSUMER_START: Final = "consumer-start"
+"""The name under which --accept takes the messages that consumers skip at their start."""
+
+
+class ProgramResult(StrEnum):
+    """The result of one event for the programs, the worst first."""
+
+    LOSS = auto()
+    LONG_DOWNTIME = auto()
+    STUCK = auto()  # a program never went on, or has exited
+    NOT_TRIED = auto()
+    UNDECIDED = auto()
+    STALL = auto()  # nothing was lost, but the producer went on only when the fault had ended
+    AT_RISK = auto()  # nothing was lost, but the programs acknowledge too early
+    UNPROMISED = auto()  # by the cluster
+    NO_LOSS = auto()
+
+    @property
+    def gate(self) -> str:
+        """What it means for the exit code. A program that is stuck may only need longer, as for `lab try`."""
+        if self in (ProgramResult.LOSS, ProgramResult.LONG_DOWNTIME):
+            return "invalid"
+        is_open = self in (ProgramResult.STUCK, ProgramResult.NOT_TRIED, ProgramResult.UNDECIDED)
+        return "unknown" if is_open else "valid"
+
+
+@dataclass(frozen=True, slots=True)
+class ProgramRow:
+    """What one event did to the programs. A figure that was not measured is None, never 0."""
+
+    result: ProgramResult
+    reason: str = ""  # sentences; empty if nothing went wrong
+    acknowledged: int | None = None
+    lost: int | None = None  # keys that are gone or were never handled, without those skipped at the start
+    never_handled: int = 0  # those of `lost` that the consumers missed, although no broker is known to lack them
+    stored_twice: int | None = None
+    handled_twice: int | None = None
+    stuck: tuple[str, ...] = ()  # the names of the programs that never went on, also beside a loss
+    producer_down_s: float | None = None  # the longest time between two of its keys
+    consumers_down_s: float | None = None
+    notes: tuple[str, ...] = ()
+    is_accepted: bool = False
+    report: Path | None = None
+    command: str = ""  # repeats its run
+
+    @property
+    def gate(self) -> str:
+        """What the row means for the exit code: valid, invalid or unknown."""
+        return "valid" if self.is_accepted else self.result.gate
+
+    @property
+    def has_duplicates(self) -> bool:
+        """Whether a key was stored or handled more than once."""
+        return bool(self.stored_twice or self.handled_twice)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the row as plain JSON values."""
+        return {
+            "verdict": self.result.gate,
+            "result": self.result.value,
+            "reason": self.reason or None,
+            "acknowledged": self.acknowledged,
+            "lost": self.lost,
+            "never_handled": self.never_handled,
+            "stored_twice": self.stored_twice,
+            "handled_twice": self.handled_twice,
+            "stuck": list(self.stuck),
+            "producer_down_s": self.producer_down_s,
+            "consumers_down_s": self.consumers_down_s,
+            "notes": list(self.notes),
+            "accepted": self.is_accepted,
+            "report": None if self.report is None else str(self.report),
+            "command": self.command or None,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Programs:
+    """What holds for all events with the programs."""
+
+    weak_acknowledgements: tuple[str, ...] = ()  # sentences, each with the name of its program
+    skipped_at_start: int = 0  # the most keys of one run that were sent before the consumers began, and never handled
+    start_reason: str = ""  # sentences about those
+    is_start_accepted: bool = False
+    left_out: tuple[str, ...] = ()  # the events that were tried only with the lab's clients
+    notes: tuple[str, ...] = ()
+
+    @property
+    def gate(self) -> str:
+        """What it means for the exit code."""
+        return "invalid" if self.skipped_at_start and not self.is_start_accepted else "valid"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return it as plain JSON values."""
+        return {
+            "weak_acknowledgements": list(self.weak_acknowledgements),
+            "skipped_at_start": self.skipped_at_start,
+            "start_reason": self.start_reason or None,
+            "start_accepted": self.is_start_accepted,
+            "left_out": list(self.left_out),
+            "notes": list(self.notes),
+        }

@@ -1,0 +1,129 @@
+"""Takes a user's programs through the events of one candidate, each on a new cluster, as `lab try` does."""
+
+import shlex
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from checkers.safe_files import replace_file
+from checkers.text.passwords import masked_command
+from lab.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow, Programs
+from lab.assessment.result import Candidate, Result, Row
+from lab.assessment.trials.candidate_runs import INTERRUPTED, CandidateRuns, Gate
+from lab.assessment.trials.program_rows import as_sentences, lacks_only_risk, program_row, weak_acknowledgements
+from lab.assessment.variant import SEED
+from lab.background.cluster_arguments import with_proxy
+from lab.background.trial import Application, Trial, checked_trial, try_program
+from lab.cluster.privileges.sudo_user import lab_command
+from lab.errors import PlanError, SetupError
+from lab.events import Event, NotApplicableError
+from lab.events.program_steps import FOR_PROGRAMS, program_steps
+from lab.plans.planfile import write_short_plan
+from lab.show import Silent
+
+OWN_TOPIC: Final = "Your programs create the topic themselves, so it had their settings, and not those of your files."
+NO_CONSUMER: Final = "No program handles messages."
+
+
+class ProgramRuns:
+    """The runs of one candidate with the programs. They go into `folder`, and no later call takes them over, since the
+    lab cannot know whether the programs are still the same. Raises PlanError if no event could be tried."""
+
+    def __init__(self, candidate: CandidateRuns, application: Application, folder: Path, gate: Gate) -> None:
+        self._variant, self._folder, self._gate = candidate.users, folder, gate
+        self._application = application
+        self._target = replace(candidate.users.target, no_consumers="" if application.handled else NO_CONSUMER)
+        self.name = candidate.name
+        self.events = [event for event in candidate.events if event.name in FOR_PROGRAMS and self._applies(event)]
+        if not self.events:
+            raise PlanError(f"{candidate.name}: programs take part in {', '.join(FOR_PROGRAMS)}; none of them is tried")
+        self._rows: dict[str, ProgramRow] = {}
+        self._trials: list[Trial] = []
+
+    def carry_out(self) -> Iterator[tuple[Event, ProgramRow]]:
+        """Try each event, and yield its row. Programs that never get to work are not started a second time."""
+        for event in self.events:
+            if idle := next((trial for trial in self._trials if not trial.has_begun), None):
+                row = ProgramRow(ProgramResult.NOT_TRIED, as_sentences(idle.findings[0].text))
+            else:
+                row = self._row_of_runs(event)
+            self._rows[event.name] = row
+            yield event, row
+
+    def added_to(self, candidate: Candidate) -> Candidate:
+        """Return the candidate with the programs' column, as far as their runs have come."""
+        events = {event.name: event for event in self.events}
+        rows = [self._with_programs(row, events[row.event]) if row.event in events else row for row in candidate.rows]
+        skipping = max(
+            (trial.tally for trial in self._trials), key=lambda tally: len(tally.skipped_at_start), default=None
+        )
+        programs = Programs(
+            tuple(dict.fromkeys(text for trial in self._trials for text in weak_acknowledgements(trial))),
+            len(skipping.skipped_at_start) if skipping else 0,
+            as_sentences(skipping.start_finding.text) if skipping and skipping.start_finding else "",
+            CONSUMER_START in self._gate.accepted,
+            tuple(row.event for row in rows if row.programs is None and row.is_applicable),
+            (OWN_TOPIC,) if self._application.creates_topic else (),
+        )
+        return replace(candidate, rows=tuple(rows), programs=programs)
+
+    def _with_programs(self, row: Row, event: Event) -> Row:
+        """The cluster's promise holds for the programs only on the topic of the user's files."""
+        found = self._rows.get(event.name, ProgramRow(ProgramResult.NOT_TRIED, INTERRUPTED))
+        is_promised = row.result is Result.PROMISED and not self._application.creates_topic
+        if found.result is ProgramResult.UNPROMISED and is_promised:
+            found = replace(found, result=ProgramResult.NO_LOSS)
+        return replace(row, programs=replace(found, is_accepted=self._gate.accepts(event)))
+
+    def _applies(self, event: Event) -> bool:
+        try:
+            program_steps(event, self._target)
+        except NotApplicableError:
+            return False
+        except PlanError:  # its row will say that the lab cannot do it
+            return True
+        return True
+
+    def _row_of_runs(self, event: Event) -> ProgramRow:
+        """Only a run that has put nothing at risk is repeated, so no repetition removes a finding."""
+        for seed in range(SEED, SEED + 1 + event.repeats):
+            try:
+                trial, command = self._trial(event, seed)
+            except (PlanError, SetupError) as error:
+                return ProgramRow(ProgramResult.NOT_TRIED, as_sentences(str(error)))
+            row = replace(program_row(event, trial, self._gate.downtime_s), command=command)
+            if row.result is not ProgramResult.UNDECIDED or not lacks_only_risk(event, trial):
+                break
+        return row
+
+    def _trial(self, event: Event, seed: int) -> tuple[Trial, str]:
+        """Return the result of one run, and the command that repeats it. Raises PlanError and SetupError."""
+        tables, source = self._variant.tables_with(event.name, program_steps(event, self._target))
+        checked, written = checked_trial(with_proxy(tables | {"seed": seed}), source, self._application)
+        file = self._folder / f"{event.name}.toml"
+        try:
+            self._folder.mkdir(parents=True, exist_ok=True)
+            replace_file(file, write_short_plan(written).encode())
+        except OSError as error:
+            raise SetupError(f"cannot write {file}: {error.strerror}") from None
+        trial = try_program(checked, self._application, self._folder, Silent(), written)
+        self._trials.append(trial)
+        self._application = replace(self._application, creates_topic=trial.has_created_topic)
+        return trial, masked_command(lab_command("try", "--plan", str(file), *_arguments(self._application)))
+
+
+def _arguments(application: Application) -> Iterator[str]:
+    """Yield the arguments with which `lab try` takes these programs."""
+    options = [
+        ("--topic", application.topic),
+        ("--acknowledged", application.acknowledged),
+        ("--handled", application.handled),
+        ("--key", application.key),
+        ("--resume-within", application.resume_s and f"{1000 * application.resume_s:.0f}ms"),
+        *(("--consumer", shlex.join(consumer)) for consumer in application.consumers),
+    ]
+    yield from (word for option, value in options if value for word in (option, value))
+    flags = {"--restart": application.restarts, "--no-create-topic": application.creates_topic}
+    yield from (flag for flag, is_set in flags.items() if is_set)
+    yield from ("--", *application.command)

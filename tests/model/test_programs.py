@@ -1,0 +1,153 @@
+"""The programs' column of an assessment agrees with what the model's programs have done, with and without a flaw."""
+
+from dataclasses import replace
+
+import pytest
+
+from lab.assessment.conclusions.risks import Level, level_of
+from lab.assessment.conclusions.verdict import Ground, headline_of
+from lab.assessment.program_result import ProgramResult
+from lab.assessment.rendering import render_html, render_markdown, render_text
+from lab.assessment.rendering.folding import has_passed
+from lab.assessment.rendering.three_lines import three_lines
+from lab.background.trial import Application, checked_trial
+from lab.commands.trial_plan import tables_of_trial
+from lab.plan_checks.options import RunOptions
+from lab.plans.planfile import tables_text
+from tests.model.application import DROPS_AT_START, EXITS, GIVES_UP, REPORTS_FAILED_SENDS, STARTS_LATE, TOPIC, Shop
+from tests.model.assessment import RATE, Order, assessed
+from tests.model.test_comparison import POWER_CUT
+from tests.model.virtual_run import replaced, write_system_file
+from tests.model.virtual_try import model_trial
+
+SAFE = {"sync": "true", "copies": "majority", "acknowledge": "late", "start": "earliest"}
+SOUND = replace(
+    POWER_CUT,
+    shape=replace(POWER_CUT.shape, replicas=3, partitions=1, consumers=2, is_work_queue=False),
+    behaviour=replace(POWER_CUT.behaviour, redelivery_s=1.0, busy_share=0.25),
+    settings=SAFE,
+    faults=(),
+    sends=10 * RATE,
+)
+PROGRAMS = {
+    "producer": "true produce",
+    "consumer": "true consume",
+    "acknowledged": r"placed (\S+)",
+    "handled": r"billed (\S+)",
+    "key": r"key-\d+",
+    "topic": TOPIC,
+    "resume_within": 8.0,
+    "advice": False,
+}
+
+
+def assessed_with(folder, events, flaw="", scenario=SOUND, **options):
+    """Return the assessment, and for the last run of each event how many messages the programs have really lost."""
+    missed = {}
+
+    def try_program(checked, application, out, show, written):
+        trial, background, _ = model_trial(Shop(scenario, flaw=flaw), checked, application, out, written)
+        programs = background.programs
+        missed[written.name] = sum(not (message.copies and programs.billed[message]) for message in programs.placed)
+        return trial
+
+    with replaced({"lab.assessment.trials.program_runs.try_program": try_program}):
+        assessment, _ = assessed(Order(scenario, events, options=PROGRAMS | options), folder)
+    return assessment, missed
+
+
+@pytest.mark.parametrize(
+    "event",
+    [
+        "kill-leader",
+        *(
+            pytest.param(name, marks=pytest.mark.slow)
+            for name in ("isolate-leader", "pause-leader", "restart", "kill-consumer")
+        ),
+    ],
+)
+def test_careful_programs_on_a_sound_broker_pass(tmp_path, event):
+    assessment, missed = assessed_with(tmp_path, (event,))
+    (row,) = assessment.rows
+    assert (row.programs.reason, row.programs.result, row.programs.lost) == ("", ProgramResult.NO_LOSS, missed[event])
+    assert assessment.verdict == "valid"
+
+
+@pytest.mark.parametrize(
+    ("event", "flaw"),
+    [("kill-leader", REPORTS_FAILED_SENDS), pytest.param("kill-consumer", DROPS_AT_START, marks=pytest.mark.slow)],
+)
+def test_a_flaw_of_the_programs_loses_messages_only_in_their_column(tmp_path, event, flaw):
+    assessment, missed = assessed_with(tmp_path, (event,), flaw)
+    (row,) = assessment.rows
+    assert (row.lost, row.gate, row.programs.result) == (0, "valid", ProgramResult.LOSS)
+    assert (row.programs.lost, assessment.exit_code) == (missed[event], 1)
+    assert assessment.to_json()["rows"][0]["programs"]["lost"] == missed[event]
+    assert (level_of(assessment), headline_of(assessment).ground, has_passed(row)) == (
+        Level.FAILS,
+        Ground.LOSS_BY_PROGRAMS,
+        False,
+    )
+    assert three_lines(assessment, assessment.candidates[0])[0].answer.startswith("Your programs lose")
+    cell = f"loses {missed[event]} of {row.programs.acknowledged}"
+    shown = (render_text(assessment, 120), render_markdown(assessment), render_html(assessment).decode())
+    assert [cell in text for text in shown] == [True] * 3
+
+
+@pytest.mark.slow
+def test_a_weak_broker_loses_messages_in_both_columns(tmp_path):
+    assessment, missed = assessed_with(tmp_path, ("kill-leader",), scenario=SOUND.with_settings({"copies": "one"}))
+    (row,) = assessment.rows
+    assert row.lost
+    assert (row.programs.result, row.programs.lost) == (ProgramResult.LOSS, missed["kill-leader"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("flaw", "restart", "stuck", "verdict"),
+    [(GIVES_UP, True, ("true-2",), "unknown"), (EXITS, False, ("true-2",), "unknown"), (EXITS, True, (), "valid")],
+)
+def test_a_program_that_never_resumes_is_named_and_does_not_pass(tmp_path, flaw, restart, stuck, verdict):
+    assessment, _ = assessed_with(tmp_path, ("kill-leader",), flaw, restart=restart)
+    (row,) = assessment.rows
+    assert (row.programs.stuck, row.programs.result is ProgramResult.STUCK) == (stuck, bool(stuck))
+    assert assessment.verdict == verdict
+    assert not stuck or (level_of(assessment), has_passed(row)) == (Level.STOPS, False)
+    assert ("true-2 never resumed" in three_lines(assessment, assessment.candidates[0])[0].text) is bool(stuck)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("accept", "verdict"), [((), "invalid"), ("consumer-start", "valid")])
+def test_messages_that_are_skipped_at_the_start_are_reported_once(tmp_path, accept, verdict):
+    late = replace(SOUND, behaviour=replace(SOUND.behaviour, join_s=1.0))
+    assessment, missed = assessed_with(tmp_path, ("kill-leader", "pause-follower"), STARTS_LATE, late, accept=accept)
+    (candidate,) = assessment.candidates
+    assert [row.programs and row.programs.lost for row in candidate.rows] == [0, None]
+    assert (candidate.programs.skipped_at_start, missed["kill-leader"]) == (3, 3)
+    assert (candidate.programs.left_out, assessment.verdict) == (("pause-follower",), verdict)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("connections", "of_own_node"), [(1, ["pause:broker-a-0", "kill:broker-a-0"]), (3, [])])
+def test_the_default_faults_of_lab_try_end_with_the_failover_and_hit_a_producers_only_node(
+    tmp_path, connections, of_own_node
+):
+    tables = SOUND.plan_tables(write_system_file(SOUND, tmp_path))
+    (plan := tmp_path / "plan.toml").write_text(
+        tables_text({key: tables[key] for key in ("cluster", "broker", "load")})
+    )
+    application = Application(("true", "produce"), PROGRAMS["acknowledged"], TOPIC, PROGRAMS["key"])
+    checked, written = checked_trial(*tables_of_trial(plan, RunOptions(), application), application)
+    trial, _, _ = model_trial(Shop(SOUND, connections=connections), checked, application, tmp_path, written)
+    kill, isolation, *further = trial.faults
+    assert (trial.verdict, [fault.spec for fault in further]) == ("valid", of_own_node), trial.explanation
+    for fault, step in zip((kill, isolation), written.fault, strict=False):
+        assert fault.seen["reaction"]["failover"]
+        assert fault.healed_ns - fault.at_ns < step.lasting.ns
+
+
+@pytest.mark.slow
+def test_a_queue_that_the_consumer_would_empty_has_messages_when_the_leader_is_killed(tmp_path):
+    queue = replace(SOUND, shape=replace(SOUND.shape, is_work_queue=True))
+    assessment, _ = assessed_with(tmp_path, ("kill-leader", "restart"), scenario=queue)
+    assert [(row.programs.reason, row.programs.lost) for row in assessment.rows] == [("", 0), ("", 0)]
