@@ -163,9 +163,12 @@ class Variant:
         """Return a short plan without faults, which measures latencies."""
         return self._checked_plan("latency", "Load without faults.", (), {}, seed=seed)
 
-    def tables_with(self, name: str, steps: Sequence[Step]) -> tuple[dict[str, Any], Source]:
-        """Return the unchecked tables of a plan with these faults, and their source."""
-        return {**self._tables, "name": name, "time_limit": str(MIN_TIME_LIMIT), "fault": list(steps)}, self._source
+    def tables_for_programs(self, name: str, steps: Sequence[Step]) -> tuple[dict[str, Any], Source]:
+        """Return the unchecked tables of a plan with these faults, and their source. It has none of the lab's
+        consumers, whose timers would lengthen every wait for a user's programs."""
+        load = {key: value for key, value in self._tables["load"].items() if key not in CONSUMERS} | {"consumers": 0}
+        plan = {"name": name, "time_limit": str(MIN_TIME_LIMIT), "load": load, "fault": list(steps)}
+        return self._tables | plan, self._source
 
     def given_value(self, setting: str) -> str | None:
         """Return the value that the user's files or options give a setting; None if they leave its default."""

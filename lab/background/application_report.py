@@ -49,6 +49,7 @@ class ApplicationRecording:
         self.handling: Handling | None = None
         claims = answer["meta"]["claims"]
         self.recovery_s: float = claims.get("recovery_s", 0.0)
+        self.redelivery_s: float = (claims.get("consumer_timer") or {}).get("seconds", 0.0)
         self.caveats: list[str] = claims.get("caveats", [])
         """What a reader of any result must know about the cluster."""
         settings = {k: v for k, v in self.guide.changed_settings.items() if has_topics or not k.startswith("topic.")}

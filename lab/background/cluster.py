@@ -134,6 +134,7 @@ class Cluster:
         self.began_ns = int(answer["start_ns"])  # times in `story` and on the report page are counted from here
         self._recording = ApplicationRecording(answer, has_topics=bool(self.topics))
         self.resume_s = max(RESUME_MIN_S, self._recording.recovery_s)  # for a program to go on after a healing
+        self.redelivery_s = self._recording.redelivery_s  # for which the messages of a dead consumer may wait
         self._followed = ""  # the topic of `follow`
         self._has_news = False  # something was noted after the report was written
         self._losers: list[Program] = []  # those that have acknowledged lost keys

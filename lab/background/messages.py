@@ -192,6 +192,15 @@ class Messages:
         body."""
         return {*self._last.copies(keys), *self._last.mentioned(keys)}
 
+    def were_passed(self, keys: Collection[str], handled: Iterable[str]) -> bool:
+        """Return whether the last call of `lost` has seen each of these keys before a handled one of its partition."""
+
+        def places(texts: Iterable[str]) -> list[list[tuple[str, int]]]:
+            return [of_key for of_text in self._last.places_of(texts).values() for of_key in of_text.values()]
+
+        newest = dict(sorted(place for of_key in places(handled) for place in of_key[:1]))
+        return all(any(offset < newest.get(queue, -1) for queue, offset in of_key) for of_key in places(keys))
+
     def last_keys(self) -> set[str]:
         """Return the keys of all messages that the last call of `lost` has seen."""
         return set(self._last)

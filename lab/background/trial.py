@@ -18,7 +18,7 @@ from lab.background.program import Supervision
 from lab.background.program_command import command_of
 from lab.background.program_output import compiled
 from lab.background.program_targets import aimed_at_hosts
-from lab.background.standstill import longest_silence_s
+from lab.background.standstill import RESUME_MIN_S, longest_silence_s
 from lab.background.startup import with_spare_hosts
 from lab.background.trial_faults import FaultedPrograms, doubt
 from lab.background.trial_judging import judge
@@ -140,8 +140,11 @@ def _started_programs(cluster: Cluster, application: Application, show: Show) ->
         *application.command, acknowledged=application.acknowledged, handled=None if consumers else handled
     )
     resume_s = application.resume_s or cluster.resume_s
-    handle_s = application.resume_s or max(resume_s, HANDLE_MIN_S)
-    return FaultedPrograms(cluster, producer, consumers or [producer] * bool(handled), resume_s, handle_s, show)
+    return_s = application.resume_s or max(HANDLE_MIN_S, cluster.redelivery_s + RESUME_MIN_S)
+    handle_s = max(resume_s, return_s)
+    return FaultedPrograms(
+        cluster, producer, consumers or [producer] * bool(handled), resume_s, handle_s, return_s, show
+    )
 
 
 def _remarks(programs: FaultedPrograms, application: Application) -> Iterator[Finding]:

@@ -37,13 +37,15 @@ def doubt(text: str, kind: str = "unproven") -> Finding:
 @dataclass(slots=True)
 class FaultedPrograms:
     """A producer, and its consumers if it has any; it may be one of them itself. After the healing of a fault the
-    producer has ``resume_s`` to go on, and the consumers have ``handle_s``."""
+    producer has ``resume_s`` to go on, and the consumers have ``handle_s``. They have only ``return_s`` to
+    come back for messages that they have passed, since the cluster already serves them."""
 
     cluster: Cluster
     producer: Program
     consumers: Sequence[Program]
     resume_s: float
     handle_s: float
+    return_s: float
     show: Show
     faults: list[FaultTimes] = field(default_factory=list)
     hang_of_consumers: Finding | None = None  # if it has ended the faults early

@@ -86,10 +86,21 @@ def _await_consumers(programs: FaultedPrograms, messages: Messages, printed: Ack
     awaited = [key for key in awaited if key not in skipped]
     if behind := {*await_handling(awaited, consumers, 0), *await_shared_keys(repeated, consumers, 0)}:
         waiting = f"waiting for {many(len(behind), 'key')} to be handled"
-        programs.show.line(f"{waiting}, until none is for {programs.handle_s:g} s (--resume-within)")
-        if not await_handling(awaited, consumers, programs.handle_s, renews=True):
+        programs.show.line(f"{waiting}, until none is for up to {programs.handle_s:g} s (--resume-within)")
+        if not _unhandled_in_the_end(programs, messages, awaited):
             await_shared_keys(repeated, consumers, programs.handle_s)
     return lost
+
+
+def _unhandled_in_the_end(programs: FaultedPrograms, messages: Messages, keys: Sequence[str]) -> list[str]:
+    """Wait for these keys as long as the consumers may need, and return those that they have not handled."""
+    consumers = programs.consumers
+    missing = await_handling(keys, consumers, programs.return_s, renews=True)
+    if not missing or messages.were_passed(missing, handled_counts(consumers, set(keys))):
+        return missing
+    if await_handling(keys, consumers, programs.handle_s - programs.return_s) == missing:
+        return missing
+    return await_handling(keys, consumers, programs.handle_s, renews=True)
 
 
 def _single_keys(printed: Acknowledged, messages: Messages, consumers: Sequence[Program]) -> Counter[str]:

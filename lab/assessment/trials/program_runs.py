@@ -99,7 +99,7 @@ class ProgramRuns:
 
     def _trial(self, event: Event, seed: int) -> tuple[Trial, str]:
         """Return the result of one run, and the command that repeats it. Raises PlanError and SetupError."""
-        tables, source = self._variant.tables_with(event.name, program_steps(event, self._target))
+        tables, source = self._variant.tables_for_programs(event.name, program_steps(event, self._target))
         checked, written = checked_trial(with_proxy(tables | {"seed": seed}), source, self._application)
         file = self._folder / f"{event.name}.toml"
         try:

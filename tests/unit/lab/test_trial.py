@@ -138,7 +138,10 @@ class Cluster:
     def last_copies(self, keys):
         return {key: self.copies.get(key, 1) for key in keys if key not in self.missing}
 
-    last_seen = last_copies
+    last_seen, redelivery_s, is_passed = last_copies, 0.0, False
+
+    def were_passed(self, keys, handled):
+        return self.is_passed
 
     def duplicates(self, keys):
         return list(self.copies)
@@ -326,6 +329,17 @@ def test_consumers_are_not_waited_for_with_keys_that_the_cluster_has_lost(tried)
     cluster = Cluster(Program(), Program(WITHOUT_5), lost=["5"])
     assert tried(cluster).startswith("invalid")
     assert cluster.clock.now < trial.HANDLE_MIN_S
+
+
+@pytest.mark.parametrize(
+    ("is_passed", "redelivery_s", "verdict"), [(True, 0, "invalid"), (True, 120, "valid"), (False, 0, "valid")]
+)
+def test_a_key_that_the_consumers_have_passed_is_awaited_only_for_its_redelivery(
+    tried, is_passed, redelivery_s, verdict
+):
+    cluster = Cluster(Program(), Program(WITHOUT_5, late=[(150, "5")]))
+    cluster.resume_s, cluster.is_passed, cluster.redelivery_s = 400, is_passed, redelivery_s
+    assert tried(cluster).startswith(verdict)
 
 
 def test_a_program_that_could_not_create_its_topic_gets_a_cluster_without_it(tried):
