@@ -6,6 +6,7 @@ import { Queue, Worker } from "bullmq";
 const addresses = process.env.SENTINELS.split(",").map((address) => address.split(":"));
 const sentinels = addresses.map(([host, port]) => ({ host, port: Number(port) }));
 const connection = { sentinels, name: process.env.SENTINEL_MASTER, failoverDetector: process.env.SAFE === "1" };
+const name = process.env.QUEUE ?? "orders";
 const report = (error) => console.log(`error: ${error.message}`);
 
 async function bill(job) {
@@ -14,9 +15,9 @@ async function bill(job) {
 }
 
 if (process.argv[2] === "bill") {
-  new Worker("orders", bill, { connection }).on("error", report);
+  new Worker(name, bill, { connection }).on("error", report);
 } else {
-  const queue = new Queue("orders", { connection }).on("error", report);
+  const queue = new Queue(name, { connection }).on("error", report);
   for (let number = 1; ; number++) {
     const order = `order-${number}`;
     await queue.add("order", { order }).then(() => console.log(`placed ${order}`), report);

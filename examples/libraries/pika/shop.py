@@ -9,7 +9,7 @@ import time
 
 import pika
 
-QUEUE = "orders"
+QUEUE = os.environ.get("QUEUE", "orders")
 SAFE = os.environ.get("SAFE") == "1"
 SHOP = os.environ.get("SHOP", "order")
 WORK_S = int(os.environ.get("WORK_MS", "70")) / 1000  # slower than the producer, so that the queue holds messages

@@ -2,16 +2,16 @@
 
 import os
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
 import click
 
 from lab.campaigns.libraries.building import built_folder
-from lab.campaigns.libraries.catalogue import Library, Setting, read_libraries
+from lab.campaigns.libraries.catalogue import Case, Library, Setting, read_libraries
 from lab.campaigns.libraries.page import cells_of, page
-from lab.campaigns.libraries.results import Circumstances, Result, read_results, write_results
+from lab.campaigns.libraries.results import Circumstances, Result, read_results, unmeasured, write_results
 from lab.campaigns.libraries.shared_run import measured_together
 from lab.campaigns.machine import machine
 from lab.errors import ExitCode, LabError, PlanError
@@ -38,10 +38,11 @@ def main(only: tuple[str, ...], setting: str | None, again: bool, only_builds: b
     """
     try:
         libraries = read_libraries()
-        chosen = chosen_libraries(libraries, only)
+        chosen, settings = chosen_libraries(libraries, only), [Setting(setting)] if setting else [*Setting]
+        cases = [Case(library, each) for library in chosen for each in settings]
         if only_builds:
             click.echo("\n".join(str(built_folder(library, out / "programs")) for library in chosen))
-        elif not _measure_all(libraries, chosen, [Setting(setting)] if setting else [*Setting], again, path, out):
+        elif not _measure_all(libraries, cases, again, path, out):
             sys.exit(ExitCode.SETUP_FAILED)
     except LabError as error:
         click.echo(f"libraries: {error}", err=True)
@@ -59,72 +60,59 @@ def chosen_libraries(libraries: Sequence[Library], only: Sequence[str]) -> list[
     return [library for library in libraries if not only or library.name in only or library.plan in only]
 
 
-def open_clusters(
-    libraries: Sequence[Library], settings: Sequence[Setting], results: Sequence[Result]
-) -> Iterator[tuple[list[Library], Setting]]:
-    """Yield the libraries that lack a measurement with a setting and can share a cluster."""
+def open_clusters(cases: Sequence[Case], results: Iterable[Result]) -> list[list[Case]]:
+    """Return the cases that have no figures yet, grouped by the clusters that they share."""
     measured = {(result.library, result.setting) for result in results if result.counts is not None}
-    for plan in dict.fromkeys(library.plan for library in libraries):
-        for setting in settings:
-            sharing = [each for each in libraries if each.plan == plan and (each.name, setting) not in measured]
-            if sharing:
-                yield sharing, setting
+    clusters: dict[tuple[str, str], list[Case]] = {}
+    for case in cases:
+        if (case.library.name, case.setting) not in measured:
+            clusters.setdefault(case.cluster, []).append(case)
+    return [*clusters.values()]
 
 
-def _measure_all(
-    libraries: Sequence[Library],
-    chosen: Sequence[Library],
-    settings: Sequence[Setting],
-    again: bool,
-    path: Path,
-    out: Path,
-) -> bool:
-    """Measure what is missing, and return whether the chosen libraries are complete then."""
-    versions, names = {library.name: library.version for library in libraries}, {library.name for library in chosen}
-    results = {
-        (result.library, result.setting): result
-        for result in read_results(path.with_suffix(".json"))
-        if result.version == versions.get(result.library)
-        and not (again and result.library in names and result.setting in settings)
-    }
+def _measure_all(libraries: Sequence[Library], cases: Sequence[Case], again: bool, path: Path, out: Path) -> bool:
+    """Measure those of the cases that lack figures, and return whether all have some then."""
+    versions = {library.name: library.version for library in libraries}
+    stored = read_results(path.with_suffix(".json"))
+    results = {(each.library, each.setting): each for each in stored if each.version == versions.get(each.library)}
+    for case in cases if again else ():
+        results.pop((case.library.name, case.setting), None)
 
     def store() -> None:
-        write_results(path.with_suffix(".json"), [result for _, result in sorted(results.items())])
+        write_results(path.with_suffix(".json"), [results[row] for row in sorted(results)])
         path.write_text(page(libraries, [*results.values()]), encoding="utf-8")
 
     path.parent.mkdir(parents=True, exist_ok=True)
     store()
-    for sharing, setting in open_clusters(chosen, settings, [*results.values()]):
-        click.echo(f"{', '.join(library.name for library in sharing)}: {setting}", err=True)
-        results |= {(result.library, setting): result for result in _results_of_cluster(sharing, setting, out)}
-        for library in sharing:
-            result = results[library.name, setting]
-            click.echo(f"  {library.name}: {result.problem or ', '.join(cells_of(library, result))}", err=True)
+    for sharing in open_clusters(cases, results.values()):
+        click.echo(", ".join(case.name for case in sharing), err=True)
+        results |= {(result.library, result.setting): result for result in _results_of_cluster(sharing, out)}
         store()
+        for case in sharing:
+            result = results[case.library.name, case.setting]
+            click.echo(f"  {case.name}: {result.problem or ' | '.join(cells_of(case.library, result))}", err=True)
     click.echo(f"the page is {path}")
-    return not any(open_clusters(chosen, settings, [*results.values()]))
+    return not open_clusters(cases, results.values())
 
 
-def _results_of_cluster(libraries: Sequence[Library], setting: Setting, out: Path) -> list[Result]:
-    """Return a result for each library. One that cannot be built does not keep the others from running."""
-    folders, problems = {}, {}
-    for library in libraries:
+def _results_of_cluster(cases: Sequence[Case], out: Path) -> list[Result]:
+    """Return a result for each case. A program that cannot be built does not keep the others from running."""
+    folders: dict[str, Path] = {}
+    problems: dict[str, str] = {}
+    for name, library in {case.library.name: case.library for case in cases}.items():
         try:
-            folders[library.name] = built_folder(library, out / "programs")
+            folders[name] = built_folder(library, out / "programs")
         except LabError as error:
-            problems[library.name] = str(error)
+            problems[name] = str(error)
     began, load = datetime.now(UTC).strftime("%Y-%m-%d %H:%M"), round(os.getloadavg()[0], 1)
-    circumstances, results = Circumstances(began, commit(), load, machine()), list[Result]()
-    if built := [library for library in libraries if library.name in folders]:
+    circumstances, measured = Circumstances(began, commit(), load, machine()), list[Result]()
+    if built := [case for case in cases if case.library.name in folders]:
         try:
-            results = measured_together(folders, built, setting, circumstances, out, Plain())
+            measured = measured_together(built, folders, circumstances, out, Plain())
         except LabError as error:
             problems |= dict.fromkeys(folders, str(error))
-    return results + [
-        Result(library=each.name, version=each.version, setting=setting, circumstances=circumstances, problem=problem)
-        for each in libraries
-        if (problem := problems.get(each.name)) is not None
-    ]
+    failed = [case for case in cases if case.library.name in problems]
+    return measured + [unmeasured(case, circumstances, problems[case.library.name]) for case in failed]
 
 
 if __name__ == "__main__":

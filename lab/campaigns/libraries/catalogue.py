@@ -2,6 +2,7 @@
 the package, so this needs a clone."""
 
 import tomllib
+from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 from typing import Final, Literal
@@ -40,7 +41,8 @@ class Library(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
     build: tuple[str, ...]  # commands, like the next two in a copy of the folder
     place: str
     bill: str = ""  # without it, the program of `place` also bills
-    topic: str = "orders"
+    sharing: Literal["plan", "setting", "library"] = "plan"  # what the programs on its cluster must have in common
+    topic: str = "orders"  # empty for a queue of its own, whose name it gets in the variable QUEUE
     creates_topic: bool = False
     is_readable: bool = True  # the lab finds all messages in the topic afterwards, even those that were handled
     key: str = ""  # a pattern for its keys, if they do not begin with the variable SHOP
@@ -56,20 +58,40 @@ class Library(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=T
         """The cluster and its faults."""
         return CATALOGUE.with_name("plans") / f"{self.plan}.toml"
 
+
+@dataclass(frozen=True, slots=True)
+class Case:
+    """A library with one setting: a row of the page."""
+
+    library: Library
+    setting: Setting
+
     @property
-    def shop(self) -> str:
-        """The beginning of its keys, by which programs share a topic."""
-        return self.name.replace(".", "-")
+    def name(self) -> str:
+        """Begins its keys and ends the name of its consumer group, so that programs can share a topic."""
+        return f"{self.library.name.replace('.', '-')}-{self.setting}"
+
+    @property
+    def topic(self) -> str:
+        """The topic or queue of its programs."""
+        return self.library.topic or self.name
+
+    @property
+    def cluster(self) -> tuple[str, str]:
+        """The same for all cases that can share a cluster."""
+        shared = {"plan": "", "setting": self.setting, "library": self.library.name}
+        return self.library.plan, shared[self.library.sharing]
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """Those of its programs. They also override a SAFE in the caller's environment."""
+        common = {"SHOP": self.name, "QUEUE": self.topic, "WORK_MS": str(self.library.work_ms), "SAFE": "0"}
+        return common | self.library.safe if self.setting is Setting.SAFE else common
 
     def pattern(self, word: str) -> str:
         """Return the pattern for the lines with this word and one of its own keys."""
-        key = self.key or rf"{self.shop}-\d+-\d+"
+        key = self.library.key or rf"{self.name}-\d+-\d+"
         return f"{word} ({key})"
-
-    def variables(self, setting: Setting) -> dict[str, str]:
-        """Return the variables of its programs. They also override a SAFE in the caller's environment."""
-        common = {"SHOP": self.shop, "WORK_MS": str(self.work_ms), "SAFE": "0"}
-        return common | self.safe if setting is Setting.SAFE else common
 
 
 def read_libraries(path: Path = CATALOGUE) -> list[Library]:

@@ -36,6 +36,7 @@ SENDS: Final = {
 }
 NOT_RUN: Final = "not run"
 STUCK: Final = "did not resume"
+BEHIND: Final = "did not catch up"
 
 Results = Mapping[tuple[str, Setting], Result]
 
@@ -56,7 +57,10 @@ def _section(libraries: Sequence[Library], results: Results) -> Iterator[str]:
     plan = tomllib.loads(plan_file.read_text(encoding="utf-8"))
     faults = ", then ".join(f"`{fault['kind']}` for {fault['for'].removesuffix('s')} s" for fault in plan["fault"])
     yield f"## {BROKERS[plan['cluster']['system']]} {plan['cluster']['version']}"
-    yield f"[The plan](../../examples/libraries/plans/{plan_file.name}) has {faults}."
+    names = {library.name for library in libraries}
+    lasted_s = [each.longest_fault_s for each in results.values() if each.library in names and each.longest_fault_s]
+    lasted = f" With its healing, a fault lasted up to {max(lasted_s):.0f} s." if lasted_s else ""
+    yield f"[The plan](../../examples/libraries/plans/{plan_file.name}) has {faults}.{lasted}"
     rows = (
         _row(library, setting, results.get((library.name, setting))) for library in libraries for setting in Setting
     )
@@ -79,11 +83,12 @@ def cells_of(library: Library, result: Result | None) -> list[str]:
     if result is None or (counts := result.counts) is None:
         return [NOT_RUN] * 6
     skipped = _harm(counts.skipped) if library.is_readable else "–"
-    stalls = (
-        STUCK if stall_s is None else f"{stall_s:.1f} s"
-        for stall_s in (result.sending_stall_s, result.handling_stall_s)
-    )
+    stalls = _stall(result.sending_stall_s, STUCK), _stall(result.handling_stall_s, BEHIND)
     return [f"{counts.acknowledged:,}", _harm(counts.lost), skipped, f"{counts.duplicates:,}", *stalls]
+
+
+def _stall(seconds: float | None, if_endless: str) -> str:
+    return if_endless if seconds is None else f"{seconds:.1f} s"
 
 
 def _harm(count: int | None) -> str:
@@ -119,7 +124,7 @@ def _circumstances(results: Sequence[Result]) -> Iterator[str]:
     runs = [result.circumstances for result in results]
     loads, times = [run.load for run in runs], [run.began for run in runs]
     facts = {
-        "command": "`make libraries`; the libraries of one broker shared a cluster for each setting",
+        "command": "`make libraries`; [programs share clusters](../../examples/libraries/measured.toml)",
         "time": f"{min(times)} to {max(times)} UTC",
         "commit": _distinct(run.commit for run in runs),
         "machine": _distinct(

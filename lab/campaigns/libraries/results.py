@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 
 from checkers.safe_files import replace_file
-from lab.campaigns.libraries.catalogue import Setting
+from lab.campaigns.libraries.catalogue import Case, Setting
 from lab.errors import LabError
 
 
@@ -38,9 +38,22 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     counts: Counts | None = None
     problem: str = ""
     sending_stall_s: float | None = None  # None if the program did not resume
-    handling_stall_s: float | None = None
+    handling_stall_s: float | None = None  # None if the consumer did not catch up
     exits: int = 0  # of its programs, which were started again
     faults: tuple[str, ...] = ()  # what the lab did
+    longest_fault_s: float | None = None  # until its healing was proven, which includes the restart of a node
+
+
+def unmeasured(case: Case, circumstances: Circumstances, problem: str = "") -> Result:
+    """Return the result of a case without any figure."""
+    library = case.library
+    return Result(
+        library=library.name,
+        version=library.version,
+        setting=case.setting,
+        circumstances=circumstances,
+        problem=problem,
+    )
 
 
 def counts_of(

@@ -21,8 +21,8 @@ from lab.background.program import Program, Supervision
 from lab.background.standstill import end_of, longest_silence_s
 from lab.background.trial import PROBE_TOPIC, Application, checked_trial, with_topic
 from lab.background.trial_faults import LATE_ANSWER_NS, FaultedPrograms
-from lab.campaigns.libraries.catalogue import Library, Setting
-from lab.campaigns.libraries.results import Circumstances, Result, counts_of
+from lab.campaigns.libraries.catalogue import Case
+from lab.campaigns.libraries.results import Circumstances, Result, counts_of, unmeasured
 from lab.errors import UnprovenError
 from lab.plans.plan import Plan
 from lab.plans.toml_reader import read_source
@@ -36,9 +36,9 @@ POLL_S: Final = 0.1
 
 @dataclass(slots=True)
 class _Shop:
-    """The programs of one library, and its result so far."""
+    """The programs of one case, and its result so far."""
 
-    library: Library
+    case: Case
     result: Result
     producer: Program
     consumer: Program
@@ -54,28 +54,21 @@ class _Shop:
 
 
 def measured_together(
-    folders: Mapping[str, Path],
-    libraries: Sequence[Library],
-    setting: Setting,
-    circumstances: Circumstances,
-    out: Path,
-    show: Show,
+    cases: Sequence[Case], folders: Mapping[str, Path], circumstances: Circumstances, out: Path, show: Show
 ) -> list[Result]:
-    """Return a result for each of these libraries, which have one plan. `folders` has their built programs by name.
-    Raises LabError if the cluster or one of its faults fails."""
-    first, source = libraries[0], read_source(libraries[0].plan_file)
+    """Return a result for each of these cases, which have one plan. `folders` has the built programs by the name of
+    their library. Faults aim at the topic of the first case. Raises LabError if the cluster or a fault fails."""
+    first, source = cases[0], read_source(cases[0].library.plan_file)
     checked, plan = checked_trial(source.tables, source, Application((), "", first.topic))
-    if first.creates_topic:
+    if first.library.creates_topic:
         cluster = Cluster(with_topic(checked.plan, PROBE_TOPIC), [], out)
     else:
         cluster = Cluster(checked, [first.topic], out)
     with cluster:
         cluster.keeps_folder = True
         show.line(f"cluster up: {cluster.folder}")
-        empty = partial(Result, setting=setting, circumstances=circumstances)
-        results = [empty(library=library.name, version=library.version) for library in libraries]
-        shops = _started_shops(cluster, libraries, folders, results)
-        if first.creates_topic and not cluster.follow(first.topic):
+        shops = _started_shops(cluster, cases, folders, circumstances)
+        if first.library.creates_topic and not cluster.follow(first.topic):
             raise UnprovenError(f"{first.name} has not created {first.topic}")
         faults = _played_faults(cluster, plan, shops, show)
         _await_end(shops, faults)
@@ -91,29 +84,29 @@ def _await(holds: Callable[[], bool], timeout_s: float) -> None:
 
 
 def _started_shops(
-    cluster: Cluster, libraries: Sequence[Library], folders: Mapping[str, Path], results: Sequence[Result]
+    cluster: Cluster, cases: Sequence[Case], folders: Mapping[str, Path], circumstances: Circumstances
 ) -> list[_Shop]:
     """Start all producers, and then all consumers. Raises UnprovenError if one of them prints no key."""
 
-    def spawn(library: Library, command: str, *, places: bool, bills: bool) -> Program:
+    def spawn(case: Case, *, places: bool, bills: bool) -> Program:
         return cluster.spawn(
-            *shlex.split(command),
-            acknowledged=library.pattern("placed") if places else None,
-            handled=library.pattern("billed") if bills else None,
+            *shlex.split(case.library.place if places else case.library.bill),
+            acknowledged=case.pattern("placed") if places else None,
+            handled=case.pattern("billed") if bills else None,
             host=cluster.clients[0 if places else -1],
-            env=library.variables(results[0].setting),
-            cwd=folders[library.name],
+            env=case.variables,
+            cwd=folders[case.library.name],
             supervision=Supervision.EXITS,
         )
 
-    producers = [spawn(library, library.place, places=True, bills=not library.bill) for library in libraries]
+    producers = [spawn(case, places=True, bills=not case.library.bill) for case in cases]
     _await(lambda: all(producer.acknowledged_ns for producer in producers), START_S)
     shops = []
-    for library, result, producer in zip(libraries, results, producers, strict=True):
-        consumer = spawn(library, library.bill, places=False, bills=True) if library.bill else producer
-        shops.append(_Shop(library, result, producer, consumer))
+    for case, producer in zip(cases, producers, strict=True):
+        consumer = spawn(case, places=False, bills=True) if case.library.bill else producer
+        shops.append(_Shop(case, unmeasured(case, circumstances), producer, consumer))
     _await(lambda: all(shop.consumer.handled_ns for shop in shops), START_S)
-    if idle := [shop.library.name for shop in shops if not shop.consumer.handled_ns]:
+    if idle := [shop.case.name for shop in shops if not shop.consumer.handled_ns]:
         raise UnprovenError(f"{', '.join(idle)} handled nothing within {START_S:g} s")
     return shops
 
@@ -138,7 +131,7 @@ def _await_end(shops: Sequence[_Shop], faults: Sequence[FaultTimes]) -> None:
     _await(lambda: all(shop.has_caught_up() for shop in shops), RESUME_S)
     caught_up = time.monotonic()
     for shop in shops:
-        remaining_s = caught_up + shop.library.redelivery_s - time.monotonic()
+        remaining_s = caught_up + shop.case.library.redelivery_s - time.monotonic()
         await_handling(shop.keys, [shop.consumer], remaining_s)
         has_resumed = shop.has_sent_after(healed_ns)
         stall_of = partial(longest_silence_s, since_ns=faults[0].at_ns, until_ns=end_ns)
@@ -148,6 +141,7 @@ def _await_end(shops: Sequence[_Shop], faults: Sequence[FaultTimes]) -> None:
             handling_stall_s=stall_of(list(shop.consumer.handled_ns)) if has_resumed and shop.has_caught_up() else None,
             exits=sum(program.exits for program in dict.fromkeys([shop.producer, shop.consumer])),
             faults=tuple(f"{fault.spec}: {fault.done}" for fault in faults),
+            longest_fault_s=round(max(end_of(fault) - fault.at_ns for fault in faults) / 1e9, 1),
         )
 
 
@@ -156,7 +150,7 @@ def _with_counts(cluster: Cluster, shop: _Shop) -> Result:
     if any(count > 1 for count in shop.producer.acknowledged.counts.values()):
         return replace(shop.result, problem="the producer used its keys again after a restart")
     try:
-        missing = _missing_in_topic(cluster, shop) if shop.library.is_readable else None
+        missing = _missing_in_topic(cluster, shop) if shop.case.library.is_readable else None
     except UnprovenError as error:
         return replace(shop.result, problem=str(error))
     counts = counts_of(shop.keys, handled_counts([shop.consumer]), missing, has_caught_up=shop.has_caught_up())
@@ -166,5 +160,5 @@ def _with_counts(cluster: Cluster, shop: _Shop) -> Result:
 def _missing_in_topic(cluster: Cluster, shop: _Shop) -> set[str]:
     """Return the keys that a complete read lacks. Unlike `Messages.lost` it searches no other topic, since those belong
     to other libraries. Raises UnprovenError."""
-    topic = shop.library.topic
+    topic = shop.case.topic
     return set(MessagesByKey(topic, cluster.messages(topic).read(whole=True), None).missing(shop.keys))
