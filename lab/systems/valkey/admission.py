@@ -41,6 +41,8 @@ from lab.systems.valkey.stated_nodes import (
 OPTIONS: Final = (
     r"--(requirepass|(master|primary)(auth|user)|protected-mode|bind|aclfile|user)\b|auth-pass|myid|(?i:acl\s+setuser)"
 )
+OTHER_NAME: Final = "monitor under another name"
+"""The entry of a Sentinel that has the master's address, but not its name."""
 _OF_DEFAULT_USER: Final = (USER_RULES + DEFAULT_USER, "requirepass")
 LOOPBACK: Final = re.compile(r"-?(127\.[\d.]+|::1|localhost)")
 
@@ -53,20 +55,24 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Seq
     watchers = 0 if reading.mode == WITHOUT_SENTINELS else cluster.get("roles", {}).get(SENTINEL, cluster["replicas"])
     exact, quorum = exact_files(reading, [*servers, *sentinels], OPTIONS), reading.value("quorum")
 
+    def filled(parts: Sequence[Part | None], count: int) -> list[Part | None]:
+        return [*parts, *[parts[-1] if parts else None] * count][:count]
+
     def known(parts: Sequence[Part | None], count: int) -> list[Part | None]:
-        filled = [*parts, *[parts[-1] if parts else None] * count][:count]
-        return [part if part and part.file in exact else None for part in filled]
+        return [part if part and part.file in exact else None for part in filled(parts, count)]
 
     masters = [part.value("replicaof").partition(" ")[0] for part in servers if "replicaof" in part.entries]
     masters += [address.value.rpartition(":")[0] for address in reading.inventory.addresses.get(BROKER, ())]
     nodes = StatedNodes(
         known(_master_first(servers), cluster["replicas"]),
         known(of_each_node(sentinels), watchers),
+        filled(_master_first(servers), cluster["replicas"]),
         max(watchers // 2 + 1, int(quorum) if re.fullmatch(r"\d{1,4}", quorum) else 0),
         all(map(LOOPBACK.fullmatch, masters)),
         reading.settings.version,
     )
     yield from _repeated_ids(nodes, ids_of(of_each_node(sentinels)[:watchers], exact, "myid"))
+    yield from _other_master_names(nodes)
     yield from _closed_servers(nodes)
     yield from _wrong_passwords(nodes)
     yield from _closed_sentinels(nodes)
@@ -91,6 +97,14 @@ def _repeated_ids(nodes: StatedNodes, ids: Sequence[Entry | None]) -> Iterator[S
         yield SetupMistake(
             MistakeKind.SAME_IDENTITY, damage, problem, same.places, change, SENTINEL, {ID: id_numbers(ids)}
         )
+
+
+def _other_master_names(nodes: StatedNodes) -> Iterator[SetupMistake]:
+    """Sentinels find each other only under the same name of their master."""
+    if others := [part for part in nodes.sentinels if part and OTHER_NAME in part.entries]:
+        problem = f"{many(len(others), 'Sentinel watches', 'Sentinels watch')} the same master under another name"
+        damage, change = damage_without_sentinels(nodes, len(others)), "use one name in all lines `sentinel monitor`"
+        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places_of(others, OTHER_NAME), change, SENTINEL)
 
 
 # --- protected mode and bind

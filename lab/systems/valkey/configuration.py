@@ -30,11 +30,12 @@ from lab.systems.reading.file_reading import (
     may_be_configuration,
     without,
 )
+from lab.systems.reading.identities import is_literal
 from lab.systems.reading.inventory import Description, Guess, NodeValue, RefusedLine, TopicId, node_values
 from lab.systems.reading.refused_lines import note_refused
 from lab.systems.servers import server_folder
 from lab.systems.valkey.accounts import ACL_FILE, READ_ACL_FILE, USER, USER_RULES
-from lab.systems.valkey.admission import admission_mistakes
+from lab.systems.valkey.admission import OTHER_NAME, admission_mistakes
 from lab.systems.valkey.modes import WITH_SENTINELS, WITHOUT_SENTINELS
 from lab.systems.valkey.needed_commands import RENAME, SENTINEL_RENAME, SERVER_RENAME
 from lab.systems.valkey.settings import (
@@ -151,7 +152,8 @@ def _read(reading: Reading) -> None:
         sentinels = [_sentinel(file, lines[file], name) for file in watching]
         _set_nodes(into, servers, sentinels, of_sentinels, name)
         _apply(into, servers, sentinels)
-        into.inventory.unbuilt.mistakes += admission_mistakes(into, servers, sentinels)
+        compared = [_with_other_name(part, lines[part.file], of_sentinels, name) for part in sentinels]
+        into.inventory.unbuilt.mistakes += admission_mistakes(into, servers, compared)
 
     masters = {TopicId(name): name for name in monitors} if len(set(monitors)) > 1 else {}
     descriptions = {
@@ -251,6 +253,17 @@ def _sentinel(file: TextFile, lines: Sequence[Line], master: str | None) -> Part
                 name, words = SENTINEL_RENAME + words[0].upper(), words[1:]
             entries[name] = Entry(key, _value(words), line.file, line.number)
     return Part(file, entries)
+
+
+def _with_other_name(sentinel: Part, lines: Sequence[Line], of_all: Sequence[Line], master: str | None) -> Part:
+    """Return a Sentinel's settings with an entry `OTHER_NAME` if it watches a master only under another name."""
+    if "quorum" in sentinel.entries:
+        return sentinel
+    addresses = [line.words[3:5] for line in of_all if _option(line) == "monitor" and line.words[2] == master]
+    for line in lines:
+        if _option(line) == "monitor" and line.words[3:5] in addresses and all(map(is_literal, line.words[2:5])):
+            return Part(sentinel.file, sentinel.entries | {OTHER_NAME: Entry("monitor", "", line.file, line.number)})
+    return sentinel
 
 
 def _set_nodes(

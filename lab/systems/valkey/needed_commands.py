@@ -30,6 +30,7 @@ BUILT_COMMANDS: Final = ("CONFIG", "SLAVEOF", "CLIENT", "PUBLISH", "SUBSCRIBE")
 NEEDED_COMMANDS: Final = (*BUILT_COMMANDS, "EXEC", "INFO", "PING")
 """Sentinel sends these. It promotes with SLAVEOF, CONFIG and CLIENT in one transaction, which fails as a whole. The lab
 itself cannot do without the last three."""
+FOR_REPLICATION: Final = ("PSYNC", "SYNC")
 HELLO_CHANNEL: Final = "__sentinel__:hello"
 FOR_FAILOVER: Final = ("ping", "info", "slaveof", "config|rewrite", "client|kill", "exec")
 FOR_DISCOVERY: Final = ("publish", "subscribe")
@@ -96,10 +97,14 @@ def _lacking_rules(account: Account, sentinel: Part) -> list[str]:
 
 
 def renamed_commands(nodes: StatedNodes) -> Iterator[SetupMistake]:
-    """Yield a mistake if servers have renamed commands that the Sentinels need, without telling them."""
-    hidden = {
-        command: [_hides(server, nodes.sentinels, command) for server in nodes.servers] for command in NEEDED_COMMANDS
-    }
+    """Yield a mistake if servers have renamed commands that the Sentinels need, without telling them, or if the
+    master has no command with which it can be copied."""
+    master = nodes.scripted_servers[0]
+    if master and not any(master.value(SERVER_RENAME + command, command) for command in FOR_REPLICATION):
+        problem, places = "replicas need PSYNC, which is removed", places_of([master], SERVER_RENAME + "PSYNC")
+        yield SetupMistake(MistakeKind.RENAMED_COMMAND, Damage.NO_CLUSTER, problem, places, "keep the command")
+    servers = nodes.scripted_servers
+    hidden = {command: [_hides(server, nodes.sentinels, command) for server in servers] for command in NEEDED_COMMANDS}
     if not nodes.sentinels or not (commands := [command for command in hidden if any(hidden[command])]):
         return
     useless = [index for index in range(len(nodes.servers)) if any(hidden[command][index] for command in commands)]
@@ -108,7 +113,7 @@ def renamed_commands(nodes: StatedNodes) -> Iterator[SetupMistake]:
         for command in commands
         for index in useless
         if hidden[command][index]
-        for place in places_of([nodes.servers[index]], SERVER_RENAME + command, SENTINEL_RENAME + command)
+        for place in places_of([servers[index]], SERVER_RENAME + command, SENTINEL_RENAME + command)
     )
     built = {RENAMED + command: tuple(map(int, hidden[command])) for command in commands}
     yield SetupMistake(

@@ -18,6 +18,7 @@ class StatedNodes:
 
     servers: Sequence[Part | None]
     sentinels: Sequence[Part | None]
+    scripted_servers: Sequence[Part | None]  # the servers, including those to whose files a script may add lines
     needed_sentinels: int
     is_on_loopback: bool
     version: tuple[int, ...]

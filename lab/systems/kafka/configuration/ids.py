@@ -1,16 +1,28 @@
-"""Finds the brokers and controllers to which a user's files give the same id."""
+"""Finds the brokers and controllers to which a user's files give the same id, or one that the quorum lacks."""
 
+import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from checkers.text.formatting import many
 from lab.findings.setup_mistakes import MistakeKind, SetupMistake, damage_of_missing
 from lab.plans.node_values import ID
 from lab.systems.kafka.configuration.nodes import roles_of, uses_zookeeper
 from lab.systems.kafka.settings import BROKER, CONTROLLER
 from lab.systems.reading.file_reading import Part, Reading
-from lab.systems.reading.identities import exact_files, id_numbers, id_text, ids_of, of_each_node, repeated_ids
+from lab.systems.reading.identities import (
+    exact_files,
+    id_numbers,
+    id_text,
+    ids_of,
+    is_literal,
+    of_each_node,
+    place_of,
+    repeated_ids,
+)
 
 KEYS: Final = ("node.id", "broker.id")
+VOTERS: Final = "controller.quorum.voters"
 OPTIONS: Final = r"(?i)(node|broker)[._]id"
 
 
@@ -37,6 +49,23 @@ def repeated_node_ids(reading: Reading, servers: Sequence[Part]) -> Iterator[Set
             same.places,
             node_values={ID: of_brokers} if is_built else {},
         )
+
+
+def controllers_without_vote(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
+    """Yield a mistake for the controllers whose id is not in their own list of voters. They refuse to start."""
+    controllers = [server for server in servers if CONTROLLER in roles_of(server) and not uses_zookeeper(server)]
+    ids = ids_of(controllers, exact_files(reading, servers, f"{OPTIONS}|quorum[._]voters"), *KEYS)
+    unlisted, size = [], 0
+    for controller, entry in zip(controllers, ids, strict=True):
+        voters = controller.value(VOTERS)
+        listed = {int(number) for number in re.findall(r"(?<!\d)(\d{1,10})@", voters)} if is_literal(voters) else set()
+        if entry and listed and re.fullmatch(r"\d{1,10}", entry.value) and int(entry.value) not in listed:
+            unlisted.append(entry)
+            size = len(listed)
+    if unlisted and len(servers) > 1:  # the id in a single file is a sample
+        problem = f"{many(len(unlisted), 'controller has', 'controllers have')} an id that {VOTERS} lacks"
+        damage, places = damage_of_missing(len(unlisted), size), tuple(map(place_of, unlisted))
+        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, "list each controller under its node.id")
 
 
 def _has_fixed_id(server: Part) -> bool:

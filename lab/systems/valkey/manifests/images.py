@@ -160,6 +160,8 @@ def _of_bitnami_server(server: Server) -> Iterator[Placed]:
         yield _variable(server, "AOF_ENABLED", "yes").behind("appendonly ")
         policy = _variable(server, "RDB_POLICY")
         yield policy.with_text(policy.text.replace("#", " ") or '""').behind("save ")
+        disabled = _variable(server, "DISABLE_COMMANDS")
+        yield from (disabled.with_text(f'rename-command {name} ""') for name in re.findall(r"[^\s,]+", disabled.text))
         yield from _mounted(server, "overrides.conf")
     if (mode := _variable(server, "REPLICATION_MODE")).text in ("slave", "replica"):
         yield mode.with_text(f"replicaof {_master(server)} 6379")

@@ -1,6 +1,7 @@
 """Reads the resource RedisFailover of Spotahome's operator: servers, and Sentinels in pods of their own."""
 
 import re
+import shlex
 from collections.abc import Iterator
 from typing import Final
 
@@ -59,7 +60,7 @@ def _server_lines(redis: Table) -> tuple[list[Placed], list[str]]:
     The operator sends customConfig with CONFIG SET once a server runs. By then that has loaded its snapshot, and not
     its append-only file. Unlike a line of a file, such a command replaces all rules for snapshots.
     """
-    lines = [*defaults(OPERATOR, redis.place, *SERVER_FILE), *(_options(redis) or ())]
+    lines = [*defaults(OPERATOR, redis.place, *SERVER_FILE), *_renames(redis), *(_options(redis) or ())]
     starts_with_aof, conditions = any(TURNS_AOF_ON.match(line.text) for line in lines), []
     for line in (text.placed for text in redis.texts("customConfig")):
         if TURNS_AOF_ON.match(line.text) and not starts_with_aof:
@@ -72,6 +73,13 @@ def _server_lines(redis: Table) -> tuple[list[Placed], list[str]]:
         else:
             lines.append(line)
     return lines, conditions
+
+
+def _renames(redis: Table) -> Iterator[Placed]:
+    """Yield the lines that rename commands."""
+    for rename in redis.tables("customCommandRenames"):
+        command = rename.text("from")
+        yield command.placed.with_text(f"rename-command {shlex.quote(command)} {shlex.quote(rename.text('to'))}")
 
 
 def _options(pod: Table) -> list[Placed] | None:

@@ -84,6 +84,13 @@ def watched(command, options):
     return f"--- sentinel.conf\nsentinel monitor jobs s0 6379 2\n{services(*servers, *[sentinel] * 3)}"
 
 
+def disabling(commands):
+    server = f"image: 'bitnami/redis:7.4', environment: {{REDIS_DISABLE_COMMANDS: '{commands}', %s}}"
+    replica = server % "REDIS_REPLICATION_MODE: slave, REDIS_MASTER_HOST: s0"
+    sentinel = "image: 'bitnami/redis-sentinel:7.4', environment: {REDIS_MASTER_HOST: s0}"
+    return services(server % "REDIS_REPLICATION_MODE: master", replica, replica, *[sentinel] * 3)
+
+
 def delayed(kind):
     peers = "".join(f"cluster_formation.classic_config.nodes.{number} = rabbit@h{number}\n" for number in range(3))
     return f"""--- rabbitmq.conf\n{peers}--- definitions.json
@@ -107,6 +114,12 @@ BITNAMI = (
     "env: [{name: RABBITMQ_ERL_COOKIE, value: c}, {name: RABBITMQ_FORCE_BOOT, value: '%s'}]"
 )
 SENTINEL = "redis-sentinel /s/sentinel.conf"
+RENAMING = """--- redis.yaml
+apiVersion: databases.spotahome.com/v1
+kind: RedisFailover
+metadata: {name: jobs}
+spec: {redis: {customCommandRenames: [{from: %s, to: ""}]}}
+"""
 STUCK = {"no-failover": [1]}
 CASES = {  # the rule, files with the mistake, similar ones without it, and the plan's node values if the lab builds it
     "myid": ("same-identity", valkey(sentinels=MYID), f"--- sentinel.conf\n{MONITOR}{MYID}", {"id": [1, 1, 1]} | STUCK),
@@ -152,6 +165,31 @@ CASES = {  # the rule, files with the mistake, similar ones without it, and the 
         ),
         {"renamed-CONFIG": [1, 1, 1]} | STUCK,
     ),
+    "PSYNC": (
+        "renamed-command",
+        valkey('rename-command PSYNC ""\nrename-command SYNC ""'),
+        valkey('rename-command SYNC ""'),
+        None,
+    ),
+    "Bitnami's variable": (
+        "renamed-command",
+        disabling("FLUSHDB,CONFIG"),
+        disabling("FLUSHDB,FLUSHALL"),
+        {"renamed-CONFIG": [1, 1, 1]} | STUCK,
+    ),
+    "Spotahome's renames": (
+        "renamed-command",
+        RENAMING % "config",
+        RENAMING % "flushall",
+        {"renamed-CONFIG": [1, 1, 1]} | STUCK,
+    ),
+    "master's name": (
+        "not-admitted",
+        valkey().replace("monitor jobs", "monitor a", 1).replace("monitor jobs", "monitor b", 1),
+        valkey(sentinels="sentinel monitor other 192.0.2.9 6379 2"),
+        None,
+    ),
+    "no voter": ("not-admitted", kafka("124", "broker,controller"), kafka("123", "broker,controller"), None),
     "volume": (
         "shared-store",
         services(*(NATS_SERVICE % "a" for _ in "abc")),
