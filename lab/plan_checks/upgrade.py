@@ -68,9 +68,8 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
             pace = load | calm.get("load", {})
             if file.promise(plan).consuming_removes and pace["consumers"] and pace["rate"]:
                 # The other version has to read messages that the first one has stored.
-                if "handling" not in calm.get("load", {}):
-                    size = plan.load.message_bytes
-                    load |= backlog_load(product.claims(plan), pace["consumers"], pace["rate"], size)
+                stated = product.stated_claims(plan, settings)
+                load |= backlog_load(stated, pace["consumers"], pace["rate"], plan.load.message_bytes)
                 within = f"{Drain().consume_within.s + BACKLOG_S:.0f}s"
                 calm["drain"] = {"consume_within": within, **calm.get("drain", {})}
         if (claims := product.claims(plan)).fails_over:
