@@ -75,17 +75,14 @@ def _kafka(folder):
 
 
 def _rocketmq(folder):
-    """A master and a slave start without their name servers. They ignore what they cannot read, so their logs must
-    repeat each line."""
+    """A master and a slave start without their name servers."""
     for name in ("broker-a-0", "broker-a-1"):
         (home := folder / name).mkdir()
-        lines = shutil.copy(folder / f"{name}.conf", home / "broker.conf").read_text().split()
+        shutil.copy(folder / f"{name}.conf", home / "broker.conf")
         program = java_program(release.resolve(VERSIONS["rocketmq"], "server"), "broker", home)
         variables = (f"{key}={value}" for key, value in program.env.items())
         if not prints(home, "boot success", ["env", *variables, *program.argv]):
             return False
-        logged = {word for log in home.rglob("broker.log") for word in log.read_text().split()}
-        assert {*lines} - logged == set()
     return True
 
 

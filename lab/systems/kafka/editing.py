@@ -5,7 +5,7 @@ from typing import Final
 
 from lab.settings.declared import Scope
 from lab.systems.kafka.configuration.kinds import Kind, kind_of
-from lab.systems.kafka.configuration.topics import INTERNAL_FACTORS
+from lab.systems.kafka.configuration.topics import INTERNAL_FACTORS, TRANSACTION_MIN_IN_SYNC, TRANSACTION_STATE
 from lab.systems.kafka.settings import FACTOR, FLUSH, MIN_IN_SYNC, REPLICAS, has_eligible_replicas
 from lab.systems.reading.editing import RESTART, Changing, Editing, ManualStep, Member, Spelling, StepKind, running
 
@@ -33,8 +33,8 @@ def _steps(change: Changing) -> Iterator[ManualStep]:
     elif change.name == MIN_IN_SYNC and has_eligible_replicas(change.values) and not change.is_operated:
         text = f"A running cluster has stored its `{MIN_IN_SYNC}`, and ignores the files. Change the stored value:"
         yield _altering(text, assignment, "brokers", "--entity-default")
-    elif change.name == "transaction.state.log.min.isr":
-        yield _of_topic("__transaction_state", f"{MIN_IN_SYNC}={change.value}")
+    elif change.name == TRANSACTION_MIN_IN_SYNC:
+        yield _of_topic(TRANSACTION_STATE, f"{MIN_IN_SYNC}={change.value}")
     elif change.scope is Scope.TOPIC and not change.is_operated:
         yield _of_topic(topic, assignment)
     elif change.scope is Scope.SERVER and not change.is_operated:

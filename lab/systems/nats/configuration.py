@@ -7,6 +7,7 @@ import json
 import posixpath
 import re
 from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from checkers.text.formatting import many
@@ -14,6 +15,7 @@ from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.nats_conf import Block, Parser
 from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.nats.admission import LOGIN_ENTRY, admission_mistakes
+from lab.systems.nats.replica_states import outages_of
 from lab.systems.nats.settings import CONSUMER_COUNT, CONSUMER_FIELDS, DECLARED, FILTER_GAP
 from lab.systems.nats.signs import SIGNS
 from lab.systems.nats.start_checks import line_problem
@@ -308,11 +310,22 @@ def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str
                 consumers.append((str(item.get("stream_name", "")), config.part(file)))
             elif config.keys() & {"subjects", "num_replicas", "storage", "retention", "mirror"}:
                 streams.append(_with_consumer_count(config.part(file), item))
+                _note_outages(reading, file, config, item)
             else:
                 reading.refuse(
                     file.where(), "it has JSON that is neither the configuration of a stream nor of a consumer"
                 )
     return streams, consumers
+
+
+def _note_outages(reading: Reading, file: TextFile, config: JsonObject, info: JsonObject) -> None:
+    """Note the replicas that are away in the output of `nats stream info`, which the stream's leader has answered."""
+    for group in objects_in(info.get("cluster")):
+        known = reading.deployment.outages
+        name, leader, place = str(config.get("name")), str(group.get("leader") or ""), file.place(info.lines["cluster"])
+        outages = outages_of(group, leader, config.get("num_replicas"), place, name)
+        added = [outage for outage in outages if all(outage.problem != other.problem for other in known)]
+        reading.deployment = replace(reading.deployment, outages=(*known, *added))
 
 
 def _with_consumer_count(stream: Part, info: JsonObject) -> Part:

@@ -51,7 +51,7 @@ JSON_MARK: Final = re.compile(r'"(?:running_nodes"\s*:\s*\[|cluster_partition_ha
 EXPORT_MARK: Final = re.compile(r'(?m)^\{\s*"(?:rabbit(?:mq)?_version|vhosts|users|permissions|bindings|queues)"\s*:')
 MEMBERS: Final = re.compile(r"(?:Disk|RAM|Running) Nodes[ \t]*\n((?:\s*+[^\s@]++@[^\s:]++[ \t]*+(?:\n|$))+)")
 MEMBERS_AS_TERMS: Final = re.compile(r"\{(?:disc|ram|running_nodes),\s*\[([^\[\]]*@[^\[\]]*)\]")
-QUEUE_MEMBERS_MARK: Final = re.compile(r'"members"\s*:\s*(?:\[\s*"[^"@]+@|"")')
+QUEUE_MEMBERS_MARK: Final = re.compile(r'"members"\s*:\s*\[\s*"rabbit[\w-]*@')
 PARTITIONED: Final = re.compile(r"Node \S+ cannot communicate with |\{partitions,\s*\[\s*\{")
 NODE_NAME: Final = re.compile(r"(?<![\w.-])[\w.-]++@[\w.-]+")
 VERSION: Final = re.compile(
@@ -75,7 +75,7 @@ def _is_own(output: Output) -> bool:
         (" of node " in text and BANNER.search(text))
         or (" Nodes" in text and MEMBERS.search(text))
         or "{running_nodes," in text
-        or _lists_queues(output)
+        or ('"members"' in text and QUEUE_MEMBERS_MARK.search(text))
     ):
         return True
     is_export = '"queues"' in text and EXPORT_MARK.search(text)
@@ -91,8 +91,9 @@ def _is_own(output: Output) -> bool:
     )
 
 
-def _lists_queues(output: Output) -> bool:
-    return output.text.lstrip().startswith("[") and QUEUE_MEMBERS_MARK.search(output.text) is not None
+def _lists_queues(document: JsonDocument) -> bool:
+    rows = document.value if isinstance(document.value, list) else []
+    return any(isinstance(row, dict) and LISTED_MEMBERS in row for row in rows)
 
 
 def _read(dump: Dump) -> None:
@@ -102,7 +103,7 @@ def _read(dump: Dump) -> None:
             _read_text(dump, output)
             for document in output.json_documents():
                 _read_json(dump, output, document)
-                listings += [(output, document)] if _lists_queues(output) else []
+                listings += [(output, document)] if _lists_queues(document) else []
         except ValueError as error:
             dump.refuse(output.file.place(), str(error), STATUS if '_nodes"' in output.text else ENVIRONMENT)
     definitions = dump.beside(is_definitions)

@@ -120,6 +120,7 @@ def test_no_password_is_shown(system, old, added, read):
         ("rabbitmq", "status.json", [rabbitmq.STATUS]),
         ("rabbitmq", "environment.txt", [rabbitmq.ENVIRONMENT]),
         ("rabbitmq", "definitions.json", [rabbitmq.DEFINITIONS]),
+        ("rabbitmq", "members.json", [rabbitmq.QUEUE_MEMBERS]),
         ("rocketmq", "", [rocketmq.CLUSTER_LIST]),
         ("valkey", "info.txt", [valkey.INFO]),
         ("valkey", "masters.txt", [valkey.MASTERS]),

@@ -21,9 +21,11 @@ SPELLINGS: Final = {
     "topic": "name", "topic.name": "name",
 }  # fmt: skip
 """How people write what is no setting of a topic into its properties."""
+TRANSACTION_STATE: Final = "__transaction_state"
+TRANSACTION_MIN_IN_SYNC: Final = "transaction.state.log.min.isr"
 INTERNAL_FACTORS: Final = {
     "__consumer_offsets": "offsets.topic.replication.factor",
-    "__transaction_state": "transaction.state.log.replication.factor",
+    TRANSACTION_STATE: "transaction.state.log.replication.factor",
 }
 RULES: Final = Rules(
     left_out={"it names brokers by their ids": r".*\.throttled\.replicas"},
@@ -56,11 +58,12 @@ def topics_in(
 
 
 def keep_internal_topics(reading: Reading, topics: Mapping[str, Sequence[Topic]]) -> None:
-    """Note the replicas with which Kafka's own topics were created. They keep them whatever the servers' files say."""
-    for name, key in INTERNAL_FACTORS.items():
+    """Note the values that Kafka's own topics have. The servers' settings count only when these are created."""
+    kept = [(name, OWN_REPLICAS, key) for name, key in INTERNAL_FACTORS.items()]
+    for name, own_key, key in (*kept, (TRANSACTION_STATE, MIN_IN_SYNC, TRANSACTION_MIN_IN_SYNC)):
         for topic in topics.get(name, ()):
-            if OWN_REPLICAS in topic.settings.entries:
-                reading.keep_for_audit(key, topic.settings.entries[OWN_REPLICAS])
+            if own_key in topic.settings.entries:
+                reading.keep_for_audit(key, topic.settings.entries[own_key])
 
 
 def read_topics(reading: Reading, topics: Mapping[str, Sequence[Topic]]) -> None:

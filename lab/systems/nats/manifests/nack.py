@@ -16,7 +16,7 @@ from lab.systems.reading.unwrapping import Form, Unwrapped
 
 GROUP: Final = "jetstream.nats.io"
 STREAM_DEFAULTS: Final = {"storage": "memory", "replicas": 1}
-CONSUMER_DEFAULTS: Final = {"ackPolicy": "none", "ackWait": 1}
+CONSUMER_DEFAULTS: Final = {"ackPolicy": "none", "ackWait": "1ns"}
 SPELLINGS: Final = {
     "replicas": "num_replicas", "discardPerSubject": "discard_new_per_subject", "allowRollup": "allow_rollup_hdrs",
     "allowAtomicPublish": "allow_atomic", "firstSequence": "first_seq", "heartbeatInterval": "idle_heartbeat",

@@ -5,8 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from lab.assessment.patching import patch_of_audit
 from tests.unit.lab.audit.clusters import added_by, audit_of_folder, consumer, edited, forecast_in, stream
-from tests.unit.lab.audit.test_false_passes import written
+from tests.unit.lab.audit.test_false_passes import kinds_in, written
 
 E, W, N = "error", "warning", "note"
 DUMPS = Path(__file__).resolve().parents[3] / "inputs" / "dumps"
@@ -56,6 +57,29 @@ def test_partitions_in_three_racks_and_in_sync_pass(tmp_path, partition):
     assert audit_of_folder(kafka(tmp_path, "1,3,5", partition)).exit_code == 0
 
 
+@pytest.mark.parametrize(
+    ("origin", "entities"),
+    [
+        ("STATIC_BROKER_CONFIG", []),
+        ("DYNAMIC_DEFAULT_BROKER_CONFIG", ["--entity-default"]),
+        ("DYNAMIC_BROKER_CONFIG", [f"--entity-name={broker}" for broker in "123"]),
+    ],
+)
+def test_a_value_that_was_set_at_run_time_needs_a_command(tmp_path, origin, entities):
+    line = f"log.flush.interval.messages=500 sensitive=false synonyms={{{origin}:log.flush.interval.messages=500}}"
+    text = (DUMPS / "kafka" / "brokers.txt").read_text().replace(" are:\n", f" are:\n  {line}\n")
+    patch = patch_of_audit(audit_of_folder(written(tmp_path / "dump", {"brokers.txt": text})), tmp_path / "fix.patch")
+    endings = [step.command.partition("--entity-type brokers ")[2] for step in patch.steps if step.command]
+    assert endings == [f"{entity} --add-config log.flush.interval.messages=1" for entity in entities]
+
+
+def test_the_topic_of_transactions_keeps_its_own_minimum(tmp_path):
+    line = "Topic: __transaction_state\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: min.insync.replicas={}"
+    new = edited(tmp_path / "new", "kafka", ("top*", "", line.format(3)))
+    old = edited(tmp_path / "old", "kafka", ("top*", "", line.format(2)), ("b*", "", "transaction.state.log.min.isr=3"))
+    assert ["fragile-transaction-state" in kinds_in(folder) for folder in (new, old)] == [True, False]
+
+
 # --- stopped nodes of the other brokers
 
 GROUP = '"cluster": {{"leader": "depot-0", "replicas": [{{"name": "depot-1"}}, {{"name": "depot-2", {}}}]}}, "state"'
@@ -77,6 +101,16 @@ OFFLINE = '"replicas": [{"name": "depot-2", "offline": true}], "cluster_size"'
 )
 def test_a_dump_with_a_node_that_is_away_is_degraded(tmp_path, edit):
     assert added_by(dump(tmp_path / "new", *edit), dump(tmp_path / "old", edit[0])) == {("degraded", E)}
+
+
+@pytest.mark.parametrize("replicas", [[{"name": "bus-2"}, {"name": "bus-3", "offline": True}], [{"name": "bus-2"}]])
+def test_the_information_about_a_stream_shows_a_missing_replica_beside_native_files(tmp_path, replicas):
+    def described(folder, peers):
+        info = {"config": {"name": "ORDERS", "num_replicas": 3}, "cluster": {"leader": "bus-1", "replicas": peers}}
+        return written(edited(folder, "nats"), {"orders.json": json.dumps(info)})
+
+    sound = described(tmp_path / "old", [{"name": "bus-2"}, {"name": "bus-3"}])
+    assert added_by(described(tmp_path / "new", replicas), sound) == {("degraded", E)}
 
 
 def test_a_busy_follower_is_not_away(tmp_path):

@@ -258,6 +258,17 @@ def test_nack_passes_the_consumer_limits_of_a_stream_on(tmp_path):
     assert added_by(new, streams(tmp_path / "old")) == {("idle-limit", E)}
 
 
+@pytest.mark.parametrize(("filters", "exit_code"), [(["a"], 1), (["a", "b"], 0)])
+def test_nacks_consumer_is_judged_with_its_filters(tmp_path, filters, exit_code):
+    specs = {
+        "Stream": {"name": "S", "subjects": ["a", "b"], "replicas": 3, "storage": "file", "retention": "interest"},
+        "Consumer": {"streamName": "S", "durableName": "c", "ackPolicy": "explicit", "ackWait": "9s"},
+    }
+    specs["Consumer"]["filterSubjects"] = filters
+    objects = (resource(kind, api="jetstream.nats.io/v1beta2", spec=spec) for kind, spec in specs.items())
+    assert audit_of_folder(manifest(edited(tmp_path / "conf", "nats"), *objects)).exit_code == exit_code
+
+
 @pytest.mark.parametrize(("kinds", "level"), [(["Exchange"], E), (["Exchange", "Binding"], "note")])
 def test_the_exchanges_and_bindings_of_rabbitmqs_operator_are_followed(tmp_path, kinds, level):
     specs = {
