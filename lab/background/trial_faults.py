@@ -45,8 +45,8 @@ class FaultedPrograms:
     consumers: Sequence[Program]
     resume_s: float
     handle_s: float
-    return_s: float
     show: Show
+    return_s: float = math.inf
     faults: list[FaultTimes] = field(default_factory=list)
     hang_of_consumers: Finding | None = None  # if it has ended the faults early
 
