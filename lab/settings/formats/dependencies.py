@@ -35,6 +35,8 @@ class Build:
     file: TextFile
     dependencies: list[Dependency] = field(default_factory=list)
     boot: Dependency | None = None  # Spring Boot, which chooses the versions that the file leaves open
+    managed: list[Dependency] = field(default_factory=list)
+    """The versions of packages that it may get through others, and the properties that overrule Spring Boot's."""
     needs: list[str] = field(default_factory=list)  # the names of the other build files whose code is a part of it
 
 
