@@ -81,6 +81,10 @@ class HazardKind(StrEnum):
     RESTART_PROMOTES_EMPTY = "restart-promotes-empty"
     UNSYNCED_METADATA = "unsynced-metadata"
     LATE_DISK_ALARM = "late-disk-alarm"  # free bytes
+    IGNORED_RESULT = "ignored-send-result"
+    DUPLICATES = "duplicates"
+    FAILED_MESSAGE_DROPPED = "failed-message-dropped"  # attempts
+    HANDLING_TIME = "little-handling-time"  # seconds for one message
 
 
 class ScaledLimit(msgspec.Struct, frozen=True):

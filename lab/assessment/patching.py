@@ -67,7 +67,9 @@ def patch_of_audit(audit: Audit, path: Path, accepted: Sequence[str] = ()) -> Pa
     if configuration is None or configuration.form is None or configuration.named.source is None:
         text = "Make them yourself. A patch needs the files of one cluster, for which there is a forecast."
         return Patch(_OF_AUDIT, steps=(ManualStep(StepKind.EDIT, text),))
-    wanted = [*_fixes(audit)]
+    wanted, in_code = [*_fixes(audit)], [*dict.fromkeys(_steps_in_code(audit))]
+    if configuration.inventory.has_only_clients:
+        return _patch_of_clients(audit, configuration.named, in_code, path)
     draft = _draft(configuration.named, (one.setting for one in wanted))
     before, outcomes = draft.whole_cluster(), list[Outcome]()
     while wanted:
@@ -76,7 +78,26 @@ def patch_of_audit(audit: Audit, path: Path, accepted: Sequence[str] = ()) -> Pa
         after = audit_of(draft.state.configuration)
         fixes = _fixes(replace(after, findings=tuple(with_accepted(after.findings, accepted))))
         wanted = [one for one in fixes if (one.setting, one.topic) not in tried]
-    return _finished(patch_of(_OF_AUDIT, outcomes, ()), draft, before, outcomes, path)
+    return _finished(patch_of(_OF_AUDIT, outcomes, in_code), draft, before, outcomes, path)
+
+
+def _patch_of_clients(audit: Audit, named: Named, in_code: Sequence[ManualStep], path: Path) -> Patch:
+    """Return the patch for clients whose cluster no file describes. Their fixes uncover no others."""
+    wanted = [*_fixes(audit)]
+    try:
+        draft = Draft(named)
+    except PlanError:  # only a build file shows the system
+        findings = filter(_is_to_fix, audit.findings)
+        steps = (ManualStep(StepKind.APPLICATION, f"For {one.where}: {one.change}.") for one in findings)
+        return Patch(_OF_AUDIT, steps=tuple(steps))
+    before, outcomes = draft.whole_cluster(), draft.change(wanted)
+    return _finished(patch_of(_OF_AUDIT, outcomes, in_code), draft, before, outcomes, path)
+
+
+def _steps_in_code(audit: Audit) -> Iterator[ManualStep]:
+    for finding in filter(_is_to_fix, audit.findings):
+        for fix in (fix for fix in finding.fixes if fix.is_in_code):
+            yield ManualStep(StepKind.APPLICATION, f"For {finding.where}: {fix}.")
 
 
 def _fixes(audit: Audit) -> Iterator[Wanted]:
@@ -88,7 +109,7 @@ def _fixes(audit: Audit) -> Iterator[Wanted]:
     subject, seen = audit.groups[0].judged.subject, set()
     for finding in filter(_is_to_fix, audit.findings):
         own = [topics.get(name) for name in finding.topics] or [None]
-        for fix in finding.fixes:
+        for fix in (fix for fix in finding.fixes if not fix.is_in_code):
             name = subject.name_of(fix.setting)
             is_shared = subject.values.declared.scope_of(name) is Scope.SERVER
             for topic in own[:READ_SINGLY] if is_shared else own:

@@ -60,10 +60,12 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
     groups.sort(key=lambda group: group.judged.rank)
     omissions = [*dict.fromkeys((*inventory.omissions, *judge.client_omissions, *unjudged))]
     findings += omission_findings(omissions)
-    if not inventory.has_stand_in:
+    if not inventory.has_stand_in and not inventory.has_only_clients:
         findings += version_findings([group.judged.subject for group in groups])
     system, version = Path(plan.cluster.system).name, product_of(plan).version(plan)
     size = "" if inventory.has_stand_in else topology_of(plan).size_text()
+    if inventory.has_only_clients:
+        version, size = "", "only clients"
     lacks_nodes = any(group.judged.subject.unbuilt.lacks_nodes for group in groups)
     without_effect = () if lacks_nodes else configuration.without_effect  # it would quote the lowered values
     return Audit(

@@ -43,7 +43,8 @@ def at_setting(subject: Subject, problem: str, setting: str = "", remedy: Mappin
     advice = with_caveat(verb + listed(phrases), subject.plan, change)
     text = "; ".join(filter(None, (advice, subject.needs_of_clients(change)))) if change else ""
     places, basis = _places_of(subject, setting, location), basis_of(subject, setting)
-    return Match(problem, where, location=location, places=places, basis=basis, change=text, fixes=usable_fixes)
+    match = Match(problem, where, location=location, places=places, basis=basis, change=text, fixes=usable_fixes)
+    return replace(match, setting=setting and subject.name_of(setting))
 
 
 def _places_of(subject: Subject, setting: str, location: Location | None) -> tuple[Place, ...]:

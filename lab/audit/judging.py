@@ -10,6 +10,13 @@ import msgspec
 
 from checkers.outlook import Capacity
 from lab.audit.case import Case
+from lab.audit.library_clients import (
+    joined,
+    of_clients_alone,
+    with_equal_ones_joined,
+    with_libraries,
+    with_library_values,
+)
 from lab.audit.measures import measures_of
 from lab.audit.omission_rules import omission_findings
 from lab.audit.result import Judged
@@ -86,8 +93,8 @@ class Judge:
         self._node_findings = node_findings(self._product, configuration.inventory)
         self._forecasts: dict[bytes, _Forecasts] = {}
         self._of_clients: dict[Hashable, tuple[list[Client], list[Judged]]] = {}  # by the settings of the topic
-        stated = [client for client in configuration.inventory.clients if not client.is_assumed]
-        refused = _refused_clients(configuration, plan, stated)
+        stated = with_equal_ones_joined([client for client in configuration.inventory.clients if not client.is_assumed])
+        refused = _refused_clients(configuration, plan, [client for client in stated if not client.is_in_code])
         self.client_omissions = [*refused.values()]
         self._clients = [client for client in stated if client not in refused]
         self._has_several_clients = len({client.side for client in self._clients}) < len(stated)
@@ -96,7 +103,7 @@ class Judge:
         """Judge a topic with each of its clients. The forecast is that of its weakest producer and consumer."""
         inventory = self._configuration.inventory
         if not self._has_several_clients:
-            return self.judge_with(topic, None)
+            return self.judge_with(topic, self._clients or None)
         alike = inventory.topics.get(topic) if topic else None
         if alike not in self._of_clients:
             self._of_clients[alike] = self._judged_clients(topic)
@@ -127,7 +134,16 @@ class Judge:
     def judge_with(self, topic: TopicId | None, clients: Sequence[Client] | None) -> Judged:
         """Judge a topic with these clients, or without any with the assumed ones; with None, with all together. Where
         the files of the nodes differ in a setting, the value counts that promises the least."""
-        judged = self.judge(subject_of(self._configuration, self._plan, topic, clients))
+        in_files = None if clients is None else [client for client in clients if not client.is_in_code]
+        subject = with_libraries(subject_of(self._configuration, self._plan, topic, in_files), clients or ())
+        judged = self._judge_weakest(subject)
+        if (completed := with_library_values(subject, clients or ())).laid_over:
+            with contextlib.suppress(PlanError):  # such a client cannot be one of this topic
+                judged = joined(judged, self._judge_weakest(completed))
+        return of_clients_alone(judged) if self._configuration.inventory.has_only_clients else judged
+
+    def _judge_weakest(self, subject: Subject) -> Judged:
+        judged = self.judge(subject)
         for values in judged.subject.unbuilt.disagreements:
             choices = [self.judge(judged.subject.with_values([value])) for value in values]
             judged = min(choices, key=_weakness)

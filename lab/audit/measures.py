@@ -74,7 +74,7 @@ def _of_hazards(subject: Subject) -> Iterator[tuple[str, Measure]]:
     if (dead_letters := subject.claims.outlook.dead_letters) is not None:
         yield "dead letters", Measure("dead-letters-dropped", ([*DeadLetters].index(dead_letters),), dead_letters.value)
     least = {hazard.kind: hazard for hazard in sorted(deleting, key=lambda hazard: -hazard.amount)}
-    for kind in HazardKind:
+    for kind in (kind for kind in HazardKind if kind is not HazardKind.DUPLICATES):  # `_of_copies` measures these
         if (hazard := least.get(kind)) is None:
             yield kind.value, Measure(kind.value, (math.inf,), "no")
         else:

@@ -63,6 +63,12 @@ RULES: Final = (
         "ask again when it answers, or audit the file that it starts with",
     ),
     _rule(
+        Omitted.SOURCE,
+        "the source code of a client, without the extra `source` or in a language without rules",
+        "the defaults of its library are judged, and not its calls",
+        "test the application with `lab try`",
+    ),
+    _rule(
         Omitted.BROKER,
         "a broker that the lab does not know, such as Redpanda",
         "nothing is known about its messages",

@@ -75,7 +75,7 @@ def audit_markdown(audit: Audit, *, shows_all: bool = False) -> str:
     for title, is_omission in (("Findings", False), (NOT_JUDGED.capitalize(), True)):
         if table := findings_table([entry for entry in selection.entries if entry.is_omission is is_omission]):
             parts += [f"### {title}", table]
-    for group in audit.groups[:GROUPS_SHOWN]:
+    for group in () if audit.has_only_clients else audit.groups[:GROUPS_SHOWN]:
         forecasts = [forecast for forecast in group.judged.forecasts if shows_all or is_harmful(forecast)]
         rows = [
             (one.event, marked(one.loss_text), SERVICE_TEXT[one.service], marked(", ".join(one.conditions)))
@@ -170,6 +170,7 @@ def _summary(audit: Audit) -> str:
         parts.append(f"{NOT_JUDGED}: {textwrap.shorten(audit.omissions[-1].what, REASON_WIDTH, placeholder=' …')}")
     else:
         parts = [*(["a cache"] if cache_sign(audit) else []), *(parts or ["no error"])]
+        parts += [f"its clients have {warnings}"] if (warnings := _warnings_of_libraries(audit)) else []
         is_undecided = any(finding.is_undecided and not finding.is_accepted for finding in audit.findings)
         parts += ["not all was judged"] if is_undecided else []
     if not audit.decides:
@@ -177,9 +178,15 @@ def _summary(audit: Audit) -> str:
     return "; ".join(parts)
 
 
+def _warnings_of_libraries(audit: Audit) -> str:
+    """Return the ids of the warnings of a cluster that only its applications show, since it has no others."""
+    shown = selection_of(audit).entries if audit.has_only_clients else ()
+    return ", ".join(dict.fromkeys(one.ids for one in shown if one.level == "warning" and not one.is_omission))
+
+
 def _short_forecast(audit: Audit) -> Iterator[list[str]]:
     """Yield the harmful events of the worst group. A cache has no messages to forecast."""
-    if not audit.groups or cache_sign(audit):
+    if not audit.groups or cache_sign(audit) or audit.has_only_clients:
         return
     worst, *others = audit.groups
     count = many(sum(len(group.topics) for group in others), f"other {audit.noun}")
@@ -188,7 +195,7 @@ def _short_forecast(audit: Audit) -> Iterator[list[str]]:
 
 
 def _full_forecasts(audit: Audit) -> Iterator[list[str]]:
-    for group in audit.groups[:GROUPS_SHOWN]:
+    for group in () if audit.has_only_clients else audit.groups[:GROUPS_SHOWN]:
         settings = wrapped(", ".join(group.settings), "  ")
         yield [*wrapped(f"{_title(audit, group)}:"), *settings, *all_outcome_lines(group.judged.forecasts)]
     yield _lines_of(_further_groups(audit))

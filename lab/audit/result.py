@@ -11,6 +11,7 @@ from lab.events.subject import Subject
 from lab.findings.finding import Extent, Finding, Severity
 from lab.findings.forecast import Forecast
 from lab.findings.omission import Omission
+from lab.settings.declared import Scope
 from lab.settings.formats.text_files import places_text
 from lab.systems.reading.configuration import Configuration
 from lab.systems.reading.inventory import Client, Guess, TopicId
@@ -61,7 +62,10 @@ class Group:
         outlook = subject.claims.outlook
         further = (*outlook.consumers_rest_on, *(one.setting for one in outlook.hazards))
         given = [key for key in further if subject.given_value(key) is not None]
-        return [*dict.fromkeys(subject.shown(key) for key in (*outlook.rests_on, *given) if subject.values.get(key))]
+        keys = [key for key in (*outlook.rests_on, *given) if subject.values.get(key)]
+        if subject.configuration.inventory.has_only_clients:  # the values of its servers are made up
+            keys = [key for key in keys if subject.values.declared.scope_of(key) is Scope.CLIENT]
+        return [*dict.fromkeys(map(subject.shown, keys))]
 
     def to_json(self) -> dict[str, Any]:
         """Return the group as plain JSON values."""
@@ -115,6 +119,11 @@ class Audit:
         """The settings that no file gives and on which a forecast rests, each as KEY=VALUE."""
         forecasts = (forecast for group in self.groups for forecast in group.judged.forecasts)
         return [*dict.fromkeys(value for forecast in forecasts for value in forecast.conditions)]
+
+    @property
+    def has_only_clients(self) -> bool:
+        """Whether no file describes the cluster itself."""
+        return self.configuration is not None and self.configuration.inventory.has_only_clients
 
     @property
     def guesses(self) -> Mapping[Guess, str]:

@@ -49,7 +49,7 @@ def audits_of(source: Path | None, choices: Choices) -> Audits:
     """Return the audit of each cluster of a source. Raises PlanError if nothing can be said about any of them."""
     clusters = clusters_of(choices.named(source), choices.zones)
     audits = []
-    for cluster in sorted(clusters, key=_may_be_cache):  # the first of equally bad ones is shown
+    for cluster in sorted(clusters, key=_rank_on_screen):  # the first of equally bad ones is shown
         picking = replace(choices, system=cluster.choice.system, cluster=cluster.choice.cluster)
         picking = picking if cluster.decides else replace(picking, version=None)
         arguments = [*([str(source)] if source else []), *picking.arguments()]
@@ -62,9 +62,11 @@ def audits_of(source: Path | None, choices: Choices) -> Audits:
     return Audits(tuple(sorted(audits, key=is_plain_cache)))
 
 
-def _may_be_cache(cluster: SourceCluster) -> bool:
+def _rank_on_screen(cluster: SourceCluster) -> tuple[bool, bool, int]:
+    """Of those that decide, a cache comes last, and the cluster with the most applications first."""
     reader = readers().get(cluster.system)
-    return reader is not None and reader.signs.may_be_cache
+    libraries = cluster.inventory.libraries if cluster.inventory else ()
+    return not cluster.decides, reader is not None and reader.signs.may_be_cache, -len(libraries)
 
 
 def audits_of_unwrapped(system: str, unwrapped: Unwrapped, source: Path | None, choices: Choices) -> Audits:

@@ -106,6 +106,7 @@ class Fix:
     value: str
     places: tuple[Location, ...] = ()
     typed: str = ""  # in the syntax of the user's files, if that differs
+    is_in_code: bool = False  # the application's source code must change, so no patch makes it
 
     def __str__(self) -> str:
         return self.typed or f"{self.setting}={self.value}"
@@ -131,6 +132,7 @@ class Finding:
     _: KW_ONLY
     rule: str = ""  # the id of its rule, with which `kind` begins
     replaces: str = ""  # the id of the common rule that it stands in for
+    setting: str = ""  # the key of the one at which it stands
     role: str = BROKER  # of the nodes that have it
     counted: Counted = Counted.IF_NEW
     basis: Basis = Basis.STATED

@@ -53,9 +53,11 @@ def limits_of_absence(claims: Claims) -> list[Hazard]:
 
 def amount_text(hazard: Hazard) -> str:
     """Return the size of a limit with its unit."""
-    if hazard.kind in TIMED:
+    if hazard.kind is HazardKind.HANDLING_TIME and hazard.amount < 1:
+        return f"{1000 * hazard.amount:.3g} ms"
+    if hazard.kind in (*TIMED, HazardKind.HANDLING_TIME):
         return duration_text(hazard.amount)
-    if hazard.kind in (HazardKind.LENGTH_LIMIT, HazardKind.DELIVERY_LIMIT):
+    if hazard.kind in (HazardKind.LENGTH_LIMIT, HazardKind.DELIVERY_LIMIT, HazardKind.FAILED_MESSAGE_DROPPED):
         return many(int(hazard.amount), "message" if hazard.kind is HazardKind.LENGTH_LIMIT else "attempt")
     if hazard.kind is HazardKind.DISK_CLEANUP:
         return f"{hazard.amount:g}%"

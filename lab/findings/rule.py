@@ -34,6 +34,7 @@ class Match:
     suffix: str = ""  # completes the id of a rule that has one finding for each of several things
     subject: str = ""  # the group or broker that has the problem; equal matches of several are merged
     extent: Extent = field(default_factory=Extent)
+    setting: str = ""
     role: str = BROKER  # of the nodes that have the problem
     fixes: tuple[Fix, ...] = ()
     event: str = ""
@@ -97,6 +98,7 @@ class Rule(Generic[T]):
             match.subject,
             rule=self.id,
             replaces=self.replaces,
+            setting=match.setting,
             role=match.role,
             counted=self.counted,
             basis=match.basis,

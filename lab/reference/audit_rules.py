@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from lab.audit.catalogue import catalogue
 from lab.findings.rule import Rule
+from lab.reference import client_libraries
 from lab.reference.table import Table, code
 from lab.systems.registry import product_named, readers
 
@@ -12,7 +13,8 @@ _HEAD: Final = ("id", "finds", "severity", "in place of")
 
 
 def tables() -> Iterator[Table]:
-    """Yield one table for each part of the catalogue. Only one whose rules replace others has the last column."""
+    """Yield one table for each part of the catalogue. Only one whose rules replace others has the last column.
+    Those of the client libraries follow."""
     milder_for = {
         rule: reader.signs.title for system, reader in readers().items() for rule in product_named(system).warning_rules
     }
@@ -20,6 +22,7 @@ def tables() -> Iterator[Table]:
         head = _HEAD if any(rule.replaces for rule in rules) else _HEAD[:-1]
         rows = [(code(rule.id), rule.finds, _severity(rule, milder_for), code(rule.replaces)) for rule in rules]
         yield Table(title, head, [row[: len(head)] for row in rows])
+    yield from client_libraries.tables()
 
 
 def _severity(rule: Rule[Any], milder_for: Mapping[str, str]) -> str:

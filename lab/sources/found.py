@@ -22,6 +22,7 @@ class Found:
     names: Sequence[str]
     beside: Sequence[TextFile] = ()
     scripted: Sequence[TextFile] = ()  # the topics that plain commands create, as native files
+    is_of_applications: bool = False  # only the libraries of applications show that it exists
 
     @property
     def all_names(self) -> set[str]:

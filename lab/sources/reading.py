@@ -97,10 +97,13 @@ def clusters_of(named: Named, zones: str | None) -> list[SourceCluster]:
         configuration = with_zones(replace(_without_users_files(named, plan), named=named), zones)
         system = configuration.tables["cluster"]["system"]
         return [SourceCluster(wanted, configuration.name, system, configuration, None, configuration.inventory)]
+    described = [pair for pair in users if not pair[0].found.is_of_applications]
+    if described and (named.settings or named.mode or named.replicas or named.version or named.topic or zones):
+        users = described  # the options are meant for these
     has_decider = any(cluster.is_sole_decider for cluster, _ in users)
     clusters = []
     for cluster, choice in users:
-        decides = cluster.is_sole_decider or not has_decider
+        decides = cluster.is_sole_decider or not (has_decider or (described and cluster.found.is_of_applications))
         version = named.version if decides else None  # it is that of the system which decides
         picked = replace(named, system=choice.system, cluster=choice.cluster, version=version)
         clusters.append(replace(_source_cluster(cluster, picked, zones), decides=decides))

@@ -15,7 +15,10 @@ from lab.plans.planfile import stands_for_default_plan
 from lab.settings.deployment import Deployment, NodeSet
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import Place, TextFile, places_text, text_file
-from lab.sources.choice import ALL, Choice, NoSingleCluster, audited_clusters, chosen_cluster
+from lab.sources.applications.clients import add_library_clients
+from lab.sources.applications.finder import Applications, SystemUses
+from lab.sources.applications.stand_in import choices_with_applications, note_stand_in, stand_in_files
+from lab.sources.choice import ALL, Choice, NoSingleCluster, chosen_cluster
 from lab.sources.clusters import survey_of
 from lab.sources.found import Found, Survey
 from lab.sources.listing import Listing, is_compose, is_stream, listing_of, mounting_files
@@ -61,8 +64,10 @@ class UsersCluster:
     builds: bool
     wrong_spaces: dict[str, list[int]]  # the lines with a no-break space beside the key, by file
     omissions: SourceOmissions
+    applications: Applications | None = None  # of its source
     inventory: Inventory | None = None  # of the last reading, even if its checks have failed
     guesses: Mapping[Guess, str] = field(default_factory=dict)  # as in `Named`
+    may_have_only_clients: bool = False  # an audit then judges them with assumed servers
 
     def configuration(self, options: RunOptions, topic: str | None) -> Configuration:
         """Return the cluster without the options laid over it. Raises PlanError with all mistakes."""
@@ -114,6 +119,7 @@ class UsersCluster:
         reader, files = readers()[system], [*dict.fromkeys((*unwrapped.servers, *unwrapped.topics, *self.found.beside))]
         if topic or not self.builds or unwrapped.form is not Form.NATIVE:  # native files name the topic to assess
             files += self.found.scripted
+        files += (stand_ins := stand_in_files(self.found, options) if self.may_have_only_clients else [])
         reading = Reading(
             self.listing.source,
             sorted(files, key=lambda file: file.path.parts) if unwrapped.form is Form.NATIVE else files,
@@ -147,10 +153,15 @@ class UsersCluster:
             reading.enter_mode(options.mode)
         if version := reading.deployment.version:
             reading.take_version(version, reader.signs.releases)
-        reader.read(reading)
+        self._read_with_applications(reading)
         if not (options.version or reading.deployment.version):
             reading.guess(Guess.VERSION, reading.version)
-        reading.inventory.omissions += self.omissions.of_cluster(self.found, self._names_read(reading))
+        omissions = self.omissions.of_cluster(self.found, self._names_read(reading))
+        reading.inventory.omissions += [
+            one for one in omissions if (one.place.name, one.place.line) not in reading.inventory.read_lines
+        ]
+        if stand_ins:
+            note_stand_in(reading, self.found, Place(self.listing.title, self.listing.source))
         self.inventory = reading.inventory
         if options.mode and options.mode != reading.mode:
             reading.refuse("--mode", f"the files are those of mode {reading.mode}, and cannot run in another one")
@@ -169,6 +180,17 @@ class UsersCluster:
         reading.conditions += gaps
         self._refuse(reading.mistakes, " ".join(gaps))
         return reading
+
+    def _read_with_applications(self, reading: Reading) -> None:
+        """Let the system's reader read the files, and add what the applications' libraries and code show."""
+        found = SystemUses()
+        if self.applications is not None:
+            found = self.applications.of_cluster(self.found, self.omissions.survey.clusters)
+        reading.inventory.libraries = found.uses
+        readers()[self.found.system].read(reading)
+        add_library_clients(reading)
+        if not self.builds:
+            reading.inventory.omissions += (omission for own in found.omissions.values() for omission in own)
 
     def _open_gaps(self, reading: Reading) -> list[Gap]:
         """Return what a dump lacks, and neither the files beside it nor the options tell."""
@@ -239,18 +261,25 @@ def users_cluster(
     omissions = SourceOmissions(listing, survey, wanted.system)
     if found is None and not (builds and any(map(is_compose, listing.files))):  # its containers may still run
         refuse_unknown_brokers(omissions.unknown_brokers)
-    return None if found is None else UsersCluster(listing, found, builds, wrong_spaces, omissions)
+    applications = Applications(listing, parses=not builds and edited is None)
+    return None if found is None else UsersCluster(listing, found, builds, wrong_spaces, omissions, applications)
 
 
 def users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster, Choice]]:
     """Return all clusters that an audit reads, each with the choice that picks it. Raises PlanError."""
     listing, survey, wrong_spaces = _surveyed(source, wanted, {})
-    choices = audited_clusters(survey, source, wanted)
+    applications = Applications(listing, parses=True)
+    choices, of_applications = choices_with_applications(applications, listing, survey, wanted)
     refuse_unloaded(listing, survey, [*choices])
     omissions = SourceOmissions(listing, survey, wanted.system)
     if not choices:
         refuse_unknown_brokers(omissions.unknown_brokers)
-    return [(UsersCluster(listing, found, False, wrong_spaces, omissions), choice) for found, choice in choices.items()]
+    further = SourceOmissions(listing, replace(survey, clusters=[*survey.clusters, *of_applications]), wanted.system)
+    cluster = partial(UsersCluster, listing, builds=False, wrong_spaces=wrong_spaces, applications=applications)
+    return [
+        (cluster(found, omissions=omissions if found in choices else further, may_have_only_clients=True), choice)
+        for found, choice in (choices | of_applications).items()
+    ]
 
 
 def _surveyed(

@@ -59,6 +59,7 @@ def compared_omissions(audit: Audit) -> list[Omission]:
     the cluster. Those of single topics are compared with their topics."""
     omissions = audit.cluster_omissions if _has_measures(audit) else audit.omissions
     counting = [omission for omission in omissions if omission.weight is not Weight.DEVELOPMENT]
+    counting = [omission for omission in counting if omission.kind is not Omitted.SOURCE]
     counting += _start_scripts(audit)
     if all(omission.digest for omission in counting):
         return counting

@@ -80,7 +80,7 @@ def verdict(audit: Audit, selection: Selection) -> str:
         return f"{text}. --accept ID excuses a finding."
     if audit.exit_code is ExitCode.UNKNOWN:
         return f"{text}. What was not judged may lose messages; --accept ID excuses it."
-    if levels["warning"] or may_fail_at_one_point(audit.findings):
+    if levels["warning"] or audit.has_only_clients or may_fail_at_one_point(audit.findings):
         return f"{text}."
     return f"{text}: no single point of failure was found in what was judged."
 

@@ -56,11 +56,12 @@ KAFKA_CLIENTS: Final = Library(
     source="kafka-clients, ProducerConfig.java and ConsumerConfig.java",
     by_boot={(): (2,), (2, 6): (3, 0, 1), (2, 7): (3, 1, 1)},
     load_client=JAVA,
+    version_property="kafka.version",
     follows_server=True,
 )
 
 _RECOVERS: Final = (
-    r"DeadLetterPublishingRecoverer|@RetryableTopic|RetryTopicConfiguration|(?:Common|Default)ErrorHandler"
+    r"DeadLetterPublishingRecoverer|@RetryableTopic|RetryTopicConfiguration|CommonErrorHandler|DefaultErrorHandler"
 )
 
 SPRING_KAFKA: Final = Library(
@@ -103,8 +104,9 @@ CLOUD_STREAM: Final = Library(
     ),
     source="Spring Cloud Stream, KafkaBinderConfigurationProperties.java and KafkaMessageChannelBinder.java",
     usual_version=(4,),
-    by_boot={(): (3,), (3,): (4,), (4,): (5,), (4, 1): (5, 0, 2)},
+    by_boot={(): (3,), (2, 6): (3, 2), (3,): (4,), (4,): (5,), (4, 1): (5, 0, 2)},
     base=KAFKA_CLIENTS,
+    base_versions={(): (2,), (3, 2): (3, 0, 1)},
     load_client=JAVA,
 )
 
@@ -160,7 +162,7 @@ KAFKA_GO: Final = Library(
             _EARLY_STORE,
             "true",
             "FetchMessage, and CommitMessages after the handling",
-            signs={r"\.FetchMessage\(": "false"},
+            signs={r"\.FetchMessage\b": "false"},
             meaning="ReadMessage commits before it returns",
         ),
     ),
@@ -226,7 +228,7 @@ KAFKA_PYTHON: Final = Library(
     produces=r"\bKafkaProducer\(",
     consumes=r"\bKafkaConsumer\(",
     options=(
-        _acks(Since({(): "1", (3,): "all"}), 'KafkaProducer(acks="all")', f"{_ALL}|{_IDEMPOTENT}"),
+        _acks(Since({(): "1", (3,): "all"}), 'KafkaProducer(acks="all")', f"{_ALL}|enable_idempotence{_IS}true"),
         _idempotence(Since({(): "false", (3,): None}), "KafkaProducer(enable_idempotence=True), from 2.2 on"),
         _retries(Since({(): "0", (2, 2): _UNLIMITED}), r"\bretries\s*=\s*0\b"),
         _start("latest", 'KafkaConsumer(auto_offset_reset="earliest")'),

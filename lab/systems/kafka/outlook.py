@@ -12,6 +12,7 @@ from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Promise, Settings
 from lab.systems.files.outlook import SCALED_S, WRITEBACK_S, hazards_of
+from lab.systems.kafka.client_hazards import client_hazards
 from lab.systems.kafka.log_limits import retention_of
 from lab.systems.kafka.promise import promise_of
 from lab.systems.kafka.settings import (
@@ -121,5 +122,6 @@ def _hazards(values: Resolved, promise: Promise) -> Iterator[Hazard]:
         yield Hazard(HazardKind.NO_ACKNOWLEDGEMENT, "acks", Remedy(values.lacking({"acks": "all"})))
     if values.has("forceSync", "no"):
         yield Hazard(HazardKind.UNSYNCED_METADATA, "forceSync", Remedy(values.lacking({"forceSync": "yes"})))
+    yield from client_hazards(values)
     minutes = int(values.get(OFFSETS_RETENTION, "10080"))
     yield Hazard(HazardKind.PROGRESS_EXPIRES, OFFSETS_RETENTION, amount=60 * minutes)

@@ -27,28 +27,47 @@ _IGNORED: Final = "the future of a send is discarded"
 def _java_acks(value: str) -> SourceRule:
     key, text = argument(1, r'ACKS_CONFIG$|^"acks"$'), argument(2, f'^"{value}"$')
     query = java_call("^(put|setProperty)$", key, text)
-    return SourceRule(f"java-acks-{value}", Side.PRODUCER, "acks", value, {JAVA: query}, fix='ACKS_CONFIG, "all"')
+    return SourceRule(
+        f"java-acks-{value}",
+        Side.PRODUCER,
+        "acks",
+        value,
+        {JAVA: query},
+        cue='ACKS_CONFIG|"acks"',
+        fix='ACKS_CONFIG, "all"',
+    )
 
 
 def _sarama_acks(name: str, value: str, constant: str) -> SourceRule:
     sides = [part("left", r"\.RequiredAcks$"), part("right", rf"^(\w+\.{constant}|{value})$")]
     query = {"kind": "assignment_statement", "all": sides}
-    return SourceRule(name, Side.PRODUCER, "acks", value, {GO: query}, unless=r"\bWaitForAll\b")
+    return SourceRule(name, Side.PRODUCER, "acks", value, {GO: query}, cue="RequiredAcks", unless=r"\bWaitForAll\b")
 
 
 def _kafkajs_acks(value: str) -> SourceRule:
     query = call(r"\.send(Batch)?$", containing(node("pair", rf"^acks\s*:\s*{value}$")))
-    return SourceRule(f"kafkajs-acks-{value}", Side.PRODUCER, "acks", value, in_scripts(query))
+    return SourceRule(f"kafkajs-acks-{value}", Side.PRODUCER, "acks", value, in_scripts(query), cue=r"\backs\b")
 
 
 def _python_acks(value: str) -> SourceRule:
     query = python_call(r"\bKafkaProducer$", keyword(rf"^acks\s*=\s*{value}$"))
-    return SourceRule(f"kafka-python-acks-{value}", Side.PRODUCER, "acks", value, {PYTHON: query})
+    return SourceRule(f"kafka-python-acks-{value}", Side.PRODUCER, "acks", value, {PYTHON: query}, cue=r"\backs\b")
 
 
-def _ignored_send(name: str, query: Query, fix: str, unless: str) -> SourceRule:
+def _ignored_send(name: str, query: Query, receiver: str, fix: str, unless: str) -> SourceRule:
     queries = {JAVA: query}
-    return SourceRule(name, Side.PRODUCER, CHECKS_RESULT, "false", queries, fix=fix, unless=unless, meaning=_IGNORED)
+    return SourceRule(
+        name,
+        Side.PRODUCER,
+        CHECKS_RESULT,
+        "false",
+        queries,
+        cue=r"\.send(?:Default)?\(",
+        receiver=receiver,
+        fix=fix,
+        unless=unless,
+        meaning=_IGNORED,
+    )
 
 
 JAVA_ACKS_0, JAVA_ACKS_1 = map(_java_acks, "01")
@@ -59,22 +78,18 @@ SARAMA_WAIT_FOR_LOCAL: Final = _sarama_acks("sarama-wait-for-local", "1", "WaitF
 
 JAVA_SEND_IGNORED: Final = _ignored_send(
     "java-send-ignored",
-    java_call(
-        "^send$",
-        part("object", r"(?i)producer$"),
-        argument(1, r"^new\s+ProducerRecord\b|^\w*[rR]ecord$"),
-        {"not": argument(2, ".")},
-        DISCARDED,
-    ),
+    java_call("^send$", {"not": argument(2, ".")}, DISCARDED),
+    "KafkaProducer|Producer(?=<)",
     "send(record).get(), or a callback that handles a failure",
     r"\bcommitTransaction\(",
 )
 
 SPRING_SEND_IGNORED: Final = _ignored_send(
     "spring-kafka-send-ignored",
-    java_call("^send(Default)?$", part("object", r"(?i)kafka\w*(template|operations)$|^(this\.)?template$"), DISCARDED),
+    java_call("^send(Default)?$", DISCARDED),
+    "KafkaTemplate|KafkaOperations",
     "send(…).get(), or whenComplete with code that handles a failure",
-    r"ProducerListener|executeInTransaction|KafkaTransactionManager|(?i:transaction-?id-?prefix)",
+    r"ProducerListener|executeInTransaction|KafkaTransactionManager|TransactionIdPrefix",
 )
 
 KAFKA_GO_NO_ACKS: Final = SourceRule(
@@ -92,6 +107,7 @@ KAFKA_GO_NO_ACKS: Final = SourceRule(
             ],
         }
     },
+    cue=r"kafka\.Writer\{",
     unless=r"\.RequiredAcks\s*=",
     shows_default=True,
 )
@@ -102,7 +118,8 @@ KAFKA_GO_READ_MESSAGE: Final = SourceRule(
     _EARLY_STORE,
     "true",
     {GO: call(r"\.ReadMessage$", argument(1, "(?i)ctx|context"))},
-    unless=r"\.FetchMessage\(",
+    cue="ReadMessage",
+    unless=r"\.FetchMessage\b",
     meaning="ReadMessage commits before it returns",
 )
 
@@ -112,5 +129,6 @@ FRANZ_GREEDY_COMMIT: Final = SourceRule(
     _EARLY_STORE,
     "true",
     {GO: call(r"^kgo\.GreedyAutoCommit$")},
+    cue="GreedyAutoCommit",
     meaning="GreedyAutoCommit commits what was polled",
 )

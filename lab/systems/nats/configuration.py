@@ -35,10 +35,10 @@ from lab.systems.reading.file_reading import (
     Reading,
     Rules,
     candidates,
-    included_file,
     may_be_json,
     without,
 )
+from lab.systems.reading.includes import included_file
 from lab.systems.reading.inventory import Description, Guess, RefusedLine, TopicId, node_values, signature
 from lab.systems.reading.refused_lines import note_refused
 from lab.systems.reading.too_few_nodes import judge_with_fewer_replicas

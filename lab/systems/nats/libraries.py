@@ -28,6 +28,7 @@ CORE_PUBLISH: Final = SourceRule(
             "all": [part("function", r"(?i)(^|\.)(nc|(nats)?conn(ection)?)\.Publish(Msg)?$")],
         }
     },
+    cue=r"\.Publish",
     unless=_THROUGH_JETSTREAM,
     meaning=_CORE,
 )
@@ -37,6 +38,7 @@ NO_ACKNOWLEDGEMENT: Final = SourceRule(
     "client.ack_policy",
     "none",
     _option_or_field("AckNone", "AckNonePolicy"),
+    cue="AckNone",
     fix="AckExplicitPolicy, and Ack after the handling",
 )
 DELIVERS_NEW: Final = SourceRule(
@@ -45,6 +47,7 @@ DELIVERS_NEW: Final = SourceRule(
     "client.deliver_policy",
     "new",
     _option_or_field("DeliverNew", "DeliverNewPolicy"),
+    cue="DeliverNew",
     fix="DeliverAllPolicy",
 )
 

@@ -11,10 +11,12 @@ from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Promise
 from lab.systems.files.outlook import SCALED_S, WRITEBACK_S, hazards_of
+from lab.systems.nats.libraries import AWAITS_ACK
 from lab.systems.nats.promise import promise_of
 from lab.systems.nats.settings import CONSUMER_COUNT, FILTER_GAP
 from lab.systems.nats.units import SECOND, api_value, duration_text, nanoseconds
 
+SHORT_ACK_WAIT_S: Final = 5
 SOURCES: Final = {
     "replication": "nats.docs, JetStream Clustering",
     "quorum": "nats.docs, JetStream Clustering",
@@ -34,7 +36,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
     return promise, Outlook(
         unsynced=None if promise.synced else Bound(_sync_interval_s(values), "sync_interval"),
         quorums=tuple(_quorums(values, promise.replicas or nodes, nodes)),
-        hazards=(*_of_stream(values, promise), *_of_consumer(values)),
+        hazards=(*_of_stream(values, promise), *_of_consumer(values), *_of_clients(values, promise)),
         capacity=Capacity(_least(values, "max_msgs", "max_msgs_per_subject"), _least(values, "max_bytes")),
         acknowledges_at_delivery=values.has("client.ack_policy", "none"),
         rests_on=("topic.num_replicas", "topic.storage", "sync_interval"),
@@ -101,3 +103,13 @@ def _of_consumer(values: Resolved) -> Iterator[Hazard]:
         yield Hazard(HazardKind.DELIVERY_LIMIT, key, Remedy({key: "-1"}), deliveries)
     if values.has(key := "client.mem_storage", "true"):
         yield Hazard(HazardKind.PROGRESS_IN_MEMORY, key, Remedy({key: "false"}))
+
+
+def _of_clients(values: Resolved, promise: Promise) -> Iterator[Hazard]:
+    if values.has(AWAITS_ACK, "false"):
+        yield Hazard(HazardKind.NO_ACKNOWLEDGEMENT, AWAITS_ACK, Remedy({AWAITS_ACK: "true"}))
+    if promise.resends:
+        yield Hazard(HazardKind.DUPLICATES, "client.message_ids", Remedy({"client.message_ids": "true"}))
+    seconds = nanoseconds(values["client.ack_wait"]) / SECOND
+    if seconds <= SHORT_ACK_WAIT_S and not values.has("client.ack_policy", "none"):
+        yield Hazard(HazardKind.HANDLING_TIME, "client.ack_wait", Remedy({"client.ack_wait": "30s"}), seconds)

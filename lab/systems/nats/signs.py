@@ -45,5 +45,6 @@ SIGNS: Final = Signs(
     hints=("sync_interval", "store_dir"),
     archive=r"nats(?:-server-v|:)(2\.\d+(?:\.\d+)?)",
     copies=r"topic\.num_replicas",
+    sound_servers={"nats.conf": "jetstream { sync_interval: always }"},
     releases=("2.9.25", "2.10.27", "2.11.17", "2.12.1", "2.14.11", "2.15.4"),
 )

@@ -32,6 +32,7 @@ from lab.systems.reading.file_reading import (
     candidates,
 )
 from lab.systems.reading.inventory import NodeValue, node_values
+from lab.systems.reading.libraries import Side
 from lab.systems.reading.refused_lines import without_refused
 from lab.systems.servers import server_folder
 
@@ -119,7 +120,8 @@ def _read(reading: Reading) -> None:
     _note_nodes(reading, nodes)
     read_clients(reading, files)
     apply_queue(reading, definitions, nodes)
-    if not reading.settings.is_given("client.confirms"):
+    has_producer = any(Side.PRODUCER in use.sides for use in reading.inventory.libraries) and not reading.builds
+    if not reading.settings.is_given("client.confirms") and not has_producer:
         reading.assumed.append("Most libraries use no confirms unless told to: --set client.confirms=false tries that.")
         reading.conditions.append(
             "This holds only if your producers wait for publisher confirms, which your files do not show."

@@ -6,10 +6,7 @@ from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.rabbitmq import source_rules as rules
 from lab.systems.rabbitmq.source_rules import AUTO_ACK, CONFIRMS
 from lab.systems.reading import celery_brokers as celery
-from lab.systems.reading.libraries import Library, Option, Side
-
-DEAD_LETTERS: Final = r"(?i)dead[-_]?letter[-_]?exchange|MessageRecoverer"
-"""Source code with which a rejected message may be kept."""
+from lab.systems.reading.libraries import ATTEMPTS, Library, Option, Side
 
 
 def _no_confirms(fix: str, sign: str) -> Option:
@@ -50,11 +47,15 @@ SPRING_AMQP: Final = Library(
     produces=r"\b(?:Rabbit|Amqp)(?:Messaging)?Template\b",
     consumes=r"@RabbitListener\b|MessageListenerContainer\b",
     options=(
-        _no_confirms(
+        Option(
+            Side.PRODUCER,
+            CONFIRMS,
+            "false",
             "spring.rabbitmq.publisher-confirm-type=correlated",
-            r"setPublisherConfirm(?:s|Type)\(|setChannelTransacted\(true",
+            signs={r"setPublisherConfirm(?:s\(true|Type\((?![\w.]*NONE))|setChannelTransacted\(true": "true"},
         ),
-        _acknowledges_late("AcknowledgeMode.AUTO, which acknowledges after the listener"),
+        _acknowledges_late("acknowledge-mode=auto, which acknowledges after the listener"),
+        Option(Side.CONSUMER, ATTEMPTS, None, signs={r"(?i)dead[-_]?letter[-_]?exchange|MessageRecoverer": None}),
     ),
     rules=(rules.SPRING_NO_ACKNOWLEDGEMENT,),
     source="Spring Boot, RabbitProperties.java",

@@ -23,10 +23,14 @@ from lab.systems.rabbitmq.settings import (
     PARTITION_HANDLING,
     UNROUTED,
 )
+from lab.systems.reading.client_hazards import library_hazards, whole_number
 
 DISK_LIMIT: Final = "disk_free_limit.absolute"
 ENOUGH_FREE_BYTES: Final = 10**9
 SCALED_EXPIRY_S: Final = 20  # a new queue must last until its first consumer has connected
+USUAL_TIMEOUT_MS: Final = 1_800_000
+SHORT_TIMEOUT_S: Final = 60
+LEAST_HANDLING_S: Final = 0.25  # for one of the prefetched messages
 STREAM_SIZE: Final = "topic.x-initial-cluster-size"
 AGE_UNITS_S: Final = {"s": 1, "m": 60, "h": 3600, "D": 86400, "M": 30 * 86400, "Y": 365 * 86400}
 OF_MIRRORS: Final = "RabbitMQ 3.13, Classic Queue Mirroring; Clustering and Network Partitions"
@@ -54,7 +58,12 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
     outlook = Outlook(
         unsynced=None if promise.synced else Bound(WRITEBACK_S, QUEUE_TYPE),
         quorums=(Quorum(Purpose.SENDS, "replica", replicas, majority(replicas), size, more),),
-        hazards=(*_limits(values, promise), *_of_queue_and_clients(values), *_of_nodes(values, nodes)),
+        hazards=(
+            *_limits(values, promise),
+            *_of_queue_and_clients(values),
+            *_of_handling(values),
+            *_of_nodes(values, nodes),
+        ),
         disk_reserve=_disk_reserve(values),
         capacity=Capacity(_amount(values, "topic.x-max-length"), _amount(values, "topic.x-max-length-bytes")),
         dead_letters=_dead_letters(values) if promise.consuming_removes else None,
@@ -148,6 +157,22 @@ def _of_queue_and_clients(values: Resolved) -> Iterator[Hazard]:
     for kind, key, value, safe in unsafe:
         if values.has(key, value):
             yield Hazard(kind, key, Remedy({key: safe}))
+
+
+def _of_handling(values: Resolved) -> Iterator[Hazard]:
+    """The timeout of a delivery also runs while it waits behind the other prefetched ones."""
+    yield from library_hazards(values, keeps_failed=_dead_letters(values) not in (None, DeadLetters.DROPPED))
+    timeout_ms = whole_number(values, "consumer_timeout", USUAL_TIMEOUT_MS)
+    prefetched = whole_number(values, "client.prefetch_count") if values.is_given("client.prefetch_count") else 1
+    seconds = timeout_ms / 1000 / (prefetched or 1)
+    if values.has("client.auto_ack", "true"):
+        return
+    if timeout_ms <= 1000 * SHORT_TIMEOUT_S:
+        key = values.key_to_change("consumer_timeout")
+        yield Hazard(HazardKind.HANDLING_TIME, key, amount=seconds)
+    elif seconds < LEAST_HANDLING_S:
+        fewer = Remedy({"client.prefetch_count": str(timeout_ms // 1000)})
+        yield Hazard(HazardKind.HANDLING_TIME, "client.prefetch_count", fewer, seconds)
 
 
 def _of_nodes(values: Resolved, nodes: int) -> Iterator[Hazard]:

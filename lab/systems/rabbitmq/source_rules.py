@@ -27,29 +27,43 @@ _NO_REPLY_QUEUE: Final[Query] = {"not": {"regex": r"amq\.rabbitmq\.reply-to"}}
 """RabbitMQ's direct replies work only with automatic acknowledgement."""
 
 
-def _auto_ack(name: str, queries: Mapping[str, Query]) -> SourceRule:
+def _auto_ack(name: str, cue: str, queries: Mapping[str, Query]) -> SourceRule:
     queries = {language: {"all": [query, _NO_REPLY_QUEUE]} for language, query in queries.items()}
-    return SourceRule(name, Side.CONSUMER, AUTO_ACK, "true", queries)
+    return SourceRule(name, Side.CONSUMER, AUTO_ACK, "true", queries, cue=cue)
 
 
 def _no_confirms(name: str, queries: Mapping[str, Query], unless: str) -> SourceRule:
-    return SourceRule(name, Side.PRODUCER, CONFIRMS, "false", queries, unless=unless, shows_default=True)
+    return SourceRule(
+        name,
+        Side.PRODUCER,
+        CONFIRMS,
+        "false",
+        queries,
+        cue=r"\.Publish|basic_publish",
+        unless=unless,
+        shows_default=True,
+    )
 
 
 GO_AUTO_ACK: Final = _auto_ack(
     "amqp-go-auto-ack",
+    r"\.Consume",
     {GO: {"any": [call(r"\.Consume$", argument(3, "^true$")), call(r"\.ConsumeWithContext$", argument(4, "^true$"))]}},
 )
 PYTHON_AUTO_ACK: Final = _auto_ack(
     "python-auto-ack",
+    "auto_ack|no_ack",
     {PYTHON: python_call(r"\.((basic_)?(consume|get)|iterator)$", keyword(r"^(auto|no)_ack\s*=\s*True$"))},
 )
 AMQPLIB_AUTO_ACK: Final = _auto_ack(
-    "amqplib-auto-ack", in_scripts(call(r"\.(consume|get)$", containing(node("pair", r"^noAck\s*:\s*true$"))))
+    "amqplib-auto-ack", "noAck", in_scripts(call(r"\.(consume|get)$", containing(node("pair", r"^noAck\s*:\s*true$"))))
 )
-JAVA_AUTO_ACK: Final = _auto_ack("java-auto-ack", {JAVA: java_call("^basic(Consume|Get)$", argument(2, "^true$"))})
+JAVA_AUTO_ACK: Final = _auto_ack(
+    "java-auto-ack", "basic(?:Consume|Get)", {JAVA: java_call("^basic(Consume|Get)$", argument(2, "^true$"))}
+)
 SPRING_NO_ACKNOWLEDGEMENT: Final = _auto_ack(
     "spring-amqp-no-acknowledgement",
+    "NONE",
     {
         JAVA: {
             "any": [

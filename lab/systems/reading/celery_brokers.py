@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Final
 
 CELERY_CUES: Final = ("from celery", "import celery")
-CELERY_PRODUCES: Final = r"\.(?:delay|apply_async|send_task)\("
+CELERY_PRODUCES: Final = r"\bCelery\(|\.(?:delay|apply_async|send_task)\("
 CELERY_CONSUMES: Final = r"\bCelery\(|@(?:\w+\.task|shared_task)\b"
 ACKS_LATE: Final = r"(?i)acks_late\W{1,6}True"
 TO_ACK_LATE: Final = "task_acks_late=True"

@@ -31,7 +31,7 @@ from lab.settings.deployment import Deployment, Fact
 from lab.settings.formats.containers import Container
 from lab.settings.formats.entries import Entry as Entry
 from lab.settings.formats.entries import Part as Part
-from lab.settings.formats.text_files import TextFile, places_text, text_file
+from lab.settings.formats.text_files import TextFile, places_text
 from lab.settings.resolved import Context, Resolved
 from lab.systems.interface.modes import Mode, mode_named, name_in_force
 from lab.systems.interface.versions import release_for, version_numbers
@@ -98,6 +98,7 @@ class Reader(NamedTuple):
     signs: Signs = Signs()
     is_server: Callable[[TextFile], bool] = lambda file: True
     """Returns whether a recognized file is that of a server, and not of a topic or a client."""
+    is_client: Callable[[TextFile], bool] = lambda file: False
 
 
 class Reading:
@@ -567,23 +568,6 @@ def candidates(files: Sequence[TextFile]) -> list[TextFile]:
 def may_be_configuration(file: TextFile) -> bool:
     """Return whether the name of a file is not that of a document, a program, a script or a template."""
     return _NO_CONFIGURATION.search(file.path.name or file.name) is None
-
-
-def included_file(reading: Reading, including: TextFile, target: str) -> TextFile | None:
-    """Return the file that another includes. An absolute path is one of the user's server, so it is looked for among
-    the files by its end; a relative one is also read from beside a file that was named alone."""
-    if not target.startswith("/"):
-        path = including.path.parent / target
-        known = (file for file in reading.files if file.path.resolve() == path.resolve())
-        if found := next(known, None) or (path.is_file() and text_file(path, target.removeprefix("./"))):
-            return found
-    steps = Path(target).parts
-    for length in range(len(steps), 0, -1):
-        same = [file for file in reading.files if file.path.parts[-length:] == steps[-length:] and file != including]
-        beside = [file for file in same if file.path.parent == including.path.parent]
-        if same:
-            return (beside or same)[0] if len(beside or same) == 1 else None
-    return None
 
 
 def may_be_json(file: TextFile) -> bool:

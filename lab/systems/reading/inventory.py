@@ -14,6 +14,8 @@ from lab.findings.setup_mistakes import MistakeKind, SetupMistake
 from lab.settings.assignments import Assignment
 from lab.settings.formats.entries import Part
 from lab.settings.formats.text_files import Place, TextFile
+from lab.systems.reading.client_values import ClientValue, LibraryUse
+from lab.systems.reading.libraries import Library
 
 
 class Holder(NamedTuple):
@@ -56,6 +58,10 @@ class Client:
     signature: Hashable  # equal values mean equal settings
     is_assumed: bool = False  # its application may not have this side
     unread: frozenset[str] = frozenset()  # the settings whose values cannot be read, and which `part` lacks
+    library: Library | None = None
+    values: tuple[ClientValue, ...] = ()  # those that only the audit lays over the settings of `part`
+    is_implied: bool = False  # no key of its file is for this side, so source code may tell whether it exists
+    is_in_code: bool = False  # no file of settings describes it, and `part` is empty
 
 
 class Guess(StrEnum):
@@ -155,6 +161,9 @@ class Inventory:
     read_topic: ReadTopic | None = None
     descriptions: Mapping[TopicId, Description] = field(default_factory=dict)  # of topics, and of their consumers
     clients: Sequence[Client] = ()  # only an audit has them
+    libraries: Sequence[LibraryUse] = ()  # those of the cluster's applications
+    read_lines: set[tuple[str, int]] = field(default_factory=set)  # by file; no mention names these
+    has_only_clients: bool = False  # no file describes the cluster, so its servers are assumed
     guesses: dict[Guess, str] = field(default_factory=dict)
     unbuilt: Unbuilt = field(default_factory=Unbuilt)
     stores: list[NodeValue] = field(default_factory=list)  # the folders of messages and metadata
@@ -172,6 +181,10 @@ class Inventory:
     hosts: dict[str, list[tuple[str, ...]]] = field(default_factory=dict)  # of these nodes, by role and then by group
     overview: Sequence[str] = ()  # lines that describe these nodes
     has_stand_in: bool = False  # the lab cannot build the topology, so the plan has one node with the user's settings
+
+    def uses(self, library: Library) -> bool:
+        """Return whether an application of the cluster has a library."""
+        return any(use.library is library for use in self.libraries)
 
     def name_of(self, path: Path) -> str:
         """Return what results call one of the user's files."""

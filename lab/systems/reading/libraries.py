@@ -72,6 +72,8 @@ class SourceRule:
     value: str
     queries: Mapping[str, Mapping[str, Any]]  # the rule of ast-grep, by language
     _: KW_ONLY
+    cue: str  # a pattern that each file with such code has; other files are not parsed
+    receiver: str = ""  # for a call in Java: a pattern for the type with which its file declares the object
     fix: str = ""  # if that of the setting's `Option` does not fit
     unless: str = NOTHING  # a pattern of source code, with which the whole application may be safe after all
     meaning: str = ""  # as of an `Option`
@@ -95,11 +97,17 @@ class Library:
     by_boot: Mapping[Version, Version] = field(default_factory=dict)  # its oldest version, by that of Spring Boot
     base: "Library | None" = None  # the library below a framework, whose options and rules count unless it has its own
     base_versions: Mapping[Version, Version] = field(default_factory=dict)  # the oldest, by its own version
+    version_property: str = ""  # the property of Maven that overrules Spring Boot's version of it
     load_client: str = ""  # the client of the lab whose other defaults it shares, if not the usual one
     follows_server: bool = False  # without a build file, it is taken to have the version of the servers
     is_general: bool = False  # most of its users send no messages, so only source code shows a producer or a consumer
     fits: Callable[[Callable[[str], bool]], bool] = lambda has: True
     """For a library of several systems: given a search in an application, returns whether that one uses this system."""
+
+    @property
+    def with_bases(self) -> list["Library"]:
+        """The library, and those below it."""
+        return [self, *(self.base.with_bases if self.base else ())]
 
     def base_version(self, version: Version) -> Version:
         """Return the version of the `base` that a version of the framework brings."""

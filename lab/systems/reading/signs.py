@@ -49,6 +49,8 @@ class Signs:
     decides_alone: bool = False
     """Whether the only cluster of this system decides an audit, whatever else the source has. Pipelines rely on that
     for the system that the audit knew first, whose reader also follows the compose files that start its servers."""
+    sound_servers: Mapping[str, str] = field(default_factory=dict)
+    """By name, the native files with which the audit judges clients whose cluster no file describes."""
     clients_are_rivals: bool = True  # whether its Spring settings alone make an assessment ask which system is meant
 
     def is_named_in(self, name: str) -> bool:

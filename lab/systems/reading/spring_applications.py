@@ -1,7 +1,8 @@
 """Gives a reader the properties of a Spring Boot application, and notes which of its profiles count."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Sequence
+from pathlib import Path
 from typing import Final
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
@@ -10,13 +11,39 @@ from lab.settings.formats.spring import Document, active_documents, active_profi
 from lab.settings.formats.text_files import TextFile
 from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.signs import Signs
+from lab.systems.reading.spring_variables import with_variables
 
 _DEVELOPMENT: Final = re.compile(r"dev|devel|develop|development|local|tests?|testing|junit|e2e|ci|demo|sandbox")
 _DEPLOYED: Final = re.compile(r"prod|production|prd|live|staging|stage")
 _ACTIVATE: Final = "to judge it, name it in spring.profiles.active"
 
 
-def application_properties(reading: Reading, files: Sequence[TextFile], signs: Signs) -> dict[str, Entry]:
+def applications_in(
+    reading: Reading, files: Sequence[TextFile], signs: Signs, variables: Collection[str]
+) -> list[dict[str, Entry]]:
+    """Return the properties of each application that names a system, which is a folder of these files. They are
+    overruled by the variables of containers for the keys in ``variables``."""
+    folders: dict[Path, list[TextFile]] = {}
+    for file in files:
+        folders.setdefault(file.path.parent, []).append(file)
+    has_binder = any(not use.library.cues for use in reading.inventory.libraries)  # its bindings need not name it
+    applications = []
+    for own in folders.values():
+        text = "".join(file.text.lower() for file in own)
+        if any(word in text for word in signs.words) or (has_binder and "bindings" in text):
+            applications.append(_application_properties(reading, own, signs))
+    return with_variables(reading, [*filter(None, applications)], variables)
+
+
+def note_read_lines(reading: Reading, entries: Iterable[Entry], word: str) -> None:
+    """Note that the blocks which begin with a word are read in the files of these entries, so that no mention names
+    them."""
+    for file in {entry.file for entry in entries}:
+        numbers = (number for number, line in enumerate(file.lines, 1) if word in line.lower())
+        reading.inventory.read_lines.update((file.name, number) for number in numbers)
+
+
+def _application_properties(reading: Reading, files: Sequence[TextFile], signs: Signs) -> dict[str, Entry]:
     """Return the properties of an application with its active profiles, by their names in Spring's uniform spelling."""
     reading.used |= {file.name for file in files}
     try:
@@ -43,7 +70,8 @@ def application_properties(reading: Reading, files: Sequence[TextFile], signs: S
 
 
 def _broker_properties(document: Document, signs: Signs) -> dict[str, Entry]:
-    return {key: entry for key, entry in document.properties.items() if f".{signs.title.lower()}." in key}
+    marks = (f".{signs.title.lower()}.", *(f".stream.{word}." for word in signs.words))
+    return {key: entry for key, entry in document.properties.items() if any(mark in f".{key}" for mark in marks)}
 
 
 def _digest(document: Document, signs: Signs) -> str:

@@ -52,6 +52,7 @@ from lab.systems.rocketmq.migration import (
 )
 from lab.systems.rocketmq.setting_values import roles_of
 from lab.systems.rocketmq.signs import SIGNS
+from lab.systems.rocketmq.spring import read_clients
 from nodes.config.properties import parse_properties
 from nodes.config.rocketmq_keys import ROCKETMQ_TYPES, value_in_rocketmq
 
@@ -102,6 +103,7 @@ def _read(reading: Reading) -> None:
     built = _built(reading, cluster)
     if built is None:
         _apply_stand_in(reading, [*parts.values()])
+        read_clients(reading)
         return
     moved = _in_wanted_mode(reading, built)
     _set_shape(reading, cluster, moved, is_moved=moved is not built)
@@ -111,6 +113,7 @@ def _read(reading: Reading) -> None:
         _add_settings_of_samples(reading)
     if reading.topic not in cluster.groups:
         note_other_groups(reading, cluster, built, parts)
+    read_clients(reading)
 
 
 def _convert_utf_16(reading: Reading) -> None:

@@ -4,17 +4,16 @@ from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.reading.libraries import ATTEMPTS, CHECKS_RESULT, RESENDS, Library, Option, Side, SourceRule
-from lab.systems.reading.source_queries import DISCARDED, GO, JAVA, argument, call, java_call, node, part
+from lab.systems.reading.source_queries import DISCARDED, GO, JAVA, argument, call, java_call, node
 
 START: Final = "client.consumeFromWhere"
 CONSUME_TIMEOUT: Final = "client.consumeTimeout"  # in minutes
-"""Only the audit knows these two settings."""
+ONE_WAY: Final = "client.sendOneway"
+"""Only the audit knows these three settings."""
 FIRST, LAST = "CONSUME_FROM_FIRST_OFFSET", "CONSUME_FROM_LAST_OFFSET"
 BROADCASTS: Final = "a broadcasting consumer"
 TO_CLUSTER: Final = "MessageModel.CLUSTERING, or handle each failure in the listener"
-ONE_WAY: Final = "a one-way send has no result"
 _DISCARDS: Final = "the SendStatus is discarded"
-_SENDER: Final = part("object", r"(?i)(mq\w*template|producer)$")
 _NO_CALLBACK: Final = {"not": {"any": [{"regex": "(?i)callback"}, {"has": {"field": "arguments", "regex": "->"}}]}}
 
 STATUS_IGNORED: Final = SourceRule(
@@ -22,16 +21,19 @@ STATUS_IGNORED: Final = SourceRule(
     Side.PRODUCER,
     CHECKS_RESULT,
     "false",
-    {JAVA: java_call("^(syncSend(Orderly)?|convertAndSend|send)$", _SENDER, _NO_CALLBACK, DISCARDED)},
+    {JAVA: java_call("^(syncSend(Orderly)?|convertAndSend|send)$", _NO_CALLBACK, DISCARDED)},
+    cue=r"[sS]end\w*\(",
+    receiver=r"\w*RocketMQTemplate|(?:Default|Transaction)MQProducer",
     meaning=_DISCARDS,
 )
 SENDS_ONE_WAY: Final = SourceRule(
     "rocketmq-one-way",
     Side.PRODUCER,
-    CHECKS_RESULT,
-    "false",
+    ONE_WAY,
+    "true",
     {JAVA: java_call("^sendOne[Ww]ay(Orderly)?$"), GO: call(r"\.SendOneWay$")},
-    meaning=ONE_WAY,
+    cue="(?i)sendOneWay",
+    fix="a synchronous send, with a check of its status",
 )
 STARTS_AT_END: Final = SourceRule(
     "rocketmq-last-offset",
@@ -42,6 +44,7 @@ STARTS_AT_END: Final = SourceRule(
         JAVA: java_call("^setConsumeFromWhere$", argument(1, f"{LAST}$")),
         GO: call(r"\.WithConsumeFromWhere$", argument(1, "ConsumeFromLastOffset$")),
     },
+    cue="ConsumeFromWhere",
 )
 BROADCASTING: Final = SourceRule(
     "rocketmq-broadcasting",
@@ -56,6 +59,7 @@ BROADCASTING: Final = SourceRule(
             ]
         }
     },
+    cue="BROADCASTING",
     fix=TO_CLUSTER,
     meaning=BROADCASTS,
 )
@@ -72,6 +76,7 @@ SHORT_TIMEOUT: Final = SourceRule(
             ]
         }
     },
+    cue="onsumeTimeout",
     fix="a consumeTimeout above your slowest handling, in minutes",
 )
 
@@ -84,7 +89,13 @@ ROCKETMQ_CLIENT: Final = Library(
     consumes=r"\bDefault(?:MQPush|LitePull)Consumer\b",
     options=(
         Option(Side.PRODUCER, CHECKS_RESULT, None, "count a message as sent only if getSendStatus() is SEND_OK"),
-        Option(Side.PRODUCER, RESENDS, "2", signs={r"setRetryTimesWhenSendFailed\(0\)": "0"}),
+        Option(
+            Side.PRODUCER,
+            RESENDS,
+            "2",
+            signs={r"setRetryTimesWhenSendFailed\(0\)": "0"},
+            meaning="retryTimesWhenSendFailed=2",
+        ),
         Option(Side.CONSUMER, START, LAST, f"consumer.setConsumeFromWhere({FIRST})", signs={FIRST: FIRST}),
     ),
     rules=(STATUS_IGNORED, SENDS_ONE_WAY, STARTS_AT_END, BROADCASTING, SHORT_TIMEOUT),
@@ -138,7 +149,7 @@ CLIENT_GO: Final = Library(
     consumes=r"\.New(?:Push|Pull)Consumer\(",
     options=(
         Option(Side.PRODUCER, CHECKS_RESULT, None, "SendSync, and check that the Status is primitive.SendOK"),
-        Option(Side.PRODUCER, RESENDS, "3", signs={r"\.WithRetry\(0\)": "0"}),
+        Option(Side.PRODUCER, RESENDS, "3", signs={r"\.WithRetry\(0\)": "0"}, meaning="RetryTimes=3"),
         Option(
             Side.CONSUMER,
             START,

@@ -9,7 +9,9 @@ from checkers.remedy import Remedy
 from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, ROCKETMQ, Plan
 from lab.plans.topology import NAMESRV, majority
 from lab.settings.resolved import Resolved
+from lab.systems.reading.client_hazards import library_hazards, whole_number
 from lab.systems.rocketmq import availability
+from lab.systems.rocketmq.libraries import CONSUME_TIMEOUT, FIRST, ONE_WAY, START
 
 FLUSH_INTERVAL: Final = "flushCommitLogThoroughInterval"
 NO_RETENTION: Final = ScaledLimit(
@@ -28,6 +30,8 @@ SOURCES: Final = {
     "placement": "RocketMQ, docs/en/Deployment.md",
     "sync": "RocketMQ, MessageStoreConfig.java: flushDiskType, flushCommitLogThoroughInterval",
     "store": "RocketMQ, MessageStoreConfig.java: storePathRootDir",
+    "producers": "RocketMQ, DefaultMQProducer.java and SendStatus.java",
+    "consumers": "RocketMQ, DefaultMQPushConsumer.java and RebalancePushImpl.java",
     "limits": "RocketMQ, MessageStoreConfig.java: fileReservedTime, cleanFileForciblyEnable",
 }
 
@@ -60,6 +64,13 @@ def _quorums(plan: Plan, claims: Claims) -> Iterator[Quorum]:
 
 
 def _hazards(values: Resolved) -> Iterator[Hazard]:
+    yield from library_hazards(values)
+    if values.has(ONE_WAY, "true"):
+        yield Hazard(HazardKind.NO_ACKNOWLEDGEMENT, ONE_WAY, Remedy({ONE_WAY: "false"}))
+    if values.get(START, FIRST) != FIRST:
+        yield Hazard(HazardKind.NEW_GROUP_SKIPS, START, Remedy({START: FIRST}))
+    if minutes := whole_number(values, CONSUME_TIMEOUT):  # only a short one is read
+        yield Hazard(HazardKind.HANDLING_TIME, CONSUME_TIMEOUT, Remedy({CONSUME_TIMEOUT: "15"}), 60 * minutes)
     if hours := values.get("fileReservedTime"):
         yield Hazard(HazardKind.AGE_LIMIT, "fileReservedTime", amount=3600 * int(hours), scaled=NO_RETENTION)
     if not values.has(key := "cleanFileForciblyEnable", "false"):

@@ -30,6 +30,7 @@ def _member(text: str) -> Member | None:
     return Member((group, settings.get("brokerid", "0")), ties)
 
 
+_SOUND: Final = "brokerName=assumed\ninSyncReplicas=2\nflushDiskType=SYNC_FLUSH"
 _IDENTITY: Final = r"^[ \t]*broker(?:name|role)[ \t]*="
 _DECIDING: Final = r"brokerrole|flush|insync|transientstore|unclean|actingmaster|reservedtime|\$"
 _UPDATES_TOPIC: Final = r"\bupdate(?:static)?topic(?:list|perm)?\b"
@@ -82,9 +83,14 @@ SIGNS: Final = Signs(
     options=r"mqadmin\s+updatebrokerconfig",
     mentions=_MENTIONS,
     hints=("mqadmin", "brokername", "brokerrole", "flushdisktype", "insync", "mqbroker", "updatetopic", "deletetopic"),
+    client_keys="sendtype",
     archive=r"rocketmq(?:-all-|-|:)([45]\.\d+\.\d+)",
     managed={"ApsaraMQ for RocketMQ": r"alicloud_(?:ons|rocketmq)_instance"},
     copies=r"(?:min)?insyncreplicas|totalreplicas",
+    sound_servers={
+        "master.conf": f"{_SOUND}\nbrokerId=0\nbrokerRole=SYNC_MASTER",
+        "slave.conf": f"{_SOUND}\nbrokerId=1\nbrokerRole=SLAVE",
+    },
     releases=("4.9.8", "5.1.4", "5.2.0", "5.3.3", "5.5.1"),
     decides_alone=True,
 )

@@ -26,11 +26,11 @@ from lab.systems.reading.file_reading import (
     Reading,
     Rules,
     candidates,
-    included_file,
     may_be_configuration,
     without,
 )
 from lab.systems.reading.identities import is_literal
+from lab.systems.reading.includes import included_file
 from lab.systems.reading.inventory import Description, Guess, NodeValue, RefusedLine, TopicId, node_values
 from lab.systems.reading.refused_lines import note_refused
 from lab.systems.servers import server_folder

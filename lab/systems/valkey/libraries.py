@@ -24,6 +24,7 @@ POPS: Final = SourceRule(
     RECEIVE,
     BRPOP,
     in_scripts(call(r"\.b[lr]pop$")),
+    cue=r"\.b[lr]pop",
     fix="blmove to a list of the consumer, and lrem after the handling",
 )
 

@@ -10,12 +10,14 @@ from lab.plans.topology import majority
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Promise
 from lab.systems.files.outlook import WRITEBACK_S, hazards_of
+from lab.systems.reading.client_hazards import library_hazards, whole_number
 from lab.systems.valkey.modes import WITH_SENTINELS
 from lab.systems.valkey.options import number
 from lab.systems.valkey.promise import connected_replicas, needed_sentinels, never_promoted, promise_of
 from lab.systems.valkey.settings import RECEIVE, SENTINEL, has_sentinels, normalized, uses_list
 
 EVERYSEC_S: Final = 2.0  # a write waits for so long while the last sync is under way
+SHORT_IDLE_TIME_MS: Final = 2000
 SCALED_MEMORY: Final = 8 * 2**20
 LIMIT: Final = (
     "Valkey replicates asynchronously, and a failover may promote a replica that lacks an acknowledged message."
@@ -101,6 +103,10 @@ def _quorums(values: Resolved, nodes: int) -> Iterator[Quorum]:
 
 def _hazards(values: Resolved, promise: Promise) -> Iterator[Hazard]:
     yield from hazards_of(promise)
+    yield from library_hazards(values)
+    idle_ms = whole_number(values, key := "client.min-idle-time")
+    if 0 < idle_ms <= SHORT_IDLE_TIME_MS and not promise.to_acknowledge_late:
+        yield Hazard(HazardKind.HANDLING_TIME, key, amount=idle_ms / 1000)
     if not values.has("appendonly", "yes") and not _snapshot_rules(values):
         yield Hazard(HazardKind.NOT_PERSISTENT, "appendonly", Remedy({"appendonly": "yes"}))
     if promise.to_stop_eviction and (memory := int(normalized(values.get("maxmemory", "0")))):

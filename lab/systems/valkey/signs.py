@@ -54,5 +54,6 @@ SIGNS: Final = Signs(
     "replicas without Sentinels: add --mode no-sentinel --replicas N, and the lab promotes in the provider's place.",
     unbuilt={"Redis Cluster": r"cluster-enabled\s+yes"},
     copies=r"wait\w*|min-replicas-to-write",
+    sound_servers={"valkey.conf": "appendonly yes\nappendfsync always"},
     releases=("9.0.3", "9.1.0", "redis-6.2.6", "redis-7.0.12", "redis-7.2.11", "redis-7.4.7", "redis-8.6.2"),
 )

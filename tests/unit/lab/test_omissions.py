@@ -100,7 +100,7 @@ def test_documents_and_unrelated_files_are_no_omissions(system):
         ("kafka", "main.tf", 'resource "aws_msk_cluster" "a" {}\n', DECIDING),
         ("kafka", "c.yaml", config_map("application.yml", ACKS), DECIDING),
         ("kafka", "c.yaml", config_map("application.yml", ADDRESS), MINOR),
-        ("kafka", "app.yaml", pod("env:\n- name: SPRING_KAFKA_PRODUCER_ACKS\n  value: '0'"), DECIDING),
+        ("kafka", "app.yaml", pod("env:\n- name: SPRING_KAFKA_PRODUCER_ACKS\n  value: $(ACKS)"), DECIDING),
         ("kafka", "compose.yaml", service("image: app", "environment: [KAFKA_ENABLE_AUTO_COMMIT=true]"), DECIDING),
         ("kafka", "compose.dev.yaml", service("image: app", "environment: [KAFKA_ACKS=1]"), DEVELOPMENT),
         ("kafka", "docs/a.topic.properties", "replication.factor=1\n", DEVELOPMENT),
@@ -119,7 +119,7 @@ def test_documents_and_unrelated_files_are_no_omissions(system):
         ("rocketmq", "init.sh", "sh mqadmin updateTopic -n n:9876 -t a\n", DECIDING),
         ("rocketmq", "init.sh", "sh mqadmin updateBrokerConfig -k flushDiskType -v ASYNC_FLUSH\n", DECIDING),
         ("rocketmq", "application.yml", "rocketmq:\n  producer:\n    send-message-timeout: 300\n", MINOR),
-        ("rocketmq", "application.properties", "rocketmq.producer.retry-times-when-send-failed=0\n", DECIDING),
+        ("rocketmq", "application.properties", "rocketmq.producer.retry-times-when-send-failed=0\n", None),
         ("valkey", "init.sh", "redis-cli -h a CONFIG SET appendfsync no\n", DECIDING),
         ("valkey", "init.sh", "redis-cli -h a CONFIG SET loglevel debug\n", None),
         ("valkey", "start.sh", "exec valkey-server valkey.conf --appendonly no\n", DECIDING),
@@ -215,7 +215,7 @@ def test_a_profile_that_is_not_active_is_named(profile, text, weight):
 @pytest.mark.parametrize(
     "files",
     [
-        {"application.yml": "spring:\n  cloud:\n    stream:\n      kafka:\n        binder: {brokers: k}\n"},
+        {"application.yml": "spring:\n  cloud:\n    stream:\n      kafka:\n        streams: {binder: {brokers: k}}\n"},
         {"application.yml": f"{ADDRESS}  broken: [\n"},
         {"application-eu.yml": ADDRESS, "application-us.yml": ADDRESS},
     ],

@@ -9,6 +9,7 @@ from lab.systems.kafka.configuration.clients import read_clients
 from lab.systems.kafka.configuration.kinds import Kind, kind_of
 from lab.systems.kafka.configuration.servers import read_servers
 from lab.systems.kafka.configuration.topics import keep_internal_topics, read_topics, topics_in
+from lab.systems.kafka.libraries import CLOUD_STREAM
 from lab.systems.kafka.signs import SIGNS
 from lab.systems.reading.file_reading import Reader, Reading, candidates
 
@@ -26,12 +27,19 @@ def _read(reading: Reading) -> None:
     topics = topics_in(reading, files_of(Kind.TOPIC), files_of(Kind.DESCRIPTION))
     brokers = max((topic.brokers for same in topics.values() for topic in same), default=0)
     read_servers(reading, files_of(Kind.SERVER), brokers)
-    applications = {file.path.parent for file in files_of(Kind.SPRING)}  # their other files may choose a profile
-    beside = [file for file in files_of(None) if file.path.parent in applications]
-    spring = [*(file for file in beside if FILE_NAME.fullmatch(file.path.name)), *files_of(Kind.SPRING)]
+    others = [file for file in files_of(None) if FILE_NAME.fullmatch(file.path.name)]  # they may choose a profile
+    applications = {file.path.parent for file in files_of(Kind.SPRING)}
+    has_binder = reading.inventory.uses(CLOUD_STREAM)  # its bindings need not name Kafka
+    spring = [*(file for file in others if has_binder or file.path.parent in applications), *files_of(Kind.SPRING)]
     keep_internal_topics(reading, topics)
     read_clients(reading, files_of(Kind.CLIENT), spring)
     read_topics(reading, topics)
 
 
-READER: Final = Reader(_recognized, _read, SIGNS, lambda file: kind_of(file) is Kind.SERVER)
+READER: Final = Reader(
+    _recognized,
+    _read,
+    SIGNS,
+    lambda file: kind_of(file) is Kind.SERVER,
+    lambda file: kind_of(file) in (Kind.CLIENT, Kind.SPRING),
+)

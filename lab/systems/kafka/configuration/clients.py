@@ -37,7 +37,7 @@ RULES: Final = Rules(
     audited=r"enable\.auto\.offset\.store",
     harmless=r"metrics?\..*|enable\.metrics\.push|group\.instance\.id",
 )
-_BEARING: Final = (RULES.matters, *RULES.left_out.values())
+_BEARING: Final = (RULES.matters, r"max\.poll\..*", *RULES.left_out.values())
 ADVISED: Final = {
     "producer": ("acks", "enable.idempotence", "retries"),
     "consumer": ("enable.auto.commit", "auto.offset.reset"),
@@ -54,13 +54,14 @@ def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Seque
         sides += [Side(side, part, is_assumed=False) for side in _sides(part)]
         if not _sides(part):  # the file of a tool, or one that the others are completed with
             reading.used.discard(part.file.name)
-    reading.apply_clients([_client(reading, *side) for side in sides], partial(_apply_clients, spring_files))
+    reading.apply_clients([_client(reading, side) for side in sides], partial(_apply_clients, spring_files))
 
 
-def _client(reading: Reading, side: str, part: Part, is_assumed: bool) -> Client:
-    readable, unread = reading.readable(part, _rules(side))
-    name = part.value("group.id" if side == "consumer" else "client.id")
-    return Client(side, name, readable, signature(readable, _may_decide), is_assumed, unread)
+def _client(reading: Reading, found: Side) -> Client:
+    readable, unread = reading.readable(found.part, _rules(found.side))
+    name = found.part.value("group.id" if found.side == "consumer" else "client.id")
+    client = Client(found.side, name, readable, signature(readable, _may_decide), found.is_assumed, unread)
+    return replace(client, library=found.library, values=found.values, is_implied=found.is_implied)
 
 
 def _may_decide(key: str) -> bool:

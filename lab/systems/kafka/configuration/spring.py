@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.settings.formats.cloud_stream import Binding, bindings_in
 from lab.settings.formats.spring import (
     PLACEHOLDER,
     filled_value,
@@ -12,10 +13,14 @@ from lab.settings.formats.spring import (
 )
 from lab.settings.formats.text_files import TextFile
 from lab.systems.kafka.client_keys import OWN_KEYS
+from lab.systems.kafka.configuration.cloud_stream import BINDER, REQUIRED_ACKS, binding_settings, binding_values
 from lab.systems.kafka.configuration.kinds import plain_value
+from lab.systems.kafka.libraries import CLOUD_STREAM, KAFKA_CLIENTS, SPRING_KAFKA
 from lab.systems.kafka.signs import SIGNS
+from lab.systems.reading.client_values import ClientValue
 from lab.systems.reading.file_reading import NAMES, Entry, Part, Reading
-from lab.systems.reading.spring_applications import application_properties
+from lab.systems.reading.libraries import Library
+from lab.systems.reading.spring_applications import applications_in
 
 PREFIX: Final = "spring.kafka."
 AUTO_COMMIT: Final = "enable.auto.commit"
@@ -36,42 +41,77 @@ JAVA_NAMES: Final = {
     )
 }  # fmt: skip
 """The Java client's name for each of Spring's own properties, which are spelled here without case and dashes."""
+_OTHER_BINDERS: Final = re.compile(
+    r"spring\.cloud\.stream\.(?:kafka\.(?:streams|binder\.transaction)\.|binders\.[^.]+\.environment\..*kafka\.)"
+)
 MILLISECONDS: Final = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 BYTES: Final = {"b": 1, "kb": 2**10, "mb": 2**20, "gb": 2**30}
+VARIABLES: Final = (
+    REQUIRED_ACKS,
+    *(f"{PREFIX}producer.{name}" for name in ("acks", "retries")),
+    *(
+        f"{PREFIX}consumer.{name}"
+        for name in ("autooffsetreset", "enableautocommit", "maxpollrecords", "maxpollinterval")
+    ),
+    *(f"{PREFIX}{side}properties.{name}" for side in ("", "producer.") for name in ("acks", "enable.idempotence")),
+    *(f"{PREFIX}{side}properties.max.poll.interval.ms" for side in ("", "consumer.")),
+)
+"""The properties whose variables are read."""
 
 
 class Side(NamedTuple):
-    """The settings with which an application would produce or consume."""
+    """The settings with which an application would produce or consume. The rest is as of a `Client`."""
 
     side: str
     part: Part
     is_assumed: bool  # nothing shows that it does
+    library: Library = KAFKA_CLIENTS
+    values: tuple[ClientValue, ...] = ()
+    is_implied: bool = False
 
 
 def spring_clients(reading: Reading, files: Sequence[TextFile], given: Collection[str]) -> Iterator[Side]:
-    """Yield the producer and the consumer of each application, which is a folder.
+    """Yield the producer and the consumer of each application, which is a folder, and its bindings.
 
     An application has a side if it has a key for it. If none has, and that side is not ``given`` by another file, all
-    applications have it.
+    applications have it. In one with bindings, the keys are taken to be for these.
     """
     applications = []
-    for folder in dict.fromkeys(file.path.parent for file in files):
-        entries = application_properties(reading, [file for file in files if file.path.parent == folder], SIGNS)
+    for entries in applications_in(reading, files, SIGNS, VARIABLES):
         _note_others(reading, entries)
-        applications += [(entry.file, entries) for key, entry in entries.items() if key.startswith(PREFIX)][:1]
+        bindings = [*_bindings(reading, entries)]
+        yield from bindings
+        own = (entry for key, entry in entries.items() if key.startswith(PREFIX))
+        applications += [(first.file, entries, bool(bindings)) for first in own][:1]
     for side in SIDES:
-        parts = [Part(file, _settings(reading, entries, side)) for file, entries in applications]
+        parts = [Part(file, _settings(reading, entries, side)) for file, entries, _ in applications]
         has_keys = [
             any(key.startswith(f"{PREFIX}{side}.") for key in entries)
             or any(map(OWN_KEYS[side].fullmatch, part.entries))
-            for (_, entries), part in zip(applications, parts, strict=True)
+            for (_, entries, _), part in zip(applications, parts, strict=True)
         ]
-        for part, is_shown in zip(parts, has_keys, strict=True):
+        for (*_, has_bindings), part, is_shown in zip(applications, parts, has_keys, strict=True):
             if side == "consumer":  # unless told otherwise, Spring's container commits after the listener
                 part.entries.setdefault(
                     AUTO_COMMIT, Entry(f"{PREFIX}consumer.enable-auto-commit", "false", part.file, 0)
                 )
-            yield Side(side, part, not is_shown and (any(has_keys) or side in given))
+            is_assumed = has_bindings or (not is_shown and (any(has_keys) or side in given))
+            yield Side(side, part, is_assumed, SPRING_KAFKA, is_implied=has_bindings or not is_shown)
+
+
+def _bindings(reading: Reading, entries: dict[str, Entry]) -> Iterator[Side]:
+    """Yield the clients of Spring Cloud Stream. A binder without bindings may have either side."""
+    bindings = [*bindings_in(entries, "kafka")]
+    of_binder = [entry for key, entry in entries.items() if key.startswith(BINDER)]
+    if not bindings and of_binder:
+        bindings = [Binding("", side, of_binder[0], {}) for side in SIDES]
+    for binding in bindings:
+        settings = binding_settings(binding, entries, _settings(reading, entries, binding.side))
+        if reading.builds and binding.side == "producer" and "acks" not in settings:  # the audit knows the version
+            settings["acks"] = Entry(f"{PREFIX}producer.acks", "1", binding.first.file, 0)
+            reading.assumed.append("Spring Cloud Stream sends with acks=1, as it does by default before 5.0.2.")
+        values = tuple(binding_values(binding))
+        yield Side(binding.side, Part(binding.first.file, settings), False, CLOUD_STREAM, values)
 
 
 def _settings(reading: Reading, entries: dict[str, Entry], side: str) -> dict[str, Entry]:
@@ -88,7 +128,8 @@ def _settings(reading: Reading, entries: dict[str, Entry], side: str) -> dict[st
                 settings[JAVA_NAMES[name]] = entry._replace(value=_converted(JAVA_NAMES[name], value))
     for name, entry in settings.items():
         is_decisive = re.fullmatch(r"acks|retries|enable\.(idempotence|auto\.commit)|auto\.offset\.reset", name)
-        if is_decisive and PLACEHOLDER.search(entries[uniform_key(entry.key)].value) and "$" not in entry.value:
+        written = entries.get(uniform_key(entry.key), entry)  # a variable has another key
+        if is_decisive and PLACEHOLDER.search(written.value) and "$" not in entry.value:
             reading.assumed.append(f"No variable of the environment overrules {entry.key} ({entry.where}).")
     return settings
 
@@ -104,11 +145,12 @@ def _converted(name: str, value: str) -> str:
 
 def _note_others(reading: Reading, entries: dict[str, Entry]) -> None:
     """Say what becomes of the properties for Kafka that are no settings of the Java clients."""
-    binders = [entry for key, entry in entries.items() if key.startswith("spring.cloud.stream.kafka.")]
-    if binders:
+    unread = [entry for key, entry in entries.items() if _OTHER_BINDERS.match(key)]
+    if unread:
         streams = (f"{key}={entry.value}" for key, entry in entries.items() if key.startswith("spring.cloud.stream."))
-        place, digest = binders[0].file.place(binders[0].line), digest_of(*sorted(streams))
-        what, step = "the clients of Spring Cloud Stream are not read", "give their settings as Java properties"
+        place, digest = unread[0].file.place(unread[0].line), digest_of(*sorted(streams))
+        what = "the Kafka Streams, transactions and environments of Spring Cloud Stream's binders are not read"
+        step = "give their settings as Java properties"
         reading.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest))
     for key, entry in entries.items():
         name = re.sub(r"^spring\.kafka\.((producer|consumer)\.)?", "", key)

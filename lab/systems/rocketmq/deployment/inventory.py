@@ -33,6 +33,7 @@ def note_nodes(reading: Reading, cluster: Cluster, outside_containers: Sequence[
     places = [client.where for client in cluster.client] + [server.where for server in cluster.name_server]
     naming = {stored_place(place).file for place in (*places, *(broker.container for broker in cluster.broker))}
     inventory.paths |= {name: known[name] for name in naming if name in known}
+    reading.used |= {stored_place(client.where).file for client in cluster.client} & known.keys()
     for key in STORE_KEYS:
         inventory.stores += () if reading.is_overruled(key) else node_values(outside_containers, key)
 

@@ -1,0 +1,8 @@
+"""Finds the applications of a source, and what their libraries and their code do with messages. Nothing is executed.
+
+* `modules`: sorts build files and source code into applications; `source_files`: which code counts
+* `uses`: the libraries of an application, with their defaults and with the signs of other values
+* `calls`: the unsafe calls, which need the extra ``source``
+* `finder`: all of this for one source, and the clusters to which it belongs
+* `clients`: gives the reading of a cluster these clients; `stand_in`: a cluster for applications without one
+"""

@@ -1,0 +1,160 @@
+"""Finds the libraries with which the applications of a source use each system, and the code that is not judged."""
+
+import contextlib
+import re
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cache, cached_property
+from typing import Final
+
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.settings.formats import spring
+from lab.settings.formats.dependencies import Ecosystem
+from lab.settings.formats.text_files import Place
+from lab.sources.applications.calls import PARSED_LANGUAGES, CallFinder, has_parser
+from lab.sources.applications.modules import Application, Module, Unreadable, applications_in
+from lab.sources.applications.source_files import SourceFile, source_with
+from lab.sources.applications.uses import ApplicationCode
+from lab.sources.found import Found, clusters_concerned
+from lab.sources.layout import environment_of_folder
+from lab.sources.listing import Listing
+from lab.systems.reading.client_values import LibraryUse
+from lab.systems.registry import libraries_of, readers
+
+INSTALL: Final = "install the lab with its extra source, as in `pip install '.[source]'`"
+
+
+@dataclass(slots=True)
+class SystemUses:
+    """How the applications of a source use one system."""
+
+    uses: list[LibraryUse] = field(default_factory=list)
+    omissions: dict[LibraryUse | None, list[Omission]] = field(default_factory=dict)  # None: of no known application
+
+
+class Applications:
+    """The applications of one source, which are read once for all its clusters. Only with ``parses`` are their calls
+    judged."""
+
+    def __init__(self, listing: Listing, *, parses: bool) -> None:
+        self._listing = listing
+        self._calls = CallFinder() if parses and has_parser() else None
+        self._of_system: dict[str, SystemUses] = {}
+        self._loaded: dict[Module, list[SourceFile]] = {}
+
+    def of_system(self, system: str) -> SystemUses:
+        """Return all uses of a system's libraries."""
+        if system not in self._of_system:
+            found = self._of_system[system] = SystemUses(omissions={None: [*self._unreadable_builds(system)]})
+            for use, files in self._uses(system):
+                found.uses.append(use)
+                found.omissions[use] = [*self._unjudged_code(use, files)]
+        return self._of_system[system]
+
+    def _uses(self, system: str) -> Iterator[tuple[LibraryUse, list[SourceFile]]]:
+        """Yield each use with its source files. An application that only inherits a library from a shared module, and
+        has neither code nor settings for it, counts only if no other one covers that module."""
+        own: list[tuple[LibraryUse, list[SourceFile]]] = []
+        inherited: dict[object, tuple[LibraryUse, list[SourceFile]]] = {}
+        for modules in self._applications[0]:
+            words = _words_of(system, modules[0].ecosystem)
+            files = [file for module in modules for file in self._sources(module) if _has_word(file, words)]
+            code, own_sources = ApplicationCode(modules, files, self._calls), {*self._sources(modules[0])}
+            for use in code.uses(libraries_of(system)):
+                its_files = code.files_with(use.library)
+                is_declared = any(build.file.name == use.place.name for build in modules[0].builds)
+                if is_declared or not own_sources.isdisjoint(its_files) or self._has_settings(modules[0], words):
+                    own.append((use, its_files))
+                else:
+                    inherited.setdefault((use.place, *its_files), (use, its_files))
+        yield from own
+        places, covered = {use.place for use, _ in own}, {file for _, files in own for file in files}
+        for use, files in inherited.values():
+            if use.place not in places or not covered.issuperset(files):
+                yield use, files
+
+    def _has_settings(self, module: Module, words: Sequence[str]) -> bool:
+        return any(word in text for text in self._settings.get(module.folder, ()) for word in words)
+
+    @cached_property
+    def _settings(self) -> dict[str, list[str]]:
+        """The texts of Spring's files in lower case, by the folder of their module."""
+        texts: dict[str, list[str]] = {}
+        for file in self._listing.files:
+            if spring.FILE_NAME.fullmatch(file.path.name):
+                texts.setdefault(file.name.partition("src/main/")[0].rstrip("/"), []).append(file.text.lower())
+        return texts
+
+    def of_cluster(self, cluster: Found, clusters: Sequence[Found]) -> SystemUses:
+        """Return the uses that belong to one of the clusters of the source."""
+        found = self.of_system(cluster.system)
+        rivals = [other for other in clusters if other.is_of(cluster.system)]
+        uses = [use for use in found.uses if _belongs(use, cluster, rivals)]
+        return SystemUses(uses, {use: found.omissions[use] for use in (None, *uses)})
+
+    @cached_property
+    def _applications(self) -> tuple[list[Application], Unreadable]:
+        source = self._listing.source
+        return applications_in(source, self._listing.names) if source.is_dir() else ([], {})
+
+    def _sources(self, module: Module) -> list[SourceFile]:
+        """Return the programs of a module that have a word for any system."""
+        if module not in self._loaded:
+            of_all = {word for system in readers() for word in _words_of(system, module.ecosystem)}
+            words = [word.encode() for word in _without_longer(of_all)]
+            self._loaded[module] = []
+            for name in module.sources:
+                with contextlib.suppress(OSError):  # the defaults of its library still count
+                    self._loaded[module] += filter(None, [source_with(words, self._listing.source, name)])
+        return self._loaded[module]
+
+    def _unreadable_builds(self, system: str) -> Iterator[Omission]:
+        words = {word for ecosystem in Ecosystem for word in _words_of(system, ecosystem)}
+        for file, reason in self._applications[1].items():
+            if any(word in file.text.lower() for word in words):
+                what, digest = f"the libraries in this file are not read, since {reason}", digest_of(file.text)
+                yield Omission(Omitted.FILE, file.place(), what, Weight.MINOR, "correct it", digest=digest)
+
+    def _unjudged_code(self, use: LibraryUse, files: Sequence[SourceFile]) -> Iterator[Omission]:
+        """Yield one omission for each reason why the calls in some of these files are not judged."""
+        if not any(member.rules for member in use.library.with_bases):
+            return
+        firsts: dict[tuple[str, str], SourceFile] = {}
+        for file in files:
+            if file.language not in PARSED_LANGUAGES:
+                firsts.setdefault((f"the lab has no rules for {file.language.capitalize()}", ""), file)
+            elif self._calls is None:
+                firsts.setdefault(("the parser is not installed", INSTALL), file)
+            elif file in self._calls.beyond_limit:
+                firsts.setdefault(("there is too much of it", "audit the folder of each application"), file)
+        for (reason, step), file in firsts.items():
+            what = f"the source code that uses {use.library.name} is not judged, since {reason}"
+            yield Omission(Omitted.SOURCE, Place(file.name, file.path), what, Weight.MINOR, step)
+
+
+@cache
+def _words_of(system: str, ecosystem: Ecosystem) -> list[str]:
+    """Return the words, in lower case, one of which a program has if it may use or configure a system's libraries."""
+    libraries = [library for library in libraries_of(system) if library.ecosystem is ecosystem]
+    named = (text.lower() for library in libraries for text in (*library.cues, library.name))
+    return _without_longer({*readers()[system].signs.words, *named}) if libraries else []
+
+
+def _without_longer(words: Collection[str]) -> list[str]:
+    """Return the words that contain no other one, since a search for these finds the rest, too."""
+    return [word for word in words if not any(other != word and other in word for other in words)]
+
+
+def _has_word(file: SourceFile, words: Sequence[str]) -> bool:
+    return any(word in file.lowered for word in words)
+
+
+def _belongs(use: LibraryUse, cluster: Found, rivals: Sequence[Found]) -> bool:
+    """An application belongs to the nearest clusters, and to those whose files lie in a folder above it."""
+    if len(rivals) < 2:
+        return True
+    folder = use.folders[0]
+    name = f"{folder}/application".lstrip("/")
+    nearest = clusters_concerned(cluster.system, name, environment_of_folder(folder), rivals)
+    is_below = any(name.startswith(re.sub(r"[^/]*$", "", own)) for own in cluster.names[:1])
+    return is_below or not nearest or any(other.is_same(cluster) for other in nearest)

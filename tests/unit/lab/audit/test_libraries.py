@@ -1,0 +1,264 @@
+"""The audit knows the owner's library and Spring's settings, and judges clients without a cluster."""
+
+import re
+
+import pytest
+
+from lab.errors import ExitCode
+from lab.findings.finding import Basis
+from lab.findings.omission import Omitted
+from lab.sources.applications.source_files import required_words
+from lab.sources.reading import configuration_of
+from lab.systems.registry import libraries_of, readers
+from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, pom, written
+from tests.unit.lab.audit.clusters import audited, forecast_in
+
+SPRING_KAFKA = "org.springframework.kafka:spring-kafka"
+STREAM = "org.springframework.cloud:spring-cloud-stream-binder-kafka"
+STARTER = "org.apache.rocketmq:rocketmq-spring-boot-starter:2.3.4"
+SARAMA = {"shop/go.mod": "module shop\nrequire github.com/IBM/sarama v1.62.0\n"}
+PROPERTIES = "shop/src/main/resources/application.properties"
+SERVERS = "spring.kafka.bootstrap-servers=a:9092\n"
+WEAK, SKIPS, DUPLICATES, DROPS = "failover-loses", "new-group-skips", "duplicates", "failed-message-dropped"
+NONE, EARLY, IGNORED = "no-acknowledgement", "early-acknowledgement", "ignored-send-result"
+BINDINGS = "spring.cloud.stream.bindings.place-out-0.destination=o\nspring.cloud.stream.bindings.bill-in-0.group=b\n"
+RETRYING = "spring.rabbitmq.publisher-confirm-type=simple\nspring.rabbitmq.listener.simple.retry.enabled=true\n"
+NEW_CLIENT = "<properties><kafka.version>3.2.0</kafka.version></properties>"
+POLLING = "auto.offset.reset=earliest\nmax.poll.interval.ms=10000\nmax.poll.records="
+DEPLOYMENT = """apiVersion: apps/v1
+kind: Deployment
+metadata: {name: shop}
+spec:
+  template:
+    spec:
+      containers:
+        - image: shop
+          env:
+            - name: %s
+              value: "%s"
+"""
+CASES = {  # the system, the files of its application, and the findings in them
+    "sarama": ("kafka", SARAMA, {WEAK, SKIPS, DUPLICATES}),
+    "kafka-go": ("kafka", {"go.mod": "require github.com/segmentio/kafka-go v0.4.51"}, {NONE, EARLY}),
+    "franz-go": ("kafka", {"go.mod": "require github.com/twmb/franz-go v1.18.0"}, set()),
+    "indirect": ("kafka", {"go.mod": "require github.com/IBM/sarama v1.62.0 // indirect"}, set()),
+    "kafkajs": ("kafka", {"package.json": '{"dependencies": {"kafkajs": "^2.2.4"}}'}, {SKIPS, DUPLICATES}),
+    "kafka-python 2.0": ("kafka", {"requirements.txt": "kafka-python==2.0.2"}, {WEAK, SKIPS}),
+    "kafka-python 2.2": ("kafka", {"requirements.txt": "kafka-python>=2,<3"}, {WEAK, SKIPS, DUPLICATES}),
+    "kafka-python 3": ("kafka", {"requirements.txt": "kafka-python>=2"}, {SKIPS}),
+    "Boot 2.5": (
+        "kafka", {"shop/pom.xml": pom(SPRING_KAFKA, boot="2.5.15"), PROPERTIES: SERVERS},
+        {WEAK, SKIPS, DUPLICATES, DROPS},
+    ),
+    "Boot 2.5 with acks": (
+        "kafka",
+        {"shop/pom.xml": pom(SPRING_KAFKA, boot="2.5.15"), PROPERTIES: "spring.kafka.producer.acks=all"},
+        {DUPLICATES, SKIPS, DROPS},
+    ),
+    "Boot 2.5 with a new client": (
+        "kafka",
+        {"pom.xml": pom(SPRING_KAFKA, boot="2.5.15", more=NEW_CLIENT)},
+        {SKIPS, DROPS},
+    ),
+    "Boot 3": ("kafka", {"shop/pom.xml": pom(SPRING_KAFKA, boot="3.5.6"), PROPERTIES: SERVERS}, {SKIPS, DROPS}),
+    "Stream": ("kafka", {PROPERTIES: SERVERS + BINDINGS}, {WEAK, DUPLICATES, DROPS}),
+    "Stream 5.0.2": ("kafka", {"shop/pom.xml": pom(f"{STREAM}:5.0.2"), PROPERTIES: BINDINGS}, {DROPS}),
+    "Stream with safe settings": (
+        "kafka",
+        {
+            PROPERTIES: f"{BINDINGS}spring.cloud.stream.kafka.binder.required-acks=all\n"
+            "spring.cloud.stream.kafka.bindings.bill-in-0.consumer.enable-dlq=true"
+        },
+        set(),
+    ),
+    "slow handler": ("kafka", {"consumer.properties": f"{POLLING}5000"}, {"little-handling-time"}),
+    "few records": ("kafka", {"consumer.properties": f"{POLLING}10"}, set()),
+    "retries": ("kafka", {"producer.properties": "acks=all\nenable.idempotence=false\nretries=10"}, {DUPLICATES}),
+    "no retries": ("kafka", {"producer.properties": "acks=all\nenable.idempotence=false\nretries=0"}, set()),
+    "pika": ("rabbitmq", {"Pipfile": '[packages]\npika = "*"'}, {NONE}),
+    "celery": ("rabbitmq", {"pyproject.toml": '[project]\ndependencies = ["celery"]'}, {NONE, EARLY}),
+    "celery on Redis": ("valkey", {"requirements.txt": "celery[redis]==5.6.0"}, {EARLY}),
+    "celery acknowledges late": (
+        "valkey",
+        {"requirements.txt": "celery", "settings.py": "CELERY_BROKER_URL = 'redis://a'\nCELERY_TASK_ACKS_LATE = True"},
+        set(),
+    ),
+    "sidekiq": ("valkey", {"Gemfile": "gem 'sidekiq', '~> 7.0'"}, {EARLY}),
+    "a cache": ("valkey", {"package.json": '{"dependencies": {"ioredis": "6.2.0"}}'}, set()),
+    "rejects": ("rabbitmq", {PROPERTIES: RETRYING}, {DROPS}),
+    "recovers": (
+        "rabbitmq",
+        {PROPERTIES: RETRYING, "shop/A.java": "class A { @RabbitListener RepublishMessageRecoverer r; }"},
+        set(),
+    ),
+    "Rabbit binder": ("rabbitmq", {PROPERTIES: f"{BINDINGS}spring.rabbitmq.publisher-confirm-type=simple"}, {DROPS}),
+    "rocketmq-spring": ("rocketmq", {"pom.xml": pom(STARTER)}, {IGNORED, SKIPS, DUPLICATES}),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_the_findings_of_an_application_are_warnings(name, tmp_path):
+    system, files, expected = CASES[name]
+    findings = of_clients(audit_of(beside_cluster(tmp_path, system, files), system=system))
+    assert findings.keys() == expected
+    assert not any(finding.is_error for finding in findings.values())
+
+
+def test_every_pattern_of_the_libraries_compiles():
+    for library in (library for system in readers() for library in libraries_of(system)):
+        patterns = [pattern for option in library.options for pattern in option.signs]
+        patterns += [pattern for rule in library.rules for pattern in (rule.cue, rule.unless)]
+        for pattern in (library.packages, library.produces, library.consumes, *patterns):
+            assert not re.search(pattern, ""), (library.name, pattern)
+
+
+@pytest.mark.parametrize(
+    ("pattern", "words"),
+    [(r"(?i)\backs(?:_config)?[=|:]all|\.Wait\(", ["acks", "wait"]), (r"amqps?://\w{2,9}", ["amqp"]), ("(a|b)", [""])],
+)
+def test_each_match_of_a_pattern_has_one_of_its_required_words(pattern, words):
+    assert required_words(pattern) == words
+
+
+def test_a_default_has_its_line_its_basis_and_the_librarys_own_fix(tmp_path):
+    folder = beside_cluster(tmp_path, "kafka", SARAMA)
+    audit = audit_of(folder)
+    finding = of_clients(audit)[WEAK]
+    assert (finding.where, finding.basis, finding.command) == ("shop/go.mod:2", Basis.LIBRARY_DEFAULT, "")
+    assert "config.Producer.RequiredAcks = sarama.WaitForAll" in finding.change
+    assert (audit.exit_code, forecast_in(folder, "isolate-leader")[0] != "none") == (ExitCode.VALID, True)
+    assert "client.acks=1" in audit.assumed_values
+    assert WEAK not in of_clients(audit_of(folder, settings=["acks=all"]))
+
+
+def test_a_weak_library_hides_no_error_of_the_cluster(tmp_path):
+    audit = audit_of(beside_cluster(tmp_path, "kafka", SARAMA), settings=["unclean.leader.election.enable=true"])
+    levels = {finding.basis: finding.level for finding in audit.findings if finding.kind == WEAK}
+    assert levels == {Basis.STATED: "error", Basis.LIBRARY_DEFAULT: "warning"}
+
+
+def test_a_patch_edits_springs_file_and_no_build_file(tmp_path):
+    folder = beside_cluster(tmp_path / "in", "kafka", {"other/go.mod": SARAMA["shop/go.mod"], **CASES["Boot 2.5"][1]})
+    audited(folder, "--patch", tmp_path / "fixes.patch")
+    patch = (tmp_path / "fixes.patch").read_text()
+    assert "\n+spring.kafka.producer.acks=all" in patch
+    assert "For other/go.mod:2: config.Producer.RequiredAcks = sarama.WaitForAll." in patch
+    assert not re.search(r"\+\+\+ .*(go\.mod|pom\.xml)", patch)
+
+
+def test_an_assessment_names_the_defaults_that_its_clients_lack(tmp_path):
+    configuration = configuration_of(beside_cluster(tmp_path, "kafka", SARAMA))
+    assert any("sarama 1.62.0" in sentence and "acks=1" in sentence for sentence in configuration.conditions)
+
+
+def test_a_properties_file_has_the_client_of_the_servers_version(tmp_path):
+    servers = "zookeeper.connect=a:1,b:1,c:1\ndefault.replication.factor=3\nmin.insync.replicas=2"
+    folder = written(tmp_path, {"cluster/server.properties": servers, "producer.properties": "linger.ms=5"})
+    assert WEAK in of_clients(audit_of(folder, version="2.8.2"))
+    assert WEAK not in of_clients(audit_of(folder, version="3.9.1"))
+
+
+def test_a_dead_letter_exchange_keeps_what_spring_rejects(tmp_path):
+    settings = ["topic.x-dead-letter-exchange=failed"]
+    assert DROPS not in of_clients(
+        audit_of(beside_cluster(tmp_path, "rabbitmq", CASES["rejects"][1]), settings=settings)
+    )
+
+
+@pytest.mark.parametrize(
+    ("system", "setting", "kind"),
+    [
+        ("nats", "client.ack_wait=2s", "little-handling-time"),
+        ("nats", "client.retries=2", DUPLICATES),
+        ("rabbitmq", "consumer_timeout=30000", "little-handling-time"),
+        ("valkey", "min-idle-time=500", "little-handling-time"),
+    ],
+)
+def test_timers_and_retries_of_the_other_brokers(system, setting, kind, tmp_path):
+    folder = beside_cluster(tmp_path, system, {})
+    assert kind in {finding.kind for finding in audit_of(folder, settings=[setting]).findings}
+    assert kind not in {finding.kind for finding in audit_of(folder).findings}
+
+
+@pytest.mark.parametrize(("in_file", "in_variable", "is_error"), [("all", "0", True), ("0", "all", False)])
+def test_a_variable_overrules_springs_file(in_file, in_variable, is_error, tmp_path):
+    files = {
+        PROPERTIES: f"spring.kafka.producer.acks={in_file}",
+        "k8s/shop.yaml": DEPLOYMENT % ("SPRING_KAFKA_PRODUCER_ACKS", in_variable),
+    }
+    audit = audit_of(beside_cluster(tmp_path, "kafka", files))
+    assert [one.where for one in audit.findings if one.kind == NONE] == ["k8s/shop.yaml:10"] * is_error
+    assert (audit.exit_code, audit.omissions) == (ExitCode.INVALID if is_error else ExitCode.VALID, ())
+
+
+@pytest.mark.parametrize(
+    "more",
+    [
+        {"k8s/other.yaml": DEPLOYMENT % ("SPRING_KAFKA_PRODUCER_ACKS", "1")},
+        {"k8s/shop.yaml": DEPLOYMENT % ("SPRING_KAFKA_PRODUCER_ACKS", "$(ACKS)")},
+        {"apps/src/main/resources/application.properties": "spring.kafka.producer.acks=all"},
+    ],
+)
+def test_an_unclear_variable_is_named_and_hides_nothing(more, tmp_path):
+    files = {
+        PROPERTIES: "spring.kafka.producer.acks=0",
+        "k8s/shop.yaml": DEPLOYMENT % ("SPRING_KAFKA_PRODUCER_ACKS", "all"),
+    }
+    audit = audit_of(beside_cluster(tmp_path, "kafka", files | more))
+    assert of_clients(audit)[NONE].is_error
+    assert "k8s/shop.yaml" in {omission.place.name for omission in audit.omissions}
+
+
+def test_rocketmq_springs_retries_reach_the_lab(tmp_path):
+    text = "rocketmq:\n  producer:\n    retry-times-when-send-failed: 0\n    retry-next-server: true\n"
+    folder = beside_cluster(tmp_path, "rocketmq", {"application.yml": text})
+    configuration, audit = configuration_of(folder), audit_of(folder)
+    assert configuration.tables["load"]["retries"] == 0
+    assert configuration.tables["client"] == {"retryAnotherBrokerWhenNotStoreOK": "true"}
+    assert "application.yml" in {*configuration.files} & {*audit.files}
+    assert (audit.omissions, DUPLICATES in of_clients(audit)) == ((), False)
+
+
+@pytest.mark.parametrize(
+    ("files", "code", "kinds"),
+    [
+        ({"application.properties": "spring.kafka.producer.acks=all"}, 0, {SKIPS}),
+        ({"application.properties": "spring.kafka.producer.acks=1"}, 1, {WEAK, DUPLICATES, SKIPS}),
+        (SARAMA, 0, {WEAK, SKIPS, DUPLICATES}),
+        (CASES["rocketmq-spring"][1], 0, {IGNORED, SKIPS, DUPLICATES}),
+        (CASES["sidekiq"][1], 0, {EARLY}),
+        (CASES["pika"][1], 0, {NONE}),
+        ({"go.mod": "require github.com/nats-io/nats.go v1.56.0"}, 0, {NONE}),
+    ],
+)
+def test_an_application_without_a_cluster_gets_only_its_own_findings(files, code, kinds, tmp_path):
+    folder = written(tmp_path / "shop", files)
+    audit = audit_of(folder)
+    assert (audit.exit_code, {finding.kind for finding in audit.findings}) == (code, {*kinds, Omitted.TOPIC_OR_CLUSTER})
+    assert not any(group.judged.forecasts for group in audit.groups)
+    assert audited(folder, "--baseline", folder)[0] == 0
+    assert audited(folder, "--patch", tmp_path / "fixes.patch")[0] == code
+
+
+def test_the_library_of_another_system_does_not_decide(tmp_path):
+    folder = beside_cluster(tmp_path, "nats", SARAMA)
+    code, result = audited(folder)
+    assert (code, [(one["system"], one["decides"]) for one in result["clusters"]]) == (
+        0,
+        [("nats", True), ("kafka", False)],
+    )
+    assert audited(folder, "--system", "kafka")[1]["system"] == "kafka"
+    assert audited(folder, "--set", "sync_interval=always")[0] == 0
+    assert configuration_of(folder).tables["cluster"]["system"] == "nats"
+
+
+def test_the_settings_of_an_application_reach_the_modules_that_it_needs(tmp_path):
+    amqp = "org.springframework.amqp:spring-rabbit"
+    files = {
+        "support/pom.xml": pom(amqp, more="<artifactId>support</artifactId>"),
+        "support/src/main/java/A.java": "class A { RabbitTemplate template; }",
+        "tool/pom.xml": pom("x:support"),
+        "shop/pom.xml": pom("x:support"),
+        PROPERTIES: "spring.rabbitmq.publisher-confirm-type=correlated",
+    }
+    assert not of_clients(audit_of(beside_cluster(tmp_path, "rabbitmq", files)))
