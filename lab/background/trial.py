@@ -143,7 +143,7 @@ def _started_programs(cluster: Cluster, application: Application, show: Show) ->
     return_s = application.resume_s or max(HANDLE_MIN_S, cluster.redelivery_s + RESUME_MIN_S)
     handle_s = max(resume_s, return_s)
     return FaultedPrograms(
-        cluster, producer, consumers or [producer] * bool(handled), resume_s, handle_s, return_s, show
+        cluster, producer, consumers or [producer] * bool(handled), resume_s, handle_s, show, return_s
     )
 
 

@@ -94,11 +94,11 @@ def _await_consumers(programs: FaultedPrograms, messages: Messages, printed: Ack
 
 def _unhandled_in_the_end(programs: FaultedPrograms, messages: Messages, keys: Sequence[str]) -> list[str]:
     """Wait for these keys as long as the consumers may need, and return those that they have not handled."""
-    consumers = programs.consumers
-    missing = await_handling(keys, consumers, programs.return_s, renews=True)
+    consumers, return_s = programs.consumers, min(programs.return_s, programs.handle_s)
+    missing = await_handling(keys, consumers, return_s, renews=True)
     if not missing or messages.were_passed(missing, handled_counts(consumers, set(keys))):
         return missing
-    if await_handling(keys, consumers, programs.handle_s - programs.return_s) == missing:
+    if await_handling(keys, consumers, programs.handle_s - return_s) == missing:
         return missing
     return await_handling(keys, consumers, programs.handle_s, renews=True)
 
