@@ -24,8 +24,11 @@ def measured_service(row: Row) -> Service:
     """Return how the clients fared while the fault lasted, in the terms of a forecast."""
     if row.breakdown is Result.NO_FAILOVER:
         return Service.NEEDS_OPERATOR
-    if row.breakdown or row.never_recovered or row.stalls or _have_waited(row, PRODUCERS):
+    if row.breakdown or row.stalls or _have_waited(row, PRODUCERS):
         return Service.STOPS
+    if row.never_recovered:  # sends may work again although a node never returns to its group
+        has_resumed = row.producers_down_s is not None and row.producers_down_s[1] is not None
+        return Service.DEGRADED if has_resumed else Service.STOPS
     is_consumer_victim = row.forecast is not None and Failure.CONSUMER_DOWN in row.forecast.failures
     if row.groups_down or (_have_waited(row, CONSUMERS) and not is_consumer_victim):
         return Service.DEGRADED

@@ -14,14 +14,15 @@ from tests.servers import server_or_skip
 
 pytestmark = [pytest.mark.live("private-mounts", "loop-ext4", "fuse"), pytest.mark.thorough, pytest.mark.headline]
 
-SEEDS = (("nats", 5), ("nats", 11), ("valkey", 1), ("valkey", 4))
+SEEDS = (("nats", 128), ("valkey", 113), ("nats", 129), ("valkey", 111))
+"""Short ones: a killed leader, a killed consumer, servers that refuse each other, and late requests."""
 
 
 def test_real_servers_confirm_the_forecasts_and_contradict_planted_ones(tmp_path):
     for system in dict(SEEDS):
         server_or_skip(system)
     draws = [draw_of(system, seed, tmp_path) for system, seed in SEEDS]
-    comparisons = comparisons_of(draws, tmp_path, Execution(len(draws)), Silent())
+    comparisons = comparisons_of(draws, tmp_path, Execution(jobs=3), Silent())
     agreements, report = {one.agreement for one in comparisons}, "\n".join(report_lines(comparisons))
     assert Agreement.CONTRADICTED not in agreements, report
     assert Agreement.SAFE in agreements, report

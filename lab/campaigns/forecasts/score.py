@@ -48,7 +48,8 @@ class Comparison:
             return Agreement.UNDECIDED
         service = measured_service(row)
         has_unforeseen_loss = bool(row.lost) and forecast.loss is Loss.NONE  # a limit of the topic has caused it
-        if row.result is Result.FAILED_CHECK or has_unforeseen_loss or service > forecast.service:
+        has_failed_check = row.result in (Result.FAILED_CHECK, Result.NO_RECOVERY)  # which may hide a loss
+        if has_failed_check or has_unforeseen_loss or service > forecast.service:
             return Agreement.OTHER_HARM
         if service < forecast.service or (forecast.loss is not Loss.NONE and not row.lost):
             return Agreement.HARM_NOT_SHOWN

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.assessment.contradictions import Contradiction, contradiction_of
+from lab.assessment.contradictions import Contradiction, contradiction_of, measured_service
 from lab.assessment.result import CONSUMERS, Result
 from lab.campaigns.forecasts import draws
 from lab.campaigns.forecasts.deployments import Deployment, Edit, choices_of, drawn_deployment, edited, systems
@@ -23,6 +23,7 @@ STOPPING = replace(SAFE, service=Service.STOPS)
 STALLED = replace(LUCKY, stalls=True)
 NOT_STARTED = replace(UNTRIED, verdict="invalid", breakdown=Result.NO_START)
 NO_FAILOVER = replace(STALLED, verdict="invalid", breakdown=Result.NO_FAILOVER)
+NODE_STAYED_AWAY = replace(LUCKY, verdict="invalid", never_recovered=True)
 CONSUMERS_WAITED = replace(LUCKY, waited_for_healing=(CONSUMERS,))
 
 
@@ -40,6 +41,7 @@ def compared(forecast, row):
         (LOSSY, NO_FAILOVER, Contradiction.NO_SERVICE),
         (SAFE, CONSUMERS_WAITED, Contradiction.NO_SERVICE),
         (SAFE, replace(LUCKY, consumers_down_s=(40.0, None)), Contradiction.NO_SERVICE),
+        (SAFE, NODE_STAYED_AWAY, Contradiction.NO_SERVICE),
         (SAFE, NOT_STARTED, Contradiction.NO_START),
     ],
 )
@@ -63,6 +65,7 @@ def test_a_planted_wrong_forecast_is_reported_with_its_command(forecast, row, co
         (STOPPING, LUCKY, Agreement.HARM_NOT_SHOWN),
         (STOPPING, NOT_STARTED, Agreement.NO_START),
         (SAFE, replace(LUCKY, verdict="invalid"), Agreement.OTHER_HARM),
+        (STOPPING, NODE_STAYED_AWAY, Agreement.OTHER_HARM),
         (SAFE, replace(LOSING, removed_by_limit=LOSING.lost), Agreement.OTHER_HARM),
         (replace(SAFE, service=Service.DEGRADED), STALLED, Agreement.OTHER_HARM),
     ],
@@ -76,6 +79,11 @@ def test_a_run_that_contradicts_nothing_is_counted_by_its_harm(forecast, row, ag
 def test_a_run_without_a_verdict_is_no_agreement(forecast, row):
     assert compared(forecast, row).agreement is Agreement.UNDECIDED
     assert exit_code_of([compared(SAFE, LUCKY), compared(forecast, row)]) is ExitCode.UNKNOWN
+
+
+def test_a_node_that_never_returns_stops_the_service_only_if_sends_do_not_resume():
+    assert measured_service(NODE_STAYED_AWAY) is Service.DEGRADED
+    assert measured_service(replace(NODE_STAYED_AWAY, producers_down_s=(90.0, None))) is Service.STOPS
 
 
 def test_an_interrupted_call_does_not_pass():
