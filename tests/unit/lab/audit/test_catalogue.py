@@ -151,7 +151,7 @@ OF_FILES = {
     "duplicates": "--- producer.properties\nacks=all\nenable.idempotence=false",
     "little-handling-time": "--- consumer.properties\ngroup.id=g\nmax.poll.interval.ms=1000",
     "failed-message-dropped": f"{RABBIT}--- application.properties\nspring.rabbitmq.listener.simple.retry.enabled=true",
-    "ignored-send-result": f"{MASTER}--- application.properties\nrocketmq.producer.retry-next-server=true",
+    "ignored-send-result": f"{MASTER}{SLAVE}--- application.properties\nrocketmq.producer.retry-next-server=true",
     "code-not-read": "--- Shop.kt\nval producer = KafkaProducer(settings)",
     "ephemeral-store": RABBIT,
     "changing-node-name": RABBIT,
