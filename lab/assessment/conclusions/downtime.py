@@ -3,9 +3,13 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
+from typing import Final
 
 from lab.assessment.result import CONSUMERS, PRODUCERS, Result, Row
 from lab.events import Victim
+
+SHORTEST_STOP_S: Final = 1.0
+"""The lab promotes a follower after a few seconds. If sends paused for less, the old leader still took them."""
 
 
 class Stop(Enum):
@@ -43,7 +47,12 @@ def stop_of(row: Row) -> Stop | None:
         return Stop.CONSUMERS
     if row.groups_down:
         return Stop.ONE_GROUP if row.needs_promotion or PRODUCERS in row.waited_for_healing else None
-    return Stop.OPERATOR if row.needs_promotion else None
+    has_kept_serving = row.producers_down_s is not None and _is_short(row.producers_down_s[1])
+    return Stop.OPERATOR if row.needs_promotion and not has_kept_serving else None
+
+
+def _is_short(upper_s: float | None) -> bool:
+    return upper_s is not None and upper_s < SHORTEST_STOP_S
 
 
 def downtime_of(rows: Sequence[Row], who: str) -> Downtime:

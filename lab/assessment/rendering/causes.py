@@ -5,15 +5,19 @@ from typing import Final
 
 from checkers.explanation.responsible_settings import UNLIMITED
 from checkers.summary import Cause
-from checkers.text.formatting import listed, sentence
+from checkers.text.formatting import listed, many, sentence
 from lab.assessment.conclusions.table import Result, result_of
 from lab.assessment.result import Row
 from lab.settings.sentences import ShownSetting
 
 _SHORT_CAUSES: Final = {
     "power-lost": "were acknowledged before they were safe on disk",
-    "taken-over": "were acknowledged, but the node that took over did not have them",
+    "taken-over": "had not reached the node that took over",
     "died-in-memory": "were acknowledged before they were written to a file",
+    "acknowledged-alone": "were acknowledged with one copy, while the leader reached no follower",
+    "gap-after-power-cut": "are still on a replica, but out of the readers' reach since the power cut",
+    "past-the-index": "are in the log, but the index of their queue skips them",
+    "position-reused": "were skipped by consumers, which had read discarded messages at the same offsets",
     "unknown": "were lost for no known cause",
 }
 """By the name of a cause. For any other cause, the row has the sentences of its run's verdict."""
@@ -38,7 +42,7 @@ def _cause_of_loss(row: Row, settings: Sequence[ShownSetting]) -> str:
     for cause in row.causes:
         by_name.setdefault(cause.name, []).append(cause)
     is_complete = sum(cause.messages for cause in row.causes) == row.lost
-    if not is_complete or not by_name.keys() <= _SHORT_CAUSES.keys() or row.known_losses or row.findings:
+    if not is_complete or not by_name.keys() <= _SHORT_CAUSES.keys() or row.known_losses:
         return sentence(row.reason)
     sentences = []
     for name, causes in by_name.items():
@@ -59,5 +63,5 @@ def _responsible(causes: Sequence[Cause], settings: Sequence[ShownSetting]) -> I
 def _promotion(row: Row) -> str:
     if not row.lost_by_promotion:
         return ""
-    which = "them" if row.lost_by_promotion == row.lost else f"{row.lost_by_promotion:,} of them"
+    which = "them" if row.lost_by_promotion == row.lost else many(row.lost_by_promotion, "message")
     return f"You lose {which} only if you promote a follower, as the lab did, rather than wait for the old leader."

@@ -52,7 +52,8 @@ def _share_of_losses(candidates: Sequence[Candidate]) -> str:
         return "by " + listed(f"“{name}”" for name, table in tables.items() if table.losing)
     (table,) = tables.values()
     tried = len(table.rows) - len(table.untried)
-    return f"in {len(table.losing)} of the {tried} events tried" if tried > 1 else "in the one event tried"
+    share = len(table.losing) if len(table.losing) < tried else "each"
+    return f"in {share} of the {tried} events tried" if tried > 1 else "in the one event tried"
 
 
 def cautions(assessment: Assessment) -> list[str]:

@@ -103,9 +103,10 @@ def _loss(row: Row) -> str:
     details = [f"{count(row.lost)} of {count(row.acknowledged)}" if row.acknowledged else count(row.lost)]
     if harm_of(row) is Harm.MISSED_BY_CONSUMERS:
         details.append("missed by consumers")
-    if row.lost_by_promotion == row.lost:
-        details.append("only if you promote a follower")
-    return f" ({', '.join(details + ['accepted'] * row.is_accepted)})"
+    if row.lost_by_promotion:
+        share = "" if row.lost_by_promotion == row.lost else f"{row.lost_by_promotion:,} "
+        details.append(f"{share}only if you promote a follower")
+    return f" ({'; '.join(details + ['accepted'] * row.is_accepted)})"
 
 
 def _unknowns(assessment: Assessment, candidate: Candidate, risks: Risks) -> Iterator[str]:
@@ -185,6 +186,7 @@ def _costs(cost: Cost) -> Iterator[str]:
     if cost.stops_without_replica:
         yield "Sends stop while one replica is down."
     yield from (sentence(f"{_some_events(rows)}, {_WORSE[kind]}") for kind, rows in cost.worse.items())
+    yield from (sentence(f"{_some_events(rows)}, {_STOPS[stop]}") for stop, rows in cost.new_stops.items())
     if cost.duplicates:
         yield steps.duplicates_text(cost.duplicates)
     if cost.topology:

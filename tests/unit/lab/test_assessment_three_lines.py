@@ -55,7 +55,8 @@ def lines_of(result):
         ({}, Stop.PRODUCERS),
         ({"groups_down": GROUP}, Stop.ONE_GROUP),
         ({"waited_for_healing": ("consumers",)}, Stop.CONSUMERS),
-        ({"waited_for_healing": (), "needs_promotion": True}, Stop.OPERATOR),
+        ({"waited_for_healing": (), "needs_promotion": True, "producers_down_s": (8.0, 8.1)}, Stop.OPERATOR),
+        ({"waited_for_healing": (), "needs_promotion": True, "producers_down_s": (0.0, 0.1)}, None),
         ({"waited_for_healing": (), "groups_down": GROUP}, None),
         ({"victim": Victim.ALL_BROKERS}, None),
         ({"victim": Victim.CONSUMER, "waited_for_healing": ("consumers",)}, None),
@@ -76,7 +77,7 @@ def test_a_service_that_stays_down_is_not_green_but_keeps_the_exit_code(changed,
         (replace(UNDECIDED, is_accepted=True), {}, Level.UNKNOWN, "1 event is undecided"),
         (SAFE, {"omitted_events": ("a", "b")}, Level.UNKNOWN, "2 events were not tried"),
         (LUCKY, {}, Level.UNPROMISED, "may have been luck"),
-        (replace(LOSING, is_accepted=True), {}, Level.FAILS, "(412 of 4,020, accepted)"),
+        (replace(LOSING, is_accepted=True), {}, Level.FAILS, "(412 of 4,020; accepted)"),
         (STOPPED, {}, Level.STOPS, "sends stop until"),
     ],
 )
@@ -124,6 +125,13 @@ def test_the_cost_has_the_duplicates_and_no_latency_that_may_be_noise():
     assert cost_of(one, [first, AdviceStep(Goal.POWER_CUT, (FLUSH,))]).latency is None
 
 
+def test_a_group_that_stops_only_with_the_advice_is_a_cost():
+    stopped = replace(cured(LOSING), needs_promotion=True, groups_down=GROUP)
+    step = AdviceStep(Goal.ONE_NODE, (ACKS,), (stopped,))
+    assert cost_of(candidate(LOSING), [step]).new_stops == {Stop.ONE_GROUP: [stopped]}
+    assert not cost_of(candidate(stopped), [step]).new_stops
+
+
 def test_only_rows_with_nothing_to_read_are_folded():
     disputed = replace(CLEAN, event="disputed", other_runs=(OtherRun("unknown"),))
     rows = [*PASSED, SAFE, STOPPED, LUCKY, disputed, UNTRIED]
@@ -155,9 +163,9 @@ def test_the_cause_names_the_setting_and_falls_back_to_the_verdict():
     unsynced = Cause("power-lost", "lost", 1630, settings={"sync_interval": "always"})
     assert cause_line(replace(UNSYNCED, causes=(unsynced,)), settings).endswith("because `sync_interval` is `2m`.")
     assert cause_line(replace(UNSYNCED, causes=(unsynced,))).endswith("`sync_interval` is not `always`.")
-    for cause in (replace(unsynced, messages=9), replace(unsynced, name="past-the-index")):
+    for cause in (replace(unsynced, messages=9), replace(unsynced, name="corrupted")):
         assert cause_line(replace(UNSYNCED, causes=(cause,)), settings) == UNSYNCED.reason
-    assert "You lose 9 of them only if you promote" in cause_line(replace(LOSING, lost_by_promotion=9))
+    assert "You lose 9 messages only if you promote" in cause_line(replace(LOSING, lost_by_promotion=9))
 
 
 def test_a_page_links_only_to_itself_and_no_relative_path_spells_out_a_local_one(tmp_path, monkeypatch):
