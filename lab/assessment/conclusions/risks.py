@@ -4,11 +4,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from lab.assessment.conclusions.downtime import Stop, downtime_of, stop_of
+from lab.assessment.conclusions.downtime import Stop, stop_of
 from lab.assessment.conclusions.programs import ProgramTable, program_table
 from lab.assessment.conclusions.table import Result, Table, result_of
 from lab.assessment.program_result import ProgramResult
-from lab.assessment.result import CONSUMERS, PRODUCERS, Assessment, Candidate, Row
+from lab.assessment.result import Assessment, Candidate, Row
 from lab.findings.finding import Finding
 
 
@@ -28,7 +28,6 @@ class Risks:
 
     table: Table
     stops: dict[Stop, list[Row]]  # in the order of `Stop`
-    longest_outage_s: float | None  # of the rows without a stop; None if none was measured
     untried: int  # events that the cluster can have, with those that --only has left out
     beyond_runs: list[Finding]  # of the audit: harm that the lab's own cluster may not show, one of each kind
     programs: ProgramTable
@@ -53,7 +52,6 @@ def risks_of(candidate: Candidate, omitted_events: Sequence[str] = ()) -> Risks:
     return Risks(
         Table(rows),
         rows_by_stop(rows),
-        _longest_outage_s(rows),
         untried,
         findings_beyond_runs(candidate),
         program_table(candidate),
@@ -72,11 +70,10 @@ def rows_by_stop(rows: Sequence[Row]) -> dict[Stop, list[Row]]:
     return {stop: stopped for stop, stopped in grouped.items() if stopped}
 
 
-def _longest_outage_s(rows: Sequence[Row]) -> float | None:
-    """Return the longest downtime of producers or consumers that ended by itself."""
-    resumed = [row for row in rows if stop_of(row) is None and PRODUCERS not in row.waited_for_healing]
-    longest = (downtime_of(resumed, who).longest for who in (PRODUCERS, CONSUMERS))
-    return max((found[0] for found in longest if found), default=None)
+def longest_wait_s(rows: Sequence[Row]) -> float:
+    """Return the highest upper bound of a downtime of producers or consumers; 0 if none was measured."""
+    downtimes = (down for row in rows for down in (row.producers_down_s, row.consumers_down_s) if down)
+    return float(max((upper or 0.0 for _, upper in downtimes), default=0.0))
 
 
 def findings_beyond_runs(candidate: Candidate) -> list[Finding]:

@@ -6,6 +6,7 @@ from typing import Final
 
 from checkers.text.formatting import many
 from lab.assessment.conclusions.downtime import stop_of
+from lab.assessment.conclusions.risks import longest_wait_s
 from lab.assessment.conclusions.table import Result, result_of
 from lab.assessment.program_result import ProgramResult
 from lab.assessment.result import Candidate, Row
@@ -74,9 +75,8 @@ def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = (), *, can_un
 
 def passed_text(rows: Sequence[Row]) -> str:
     """Return the clause that stands for the rows that have passed."""
-    downtimes = (down for row in rows for down in (row.producers_down_s, row.consumers_down_s) if down)
-    longest_s = max((upper or 0.0 for _, upper in downtimes), default=0.0)
-    outage = f", and clients waited for at most {cell(float(longest_s), ' s')}" if longest_s else ""
+    longest_s = longest_wait_s(rows)
+    outage = f", and clients waited for at most {cell(longest_s, ' s')}" if longest_s else ""
     events = many(len({row.event for row in rows}), "event")
     doubled = len({row.event for row in rows if _has_duplicates(row)})
     return f"{events} lost nothing, as promised{outage}{f'; {doubled} had duplicates' if doubled else ''}"

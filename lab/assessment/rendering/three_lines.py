@@ -10,9 +10,9 @@ from typing import Final
 from checkers.remedy import ChangeKind
 from checkers.text.formatting import capitalized, joined, listed, many, sentence
 from lab.assessment.conclusions.advice import AdviceState, advice_state
-from lab.assessment.conclusions.downtime import Stop
+from lab.assessment.conclusions.downtime import Stop, downtime_of
 from lab.assessment.conclusions.known_losses import added_by_upgrade
-from lab.assessment.conclusions.risks import Level, Risks, risks_of
+from lab.assessment.conclusions.risks import Level, Risks, longest_wait_s, risks_of
 from lab.assessment.conclusions.table import Harm, harm_of
 from lab.assessment.conclusions.tradeoff import (
     Benefit,
@@ -24,7 +24,7 @@ from lab.assessment.conclusions.tradeoff import (
 )
 from lab.assessment.rendering import programs, steps, summary
 from lab.assessment.rendering.phrases import NAMED, named_events, when
-from lab.assessment.result import AdviceStep, Assessment, Candidate, Row, Worse
+from lab.assessment.result import CONSUMERS, PRODUCERS, AdviceStep, Assessment, Candidate, Row, Worse
 from lab.stored.formatting import cell, count
 from lab.stored.spread import Difference, milliseconds
 
@@ -90,8 +90,9 @@ def _harms(risks: Risks) -> Iterator[str]:
     yield from (sentence(f"{_some_events(rows)}, {_STOPS[stop]}") for stop, rows in risks.stops.items())
     if table.too_slow:
         yield f"The downtime exceeds your limit {named_events(table.too_slow)}."
-    if risks.longest_outage_s and not risks.stops:
-        yield f"Outages that ended by themselves took up to {cell(risks.longest_outage_s, ' s')}."
+    has_recovered = not (risks.stops or any(downtime_of(table.rows, who).endless for who in (PRODUCERS, CONSUMERS)))
+    if has_recovered and (waited_s := longest_wait_s(table.rows)):
+        yield f"In these runs, clients waited for up to {cell(waited_s, ' s')}."
 
 
 def _some_events(rows: Sequence[Row]) -> str:
