@@ -48,11 +48,11 @@ class CallFinder:
     def _matches(self, rule: SourceRule, file: SourceFile) -> Iterator[Place]:
         if file.language not in rule.queries or file in self.beyond_limit:
             return
-        if not re.search(rule.cue.encode(), file.raw):
+        if not re.search(rule.cue.encode(), file.raw) or not re.search(rule.receiver.encode(), file.raw):
+            return
+        if (tree := self._tree(file)) is None:
             return
         receivers = _variables_of_type(rule.receiver, file) if rule.receiver else ()
-        if (rule.receiver and not receivers) or (tree := self._tree(file)) is None:
-            return
         config: Any = {"rule": rule.queries[file.language]}
         for match in tree.find_all(config):
             if not rule.receiver or _is_called_on(match, receivers):
@@ -69,9 +69,12 @@ class CallFinder:
 
 
 def _variables_of_type(type_name: str, file: SourceFile) -> set[str]:
-    """Return the names that a file in Java declares with a type, or gives a new object of it."""
-    declared = rf"\b(?:{type_name})\b(?:<[^;(){{}}=]{{0,200}}>)?\s+(\w+)|\b(\w+)\s*=\s*new\s+(?:{type_name})\b"
-    return {first or second for first, second in re.findall(declared, file.code)}
+    """Return the names that a file in Java declares with a type whose name ends so, or gives a new object of it."""
+    names = set()
+    for found in re.finditer(rf"(?:{type_name})\b(?:<[^;(){{}}=]{{0,200}}>)?\s*(\w*)", file.code):
+        assigned = re.search(r"(\w+)\s*=\s*new\s+$", file.code[max(0, found.start() - 100) : found.start()])
+        names.add(assigned[1] if assigned else found[1])
+    return names - {""}
 
 
 def _is_called_on(call: "SgNode", names: Collection[str]) -> bool:

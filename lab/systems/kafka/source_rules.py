@@ -79,7 +79,7 @@ SARAMA_WAIT_FOR_LOCAL: Final = _sarama_acks("sarama-wait-for-local", "1", "WaitF
 JAVA_SEND_IGNORED: Final = _ignored_send(
     "java-send-ignored",
     java_call("^send$", {"not": argument(2, ".")}, DISCARDED),
-    "KafkaProducer|Producer(?=<)",
+    r"KafkaProducer|Producer(?=<)(?<!\wProducer)",
     "send(record).get(), or a callback that handles a failure",
     r"\bcommitTransaction\(",
 )

@@ -36,7 +36,7 @@ AMQP_CLIENT: Final = Library(
         _acknowledges_late("autoAck false, and basicAck after the handling"),
     ),
     rules=(rules.JAVA_AUTO_ACK,),
-    source="RabbitMQ, Java Client API Guide",
+    source="amqp-client, ChannelN.java",
 )
 
 SPRING_AMQP: Final = Library(

@@ -23,7 +23,7 @@ STATUS_IGNORED: Final = SourceRule(
     "false",
     {JAVA: java_call("^(syncSend(Orderly)?|convertAndSend|send)$", _NO_CALLBACK, DISCARDED)},
     cue=r"[sS]end\w*\(",
-    receiver=r"\w*RocketMQTemplate|(?:Default|Transaction)MQProducer",
+    receiver="RocketMQTemplate|DefaultMQProducer|TransactionMQProducer",
     meaning=_DISCARDS,
 )
 SENDS_ONE_WAY: Final = SourceRule(

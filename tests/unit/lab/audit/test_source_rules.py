@@ -26,7 +26,7 @@ NONE, WEAK, EARLY, IGNORED = "no-acknowledgement", "failover-loses", "early-ackn
 CASES = {  # the system, the finding, the language with the import, the code, its unsafe and its safe filling
     "java-acks-0": ("kafka", NONE, KAFKA, "p.put(ProducerConfig.ACKS_CONFIG, %s);", '"0"', '"all"'),
     "java-acks-1": ("kafka", WEAK, KAFKA, 'p.setProperty("acks", %s); new KafkaProducer(p);', '"1"', '"-1"'),
-    "java-send-ignored": ("kafka", IGNORED, KAFKA, "KafkaProducer<K, V> out = make(); out.send(%s);", "r", "r, done"),
+    "java-send-ignored": ("kafka", IGNORED, KAFKA, "var p = new KafkaProducer<>(c); p.send(%s);", "r", "r, done"),
     "spring-kafka-send-ignored": (
         "kafka", IGNORED, ("java", "org.springframework.kafka.core.*"), "KafkaTemplate<K, V> t = m(); t.send(m)%s;", "",
         ".get()",
