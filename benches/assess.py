@@ -15,13 +15,13 @@ import msgspec
 from benches.bench import Bench, Session
 from benches.figures import Figure
 from checkers.summary import outage_text
-from lab.assessment.assess import FILE
 from lab.batch.machine_load import machine_load
 from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.errors import ExitCode, LabError
 from lab.interpreter import python_command
 from lab.recording.phases import Phase, Phases, Use
 from lab.sources.reading import configuration_of
+from lab.stored.run_folders import ASSESSMENT_RUNS
 
 GOALS_S: Final = {"nats": 240.0, "valkey": 240.0, "kafka": 720.0, "rocketmq": 480.0}
 SPEED_UP: Final = 5.0
@@ -122,7 +122,7 @@ def _timed(out: Path, *options: str) -> Measurement:
 
 
 def _runs(result: Mapping[str, Any], began: float) -> Iterator[dict[str, Any]]:
-    for run in map(json.loads, Path(result["folder"], FILE).read_text().splitlines()):
+    for run in map(json.loads, Path(result["folder"], ASSESSMENT_RUNS).read_text().splitlines()):
         if not (outcome := run.get("outcome")) or not outcome["folder"]:
             continue
         times = [file.stat().st_mtime - began for file in Path(outcome["folder"]).iterdir()]

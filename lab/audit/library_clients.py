@@ -86,7 +86,7 @@ def with_libraries(subject: Subject, clients: Sequence[Client]) -> LibrarySubjec
     if load_client := next((library.load_client for library in libraries if library.load_client), ""):
         shape = msgspec.structs.replace(shape, load=msgspec.structs.replace(shape.load, client=load_client))
     members = {member.name: getattr(subject, member.name) for member in fields(Subject)}
-    return LibrarySubject(**members | {"shape": shape}, remedies=remedies)
+    return replace(LibrarySubject(**members, remedies=remedies), shape=shape)
 
 
 def with_library_values(subject: LibrarySubject, clients: Sequence[Client]) -> LibrarySubject:

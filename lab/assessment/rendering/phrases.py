@@ -103,7 +103,8 @@ def shown_row(row: Row) -> ShownRow:
     elif result_of(row) is Result.UNPROMISED and row.has_waited_in_window:
         result = "no loss, not promised"
     if result_of(row).is_survived and (stop := stop_of(row)):
-        tone, result = "stopped", f"{'no loss,' if tone == 'valid' else f'{result};'} {STOPS[stop]}"
+        beginning = "no loss," if tone == "valid" else f"{result};"
+        tone, result = "stopped", f"{beginning} {STOPS[stop]}"
     figures = (
         _lost(row),
         NOTHING if not row.lost else "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s"),

@@ -84,7 +84,7 @@ class AdviceRuns:
         goals = {*self.steps, *map(goal_of, losing)}
         if goals and self._claimed[Goal.ONE_NODE]:
             goals.add(Goal.ONE_NODE)
-        in_turn = [goal for goal in (Goal.ONE_NODE, Goal.POWER_CUT) if goal in goals]
+        in_turn: list[Goal] = [goal for goal in (Goal.ONE_NODE, Goal.POWER_CUT) if goal in goals]
         names = {goal: (*COST_OF_DISK, *(COST_OF_COPIES if goal is in_turn[0] else ())) for goal in in_turn}
         if Goal.ONE_NODE in goals and self._on_servers_alone(self._claimed[Goal.ONE_NODE]):
             names[Goal.SERVERS_ALONE] = OF_SERVERS_ALONE

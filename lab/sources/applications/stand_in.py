@@ -25,7 +25,7 @@ def choices_with_applications(
     """Return the `audited_clusters`, and one without servers for each other system that an application uses. Raises
     NoSingleCluster."""
     systems = [system for system in readers() if wanted.system in (None, system) and wanted.cluster in (None, ALL)]
-    described = {one.system for one in (*survey.clusters, *survey.unread)}
+    described = {cluster.system for cluster in survey.clusters} | {unread.system for unread in survey.unread}
     is_undescribed = wanted.system in systems and wanted.system not in described
     wants_only_clients = is_undescribed and applications.of_system(str(wanted.system)).uses
     choices = {} if wants_only_clients else audited_clusters(survey, listing.source, wanted)

@@ -101,8 +101,8 @@ def renamed_commands(nodes: StatedNodes) -> Iterator[SetupMistake]:
     master has no command with which it can be copied."""
     master = nodes.scripted_servers[0]
     if master and not any(master.value(SERVER_RENAME + command, command) for command in FOR_REPLICATION):
-        problem, places = "replicas need PSYNC, which is removed", places_of([master], SERVER_RENAME + "PSYNC")
-        yield SetupMistake(MistakeKind.RENAMED_COMMAND, Damage.NO_CLUSTER, problem, places, "keep the command")
+        problem, lines = "replicas need PSYNC, which is removed", places_of([master], SERVER_RENAME + "PSYNC")
+        yield SetupMistake(MistakeKind.RENAMED_COMMAND, Damage.NO_CLUSTER, problem, lines, "keep the command")
     servers = nodes.scripted_servers
     hidden = {command: [_hides(server, nodes.sentinels, command) for server in servers] for command in NEEDED_COMMANDS}
     if not nodes.sentinels or not (commands := [command for command in hidden if any(hidden[command])]):
