@@ -43,18 +43,23 @@ def connections_of(pid: int) -> list[Connection] | None:
 
 
 def peer_addresses(pid: int) -> set[str]:
-    """Return the addresses to which the host of a process is connected now."""
-    return {connection.remote_address for connection in connections_of(pid) or () if connection.is_established}
+    """Return the addresses to which a program is connected now. The lab has connections on the same host."""
+    return {connection.remote_address for connection in _own_connections(pid) if connection.is_established}
 
 
 def program_with_port(pids: Mapping[str, int], port: int) -> str:
-    """Return the name of the program that has a connection from this port, itself or in a child process. ``pids`` has
-    the running programs of one host. The result is empty if the connection is already closed."""
+    """Return the name of the program that has a connection from this port. ``pids`` has the running programs of one
+    host. The result is empty if the connection is already closed."""
     for name, pid in pids.items():
-        sockets = {f"socket:[{one.inode}]" for one in connections_of(pid) or () if one.local_port == port}
-        if not sockets.isdisjoint(_open_files(pid)):
+        if any(connection.local_port == port for connection in _own_connections(pid)):
             return name
     return ""
+
+
+def _own_connections(pid: int) -> list[Connection]:
+    """Return the connections of a process and its descendants."""
+    open_files = set(_open_files(pid))
+    return [connection for connection in connections_of(pid) or () if f"socket:[{connection.inode}]" in open_files]
 
 
 def _open_files(pid: int) -> Iterator[str]:

@@ -117,7 +117,7 @@ class HostedPrograms:
         )
 
     def connected_brokers(self, name: str) -> list[str]:
-        """Return the brokers to which the host of a program is connected now."""
+        """Return the brokers to which a program is connected now."""
         cluster, pid = self._cluster, self._cluster.supervisor.running_pids().get(name)
         addresses = set() if pid is None else peer_addresses(pid)
         return [node for node in cluster.topology.brokers if cluster.hosts.address(node) in addresses]

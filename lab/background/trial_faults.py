@@ -61,7 +61,8 @@ class FaultedPrograms:
         aimed = {fault.plan.id: fault for fault in aimed_faults(schedule, self.producer, self.consumers)}
         play = self.cluster.play(list(aimed.values()), self.producer, self.consumers)
         self.faults, doubts = play.injected, list[Finding]()
-        standstill, released = None, ""
+        standstill: Finding | None = None
+        released = ""
         while not (
             state := self._exchange(play, doubts, released, stops=self.producer.ended or bool(standstill))
         ).is_over:

@@ -115,12 +115,12 @@ class ProgramRuns:
 
 def _arguments(application: Application) -> Iterator[str]:
     """Yield the arguments with which `lab try` takes these programs."""
-    options = [
+    options: list[tuple[str, str | None]] = [
         ("--topic", application.topic),
         ("--acknowledged", application.acknowledged),
         ("--handled", application.handled),
         ("--key", application.key),
-        ("--resume-within", application.resume_s and f"{1000 * application.resume_s:.0f}ms"),
+        ("--resume-within", f"{1000 * application.resume_s:.0f}ms" if application.resume_s else None),
         *(("--consumer", shlex.join(consumer)) for consumer in application.consumers),
     ]
     yield from (word for option, value in options if value for word in (option, value))

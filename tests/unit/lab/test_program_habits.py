@@ -156,7 +156,7 @@ def test_a_connection_belongs_to_the_program_that_has_its_socket():
         port = client.getsockname()[1]
         assert program_with_port({"other": other.pid, "shop": os.getpid()}, port) == "shop"
         assert program_with_port({"other": other.pid}, port) == ""
-        assert "127.0.0.1" in peer_addresses(os.getpid())
+        assert ("127.0.0.1" in peer_addresses(os.getpid()), peer_addresses(other.pid)) == (True, set())
 
 
 @pytest.mark.parametrize(
