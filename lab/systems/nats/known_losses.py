@@ -52,7 +52,7 @@ KNOWN_LOSSES: Final = (
     KnownLoss(
         "the messages in the rest of a data file, after one flipped bit on one node",
         "nats-bit-flip",
-        seen_in=("2.12.1", "2.15.3"),
+        seen_in=("2.12.1", "2.15.3", "2.15.4"),
         affects=UNBOUNDED,
         source="#7549",
         breaks=Promise.COPIED,
