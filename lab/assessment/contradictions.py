@@ -29,8 +29,10 @@ def measured_service(row: Row) -> Service:
     if row.never_recovered:  # sends may work again although a node never returns to its group
         has_resumed = row.producers_down_s is not None and row.producers_down_s[1] is not None
         return Service.DEGRADED if has_resumed else Service.STOPS
-    is_consumer_victim = row.forecast is not None and Failure.CONSUMER_DOWN in row.forecast.failures
-    if row.groups_down or (_have_waited(row, CONSUMERS) and not is_consumer_victim):
+    failures = row.forecast.failures if row.forecast is not None else frozenset()
+    # as for the whole cluster, the time of a failover or of a quick restart does not count
+    has_group_waited = Failure.QUICK_RESTART not in failures and any(outage.until_healed for outage in row.groups_down)
+    if has_group_waited or (_have_waited(row, CONSUMERS) and Failure.CONSUMER_DOWN not in failures):
         return Service.DEGRADED
     return Service.NEEDS_OPERATOR if row.needs_promotion else Service.CONTINUES
 

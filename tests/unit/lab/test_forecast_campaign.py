@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from checkers.facts.group_outages import GroupOutage
 from lab.assessment.contradictions import Contradiction, contradiction_of, measured_service
 from lab.assessment.result import CONSUMERS, Result
 from lab.campaigns.forecasts import draws
@@ -84,6 +85,20 @@ def test_a_run_without_a_verdict_is_no_agreement(forecast, row):
 def test_a_node_that_never_returns_stops_the_service_only_if_sends_do_not_resume():
     assert measured_service(NODE_STAYED_AWAY) is Service.DEGRADED
     assert measured_service(replace(NODE_STAYED_AWAY, producers_down_s=(90.0, None))) is Service.STOPS
+
+
+@pytest.mark.parametrize(
+    ("failure", "until_healed", "service"),
+    [
+        (Failure.BROKER_DOWN, True, Service.DEGRADED),
+        (Failure.BROKER_DOWN, False, Service.CONTINUES),
+        (Failure.QUICK_RESTART, True, Service.CONTINUES),
+    ],
+)
+def test_one_group_degrades_the_service_only_if_it_does_not_resume_by_itself(failure, until_healed, service):
+    outage = GroupOutage("broker-a", 9.0, 200, until_healed)
+    row = replace(LUCKY, groups_down=(outage,), forecast=replace(SAFE, failures={failure}))
+    assert measured_service(row) is service
 
 
 def test_an_interrupted_call_does_not_pass():
