@@ -8,7 +8,9 @@ from typing import Final
 from checkers.text.passwords import masked_command
 from lab.audit.judging import Judge, node_findings
 from lab.audit.omission_rules import omission_findings
+from lab.audit.one_machine import with_compose_excuses
 from lab.audit.result import Audit, Group, Judged, merged
+from lab.audit.shared_fixes import FixCheck
 from lab.audit.version_rules import version_findings
 from lab.errors import PlanError
 from lab.findings.finding import Finding
@@ -36,6 +38,7 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
     """
     plan, inventory = plan or _plan_of(configuration), configuration.inventory
     judge = Judge(configuration, plan)
+    fix_check = FixCheck(judge.judge, inventory.noun)
     findings: list[Finding] = []
     unjudged: list[Omission] = []
     of_settings: list[Omission] = []
@@ -51,6 +54,7 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
             replace(finding, topics=names, command=_command(finding, judged, first, arguments))
             for finding in judged.findings
         )
+        fix_check.add(names, judged)
         of_settings += judged.omissions
         promised = tuple((title, measure.value) for title, measure in judged.measures.items())
         alike.setdefault((promised, judged.rank), (judged, []))[1].extend(topics)
@@ -59,7 +63,7 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
     groups = [Group(tuple(topics), judged) for judged, topics in alike.values()]
     groups.sort(key=lambda group: group.judged.rank)
     omissions = [*dict.fromkeys((*inventory.omissions, *judge.client_omissions, *unjudged))]
-    findings += omission_findings(omissions)
+    findings = [*map(fix_check.checked, with_compose_excuses(findings, configuration)), *omission_findings(omissions)]
     if not inventory.has_stand_in and not inventory.has_only_clients:
         findings += version_findings([group.judged.subject for group in groups])
     system, version = Path(plan.cluster.system).name, product_of(plan).version(plan)

@@ -10,6 +10,7 @@ import msgspec
 
 from checkers.outlook import Capacity
 from lab.audit.case import Case
+from lab.audit.declared_topics import as_declared, with_other_topics_unjudged
 from lab.audit.library_clients import (
     joined,
     of_clients_alone,
@@ -135,11 +136,14 @@ class Judge:
         """Judge a topic with these clients, or without any with the assumed ones; with None, with all together. Where
         the files of the nodes differ in a setting, the value counts that promises the least."""
         in_files = None if clients is None else [client for client in clients if not client.is_in_code]
-        subject = with_libraries(subject_of(self._configuration, self._plan, topic, in_files), clients or ())
+        of_files = subject_of(self._configuration, self._plan, topic, in_files)
+        declared = as_declared(of_files) if topic is None or self._configuration.inventory.is_assumed(topic) else None
+        subject = with_libraries(declared or of_files, clients or ())
         judged = self._judge_weakest(subject)
         if (completed := with_library_values(subject, clients or ())).laid_over:
             with contextlib.suppress(PlanError):  # such a client cannot be one of this topic
                 judged = joined(judged, self._judge_weakest(completed))
+        judged = with_other_topics_unjudged(judged) if declared else judged
         return of_clients_alone(judged) if self._configuration.inventory.has_only_clients else judged
 
     def _judge_weakest(self, subject: Subject) -> Judged:

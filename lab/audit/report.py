@@ -10,7 +10,7 @@ from checkers.text.formatting import many
 from checkers.text.tables import render_markdown
 from lab.audit.result import Audit, Audits, Group
 from lab.audit.screen import summary
-from lab.audit.screen.entries import Entry, Selection, cache_sign, is_plain_cache, selection_of
+from lab.audit.screen.entries import Entry, Fold, Selection, cache_sign, is_plain_cache, selection_of
 from lab.audit.screen.entry_text import NOT_JUDGED, Style, entry_lines
 from lab.audit.screen.forecast_text import all_outcome_lines, harmful_outcome_lines, is_harmful
 from lab.audit.screen.source_lines import SourceLines
@@ -23,6 +23,7 @@ from lab.systems.reading.inventory import TopicId
 GROUPS_SHOWN: Final = 12
 OPENING_FINDINGS: Final = 8
 REASON_WIDTH: Final = 160
+FOLDED_ERRORS: Final = "Errors that may not matter here, but fail the audit (--all has their fixes):"
 _MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#&~@"})
 
 
@@ -60,9 +61,18 @@ def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = Fa
 
 
 def entry_paragraphs(entries: Sequence[Entry], style: Style) -> list[list[str]]:
-    """Return the lines of each entry, and last those of all that was not judged."""
-    paragraphs = [[*entry_lines(entry, style)] for entry in entries if not entry.is_omission]
-    return [*paragraphs, [line for entry in entries if entry.is_omission for line in entry_lines(entry, style)]]
+    """Return the lines of each entry, then those of the folded errors, and last those of all that was not judged."""
+    paragraphs: list[list[str]] = []
+    of_folded: list[str] = []
+    of_omissions: list[str] = []
+    for entry in entries:
+        if entry.is_omission:
+            of_omissions += entry_lines(entry, style)
+        elif entry.fold is Fold.NONE:
+            paragraphs.append([*entry_lines(entry, style)])
+        else:
+            of_folded += entry_lines(entry, style)
+    return [*paragraphs, [FOLDED_ERRORS, *of_folded] if of_folded else [], of_omissions]
 
 
 def audit_markdown(audit: Audit, *, shows_all: bool = False) -> str:
@@ -100,7 +110,7 @@ def opening_lines(audit: Audit, tried: TopicId | None, width: int) -> Iterator[s
         topics = f" in {places_text(finding.topics, 2)}" if finding.topics and audit.groups[1:] else ""
         text = f"{entry.level} {entry.ids}{topics} ({finding.where}): {finding.sentence}"
         yield from wrapped(text + (f" Fix: {finding.change}." if finding.is_error else ""), "", width)
-    if more := len(audit.findings) - sum(len(entry.findings) for entry in entries[:OPENING_FINDINGS]):
+    if more := len(audit.findings) - sum(len(entry.parts[0].findings) for entry in entries[:OPENING_FINDINGS]):
         yield f"`lab audit --all` shows {many(more, 'further finding')}."
     yield from wrapped(topic_choice(audit, tried), "", width)
     if (group := audit.group_of(tried)) is not None:
@@ -131,7 +141,8 @@ def marked(text: str) -> str:
 def findings_table(entries: Sequence[Entry]) -> str:
     """Return entries as a Markdown table; nothing without any."""
     rows = []
-    for entry in entries:
+    parts = [part for entry in entries for part in entry.parts]
+    for entry in parts:
         first, findings = entry.first, entry.findings
         where = places_text(finding.where for finding in findings)
         topics = places_text(topic for finding in findings for topic in finding.topics)
@@ -213,8 +224,12 @@ def _foot(audit: Audit, selection: Selection) -> Iterator[str]:
 
 
 def _title(audit: Audit, group: Group) -> str:
+    if group.judged.is_declared_in_code:
+        return f"Forecast (not measured) for a {audit.noun} as the source code declares it"
     if not group.topics:
         is_assumed = any(finding.basis is Basis.ASSUMED_TOPIC for finding in group.judged.findings)
         return "Forecast (not measured)" + (f" for a {audit.noun} with the defaults" if is_assumed else "")
+    if not group.topics[1:] and audit.is_assumed(group.topics[0]):
+        return f"Forecast (not measured) for the {audit.noun}s that the {group.names.strip('()')} applies to"
     count = f"{many(len(group.topics), audit.noun)} ({group.names})"
     return f"Forecast (not measured) for {count if group.topics[1:] else f'the {audit.noun} {group.names}'}"

@@ -26,6 +26,7 @@ class Judged:
     findings: tuple[Finding, ...]
     measures: Measures
     omissions: tuple[Omission, ...] = ()  # the settings of this topic that were not judged
+    is_declared_in_code: bool = False  # it has a setting with which an application declares a topic
 
     @property
     def rank(self) -> tuple[int, ...]:
@@ -106,6 +107,10 @@ class Audit:
         """Return the group of a topic, or without one that of the defaults; None if it was not judged."""
         return next((group for group in self.groups if topic in group.topics or not (topic or group.topics)), None)
 
+    def is_assumed(self, topic: TopicId) -> bool:
+        """Return whether a topic only stands for those that a policy matches."""
+        return self.configuration is not None and self.configuration.inventory.is_assumed(topic)
+
     @property
     def exit_code(self) -> ExitCode:
         """1 with an error that is not accepted; else 3 if something that may decide was not judged."""
@@ -185,7 +190,7 @@ def merged(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Return the findings, the worst first, with one for those that differ only in their topics and places."""
     alike: dict[tuple[object, ...], list[Finding]] = {}
     for one in findings:
-        alike.setdefault((one.kind, one.severity, one.problem, one.cost, one.change), []).append(one)
+        alike.setdefault((one.kind, one.severity, one.is_error, one.sentence, one.change), []).append(one)
     return tuple(sorted(map(_merged, alike.values()), key=lambda one: (one.severity, not one.is_error)))
 
 

@@ -19,11 +19,11 @@ BREAKS_PROMISE: Final = Severity.DOUBT
 """The severity of a defect that loses messages which the settings promise to keep."""
 _NO_REMEDY: Final = "no remedy is known"
 _PROMISES: Final = {
-    Promise.STORED: "is delivered",
-    Promise.WRITTEN: "survives a crash of the server",
-    Promise.SYNCED: "is on the disk",
-    Promise.COPIED: "survives the failure of one node",
-    Promise.ALL_IN_SYNC: "is on every replica that may take over",
+    Promise.STORED: "be delivered",
+    Promise.WRITTEN: "survive a crash of the server",
+    Promise.SYNCED: "be on the disk",
+    Promise.COPIED: "survive the failure of one node",
+    Promise.ALL_IN_SYNC: "be on every replica that may take over",
 }
 
 
@@ -38,7 +38,8 @@ _PROMISES: Final = {
 )
 def known_defect(subject: Subject) -> Iterator[Match]:
     for name, exposure in open_defects(subject).items():
-        loss, version, problem = exposure.loss, subject.configuration.deployment.version, _problem(exposure)
+        loss, version = exposure.loss, subject.configuration.deployment.version
+        problem = _problem(exposure, product_of(subject.plan).version(subject.plan))
         match = at_setting(subject, problem, remedy=exposure.remedies[0].settings if exposure.remedies else {})
         placed = at_places(problem, [version.place]) if version else replace(match, place="the version")
         yield replace(
@@ -109,12 +110,15 @@ def _severity(exposure: Exposure) -> Severity:
     return Severity.RISK if exposure.loss.affects.first or exposure.loss.affects.last else Severity.FACT
 
 
-def _problem(exposure: Exposure) -> str:
+def _problem(exposure: Exposure, version: str) -> str:
+    """Return what is lost, and whether that was seen in this very version or is only not ruled out for it."""
     loss = exposure.loss
-    problem = f"this version may have a loss that was seen in {listed(loss.seen_in)}"
+    lost = "messages"
     if exposure.breaks_promise and loss.breaks:
-        return f"the settings promise that an acknowledged message {_PROMISES[loss.breaks]}, but {problem}"
-    return problem
+        lost = f"acknowledged messages that should {_PROMISES[loss.breaks]}"
+    if version in loss.seen_in:
+        return f"a defect that was seen in this version can lose {lost}"
+    return f"a defect can lose {lost}; it was seen in {listed(loss.seen_in)}, and is not ruled out for this version"
 
 
 def _change(subject: Subject, exposure: Exposure) -> str:

@@ -78,7 +78,7 @@ def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | Non
     if is_emptied_in_turn or (Failure.DISK_LOST in failures and not is_replaced):
         return Loss.UNBOUNDED, "all messages", None
     if Failure.FROZEN in failures and claims.may_split:
-        return Loss.UNBOUNDED, "all that one of two leaders takes", None
+        return Loss.UNBOUNDED, "two nodes may lead at once, and the sends to one of them are dropped", None
     if Failure.LEADER_ALONE in failures and claims.copies == 1:
         if claims.min_in_sync > 1:
             return Loss.BOUNDED, "the sends that wait", None

@@ -141,7 +141,8 @@ class Finding:
     places: tuple[Place, ...] = ()  # for the screen, which quotes their lines
     about: str = ""  # as of its rule
     cause: str = ""  # findings with the same one have one entry on the screen
-    is_general: bool = False  # every cluster that keeps the vendor's defaults has it
+    is_general: bool = False  # every cluster has it that keeps the vendor's defaults, or that is deployed in this way
+    excuse: str = ""  # for a general error: the clause that says when it does not matter
     marks_key: bool = False  # the screen marks the whole setting in its line, and not only the value
     effects: tuple[str, ...] = ()  # the parts of `cost`, if it has several
     fixes: tuple[Fix, ...] = ()  # the part of `change` that settings can make

@@ -46,6 +46,7 @@ class Match:
     service: Service = Service.CONTINUES
     service_without_fault: Service = Service.CONTINUES
     is_undecided: bool = False
+    is_general: bool = False  # it says nothing about one cluster, whatever its basis is
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -108,7 +109,7 @@ class Rule(Generic[T]):
             about=self.about,
             marks_key=self.marks_key,
             cause=match.cause or self.cause,
-            is_general=self.is_general and match.basis is Basis.VENDOR_DEFAULT,
+            is_general=match.is_general or (self.is_general and match.basis is Basis.VENDOR_DEFAULT),
             fixes=match.fixes,
             event=match.event,
             command=match.command,

@@ -7,9 +7,10 @@ from checkers.text.formatting import joined, listed
 from lab.audit.audit import audit_of
 from lab.audit.result import Audit
 from lab.audit.rules.start import refused_at_start
+from lab.audit.shared_fixes import new_failures
 from lab.audit.version_rules import is_broken_promise
 from lab.errors import PlanError
-from lab.findings.finding import Finding, Severity
+from lab.findings.finding import Severity
 from lab.findings.forecast import Failure
 from lab.patches.draft import Draft, Wanted
 from lab.systems.reading.configuration import Named
@@ -52,12 +53,10 @@ def new_errors(before: Audit, draft: Draft, by_hand: Sequence[Wanted]) -> Iterat
         reason = " ".join(str(error).split())
         yield ManualStep(StepKind.PREREQUISITE, f"These settings alone cannot work: {reason}")
         return
-    known = {(finding.kind, topic) for finding in _failing(before) for topic in finding.topics or ("",)}
-    for finding in _failing(after):
-        if harmed := [topic for topic in finding.topics or ("",) if (finding.kind, topic) not in known]:
-            whom = f" for {joined(harmed, TOPICS_NAMED)}" if finding.topics else ""
-            text = f"With these settings alone, `lab audit` reports `{finding.kind}`{whom}: {finding.sentence}"
-            yield ManualStep(StepKind.PREREQUISITE, text)
+    for finding, harmed in new_failures(before.findings, after.findings):
+        whom = f" for {joined(harmed, TOPICS_NAMED)}" if finding.topics else ""
+        text = f"With these settings alone, `lab audit` reports `{finding.kind}`{whom}: {finding.sentence}"
+        yield ManualStep(StepKind.PREREQUISITE, text)
     yield from _broken_promises(before, after)
 
 
@@ -68,7 +67,3 @@ def _broken_promises(before: Audit, after: Audit) -> Iterator[ManualStep]:
     if kinds := [f"`{finding.kind}`" for finding in broken if finding.kind not in known]:
         text = f"This version may lose messages in spite of these settings. `lab audit` then warns of {listed(kinds)}."
         yield ManualStep(StepKind.PREREQUISITE, text)
-
-
-def _failing(audit: Audit) -> list[Finding]:
-    return [finding for finding in audit.findings if finding.is_error or finding.is_undecided]

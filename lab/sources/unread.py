@@ -13,7 +13,7 @@ from lab.settings.formats.text_files import TextFile
 from lab.systems.reading.signs import Signs
 from lab.systems.registry import readers
 
-_MANIFEST: Final = re.compile(r"""(?m)^[ \t-]{0,4}["']?apiVersion["']? *:""")
+_MANIFEST: Final = re.compile(r"""(?m)^[ \t-]{0,4}["']?apiVersion["']? *:(?! *["']?\d)""")  # Grafana's is a number
 
 
 class UnreadForm(StrEnum):

@@ -167,7 +167,9 @@ def _not_kept_apart(subject: Subject, quorum: Quorum, nodes: NodeSet, domain: st
     if spread.value is Spread.PREFERRED and not spread.default_of:
         problem += ", since keeping them apart is only preferred"
     change = to_spread(nodes, spread, domain)
-    yield replace(at_fact(problem, spread), severity=Severity.RISK, change=change, cause="scheduler")
+    is_general = bool(spread.default_of) or spread.value is Spread.PREFERRED  # no rule, or a soft one by choice
+    match = replace(at_fact(problem, spread), severity=Severity.RISK, change=change)
+    yield replace(match, cause="scheduler", is_general=is_general)
 
 
 def _most_on_one_host(subject: Subject, quorum: Quorum) -> int:

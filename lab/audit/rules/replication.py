@@ -14,7 +14,7 @@ from lab.findings.forecast import WITH_DISK, Failure, Forecast, Loss
 from lab.findings.rule import Match, Rule
 from lab.settings.declared import Scope
 from lab.settings.deployment import BROKER
-from lab.systems.reading.inventory import Guess
+from lab.systems.reading.inventory import Guess, TopicId
 
 THREE_NODES: Final = "run at least three nodes, with a replica on each"
 ONE_COPY: Final = "one copy"
@@ -41,6 +41,8 @@ def single_copy(case: Case) -> Iterator[Match]:
         match = _at_cause(subject, "each message is on one node only", setting, remedy or _to_copy(subject))
         if setting and not match.condition and Guess.TOPIC in subject.configuration.inventory.guesses:
             match = replace(match, condition=f"unless a {subject.configuration.inventory.noun} asks for more replicas")
+        if match.condition and subject.configuration.inventory.is_assumed(TopicId(subject.topic)):
+            match = replace(match, basis=Basis.ASSUMED_TOPIC)
         yield replace(match, event=with_lost_disk[0].event, cause=ONE_COPY)
     for quorum in claims.quorums if claims.replicas > 1 and case.forecasts else ():
         if quorum.has_metadata and quorum.members == 1 and quorum.role == BROKER:

@@ -1,6 +1,7 @@
 """Decides what the screen shows of a cluster's findings: one entry for each cause, and a count of the general ones.
 
-No level and no exit code depends on this. An error always has an entry, and so has all that was not judged.
+No level and no exit code depends on this. An error always has an entry, which is one line if it is folded.
+All that was not judged has one, too.
 """
 
 import re
@@ -27,13 +28,13 @@ class Fold(IntEnum):
 
     NONE = 0
     ASSUMED = 1  # it rests on a client or a topic that no file shows
-    GENERAL = 2  # every cluster with the vendor's defaults has it, or it is only a note
+    GENERAL = 2  # every cluster with the vendor's defaults or of its form has it, or it is only a note
     CACHE = 3  # it is about messages, and the server is a cache
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """Findings with one cause. The first speaks for all."""
+    """Findings with one cause. The first speaks for those with its sentence."""
 
     findings: tuple[Finding, ...]
     fold: Fold = Fold.NONE
@@ -42,6 +43,23 @@ class Entry:
     def first(self) -> Finding:
         """The finding whose sentence, line and fix are shown."""
         return self.findings[0]
+
+    @property
+    def by_sentence(self) -> list[list[Finding]]:
+        """Its findings, with those together that have the same words and figures. The first begins the first list."""
+        alike: dict[tuple[str, str, str], list[Finding]] = {}
+        for finding in self.findings:
+            alike.setdefault((finding.kind, finding.sentence, finding.change), []).append(finding)
+        return [*alike.values()]
+
+    @property
+    def parts(self) -> list["Entry"]:
+        """An entry for each sentence of its first rule, for forms that have one fix and one list of topics for each.
+        The findings of other rules stay with the first."""
+        further = [alike for alike in self.by_sentence[1:] if alike[0].kind == self.first.kind]
+        moved = {id(finding) for alike in further for finding in alike}
+        kept = [finding for finding in self.findings if id(finding) not in moved]
+        return [Entry(tuple(findings), self.fold) for findings in (kept, *further)]
 
     @property
     def is_omission(self) -> bool:
@@ -137,9 +155,11 @@ def ids_of(findings: Iterable[Finding]) -> str:
 
 
 def _entry(with_folds: Sequence[tuple[Fold, Finding]]) -> Entry:
-    """An error speaks for its cause, and of several the one that says the most about this cluster."""
-    ordered = sorted(with_folds, key=lambda pair: (not pair[1].is_error, pair[0]))
-    return Entry(tuple(finding for _, finding in ordered), ordered[0][0])
+    """An error speaks for its cause, and of several the one that says the most about this cluster. The entry is
+    folded only if all its findings are."""
+    ordered = sorted(with_folds, key=lambda pair: (not pair[1].is_error, pair[0] is not Fold.NONE))
+    is_shown = any(fold is Fold.NONE for fold, _ in ordered)
+    return Entry(tuple(finding for _, finding in ordered), Fold.NONE if is_shown else ordered[0][0])
 
 
 def _limited(entries: Iterable[Entry], limit: int) -> tuple[list[Entry], list[Finding]]:

@@ -1,6 +1,7 @@
 """Renders one entry as compilers do: a sentence, the source line with its value marked, the harm and the fix."""
 
 import unicodedata
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -18,6 +19,8 @@ NOT_JUDGED: Final = "not judged"
 LONGEST_COMMAND: Final = 2 * WIDTH
 """The commands for a dump are longer, and only --all prints them."""
 OTHER_PLACES: Final = 2
+OTHER_SENTENCES: Final = 3
+"""Of one rule in one entry. Further ones are counted."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +37,7 @@ def entry_lines(entry: Entry, style: Style) -> Iterator[str]:
     """Yield an entry for a terminal."""
     if entry.is_omission:
         return _omission_lines(entry, style)
-    return _full_lines(entry, style) if entry.fold is Fold.NONE else _brief_lines(entry, style)
+    return _full_lines(entry, style) if entry.fold is Fold.NONE else _folded_error_lines(entry, style)
 
 
 def _full_lines(entry: Entry, style: Style) -> Iterator[str]:
@@ -45,29 +48,52 @@ def _full_lines(entry: Entry, style: Style) -> Iterator[str]:
     yield from _topic_lines(entry, style)
     for effect in finding.effects or [finding.cost]:
         yield from _remark("effect", effect)
-    for other in _of_other_rules(entry):
-        yield from _remark("also", other.sentence.removesuffix("."))
     if finding.severity is not Severity.FACT:
         is_rendered = bool(places) and style.sources.is_rendered(places[0]) and not finding.condition
         yield from _remark("fix, through the chart's values" if is_rendered else "fix", finding.change)
     if finding.command:
         yield printable(f"  = see it: {finding.command}")
+    yield from _further_lines(entry, style)
 
 
-def _brief_lines(entry: Entry, style: Style) -> Iterator[str]:
-    """Yield an error that may not apply, with its assumption and the option that excuses it."""
-    finding = entry.first
-    yield from _heading(entry.level, entry)
-    if entry.fold is not Fold.ASSUMED:
-        yield from _source_lines(finding, style)
-        yield from _other_place_lines(entry, style)
-    yield from _remark("effect", "; ".join([finding.cost, *(other.problem for other in _of_other_rules(entry))]))
+def _further_lines(entry: Entry, style: Style) -> Iterator[str]:
+    """Yield the findings of an entry that say something else than its first, each in its own words."""
+    counts: Counter[str] = Counter()
+    for alike in entry.by_sentence[1:]:
+        counts[alike[0].kind] += 1
+        if counts[alike[0].kind] <= OTHER_SENTENCES:
+            yield from _further_remark(alike, entry, style)
+    for kind, count in counts.items():
+        if count > OTHER_SENTENCES:
+            yield from _remark("also", f"{count - OTHER_SENTENCES:,} more of {kind}, which --all shows")
+
+
+def _further_remark(alike: Sequence[Finding], entry: Entry, style: Style) -> list[str]:
+    """Return one further sentence, with the topics, the place, the harm and the fix in which it differs."""
+    finding, first, topics = alike[0], entry.first, _topics_of(alike)
+    has_other_topics = bool(topics) and {*topics} != {*_topics_of(entry.by_sentence[0])}
+    label = f"also, for {many(len(topics), style.noun)} ({places_text(topics, 1)})" if has_other_topics else "also"
+    if finding.kind != first.kind:
+        return _remark(label, finding.sentence.removesuffix("."))
+    where = places_text((other.where for other in alike), OTHER_PLACES)
+    parts = [f"{_statement(finding)} ({where})" if not has_other_topics else _statement(finding)]
+    parts += [finding.cost] if finding.cost != first.cost and finding.problem == first.problem else []
+    parts += [f"fix: {finding.change}"] if finding.change != first.change else []
+    return _remark(label, "; ".join(parts))
+
+
+def _folded_error_lines(entry: Entry, style: Style) -> Iterator[str]:
+    """Yield an error that may not apply as one item of a list, with its assumption and the option that excuses it."""
+    finding, places = entry.first, _places(entry.first)
     if entry.fold is Fold.ASSUMED:
         missing = style.noun if finding.basis is Basis.ASSUMED_TOPIC else "client"
-        yield from _remark("fix", finding.change)
-        yield from _remark(f"no file that was read has your {missing}s; if they differ", f"--accept {entry.ids}")
+        text = f"{_statement(finding)}; no file shows your {missing}s, so if they differ"
     else:
-        yield from _remark("fix", f"{finding.change}; or --accept {entry.ids}")
+        text = f"{_statement(finding)} ({places[0] if places else finding.where}); {finding.excuse or finding.cost}"
+    *lines, last = wrapped(f"{text}:", "  - ", hanging=0)
+    option = printable(f"--accept {entry.ids}")  # it is not broken, so that it can be copied
+    yield from lines
+    yield from [f"{last} {option}"] if len(last) + len(option) < WIDTH else [last, f"    {option}"]
 
 
 def _omission_lines(entry: Entry, style: Style) -> Iterator[str]:
@@ -87,7 +113,11 @@ def _omission_lines(entry: Entry, style: Style) -> Iterator[str]:
 
 
 def _heading(label: str, entry: Entry) -> list[str]:
-    return wrapped(f"{label}[{entry.ids}]: {', '.join(filter(None, (entry.first.problem, entry.first.condition)))}")
+    return wrapped(f"{label}[{entry.ids}]: {_statement(entry.first)}")
+
+
+def _statement(finding: Finding) -> str:
+    return ", ".join(filter(None, (finding.problem, finding.condition)))
 
 
 def _remark(label: str, text: str) -> list[str]:
@@ -127,25 +157,17 @@ def _columns(text: str) -> int:
 
 
 def _other_place_lines(entry: Entry, style: Style) -> list[str]:
-    places = [*dict.fromkeys(place for finding in _of_first_rule(entry) for place in _places(finding))][1:]
+    places = [*dict.fromkeys(place for finding in entry.by_sentence[0] for place in _places(finding))][1:]
     titles = (style.sources.title(place) if style.sources.is_rendered(place) else str(place) for place in places)
     return _remark("also at", places_text(titles, None if style.shows_all else OTHER_PLACES))
 
 
 def _topic_lines(entry: Entry, style: Style) -> list[str]:
-    topics = [*dict.fromkeys(topic for finding in _of_first_rule(entry) for topic in finding.topics)]
+    topics = _topics_of(entry.by_sentence[0])
     if not topics or {*topics} == style.all_topics:
         return []
     return _remark(many(len(topics), style.noun) if topics[1:] else style.noun, places_text(topics, 3))
 
 
-def _of_first_rule(entry: Entry) -> list[Finding]:
-    return [finding for finding in entry.findings if finding.kind == entry.first.kind]
-
-
-def _of_other_rules(entry: Entry) -> list[Finding]:
-    """Return the first finding of each further rule that has this cause."""
-    by_kind: dict[str, Finding] = {}
-    for finding in entry.findings:
-        by_kind.setdefault(finding.kind, finding)
-    return [*by_kind.values()][1:]
+def _topics_of(findings: Sequence[Finding]) -> list[str]:
+    return [*dict.fromkeys(topic for finding in findings for topic in finding.topics)]

@@ -30,7 +30,10 @@ def judged_sentences(audit: Audit) -> list[str]:
 def assumed_sentences(audit: Audit, *, shows_all: bool) -> list[str]:
     """Return what the result takes for granted. The short form has the values of the forecast, and lacks what is
     assumed of every cluster."""
-    sentences = [*audit.conditions, *_guess_sentences(audit.guesses)]
+    guesses = dict(audit.guesses)
+    if any(group.judged.is_declared_in_code for group in audit.groups):
+        guesses.pop(Guess.TOPIC, None)
+    sentences = [*audit.conditions, *_guess_sentences(guesses)]
     if shows_all:
         is_admitted = Guess.ADMISSION in audit.guesses
         return sentences + (["The nodes admit each other, unless a finding says otherwise."] if is_admitted else [])
@@ -56,12 +59,15 @@ def hidden_sentences(selection: Selection) -> Iterator[str]:
     """Yield what the entries leave out, apart from the findings of a cache."""
     for kind, count in Counter(finding.kind for finding in selection.surplus).items():
         yield f"{count:,} more of {kind}: --all shows them."
-    warnings = [*dict.fromkeys(finding.kind for finding in selection.folded if finding.level == "warning")]
+    warnings = [finding for finding in selection.folded if finding.level == "warning"]
+    of_placement = dict.fromkeys(finding.kind for finding in warnings if finding.about == "placement")
+    others = dict.fromkeys(finding.kind for finding in warnings if finding.about != "placement")
     notes = sum(finding.level == "note" for finding in selection.folded)
-    parts = [f"what defaults or assumed clients imply ({', '.join(warnings)})"] if warnings else []
+    parts = [f"that nodes may be placed together ({', '.join(of_placement)})"] if of_placement else []
+    parts += [f"what defaults or assumed clients imply ({', '.join(others)})"] if others else []
     parts += [many(notes, "note")] if notes else []
     if parts:
-        yield f"Folded, and shown by --all: {' and '.join(parts)}."
+        yield f"Folded, and shown by --all: {listed(parts)}."
     if selection.accepted:
         yield f"accepted: {ids_of(selection.accepted).replace(',', ', ')}"
 
@@ -73,7 +79,8 @@ def verdict(audit: Audit, selection: Selection) -> str:
     counts = [many(levels[level], level) for level in ("error", "warning")]
     counts += [many(levels["note"], "note")] if levels["note"] else []
     if of_cache := len({finding.kind for finding in selection.of_cache if finding.is_error}):
-        counts[0] += f" ({of_cache} more if this cache holds messages)"
+        share = f"{of_cache} of them " if levels["error"] else ""
+        counts[0] = f"{many(levels['error'] + of_cache, 'error')} ({share}only if this cache holds messages)"
     counts += [f"{many(len(audit.omissions), 'thing')} not judged"] if audit.omissions else []
     text = ", ".join(counts)
     if audit.exit_code is ExitCode.INVALID:
@@ -92,7 +99,7 @@ def may_fail_at_one_point(findings: Sequence[Finding]) -> bool:
 
 
 def _topic_count(audit: Audit) -> list[str]:
-    topics = len({topic.name for group in audit.groups for topic in group.topics})
+    topics = len({topic.name for group in audit.groups for topic in group.topics if not audit.is_assumed(topic)})
     return [many(topics, audit.noun)] if topics else []
 
 

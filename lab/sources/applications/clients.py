@@ -30,7 +30,9 @@ def add_library_clients(reading: Reading) -> None:
         if use.shown_sides or not described:
             clients += [_client_in_code(use, side) for side in use.sides if side not in described]
     inventory.clients = clients
-    places = (place for client in clients for value in client.values for place in value.places)
+    inventory.declared_topic = next(filter(None, (use.declared_topic for use in uses)), None)
+    places = [place for client in clients for value in client.values for place in value.places]
+    places += inventory.declared_topic.places if inventory.declared_topic else ()
     inventory.paths |= {place.name: place.path for place in places}
     if uses:
         inventory.guesses.pop(Guess.CLIENT, None)

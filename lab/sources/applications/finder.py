@@ -60,7 +60,7 @@ class Applications:
             words = _words_of(system, modules[0].ecosystem)
             files = [file for module in modules for file in self._sources(module) if _has_word(file, words)]
             code, own_sources = ApplicationCode(modules, files, self._calls), {*self._sources(modules[0])}
-            for use in code.uses(libraries_of(system)):
+            for use in code.uses(libraries_of(system), readers()[system].signs.declarations):
                 its_files = code.files_with(use.library)
                 is_declared = any(build.file.name == use.place.name for build in modules[0].builds)
                 if is_declared or not own_sources.isdisjoint(its_files) or self._has_settings(modules[0], words):

@@ -12,6 +12,7 @@ from lab.sources.applications.modules import Application
 from lab.sources.applications.source_files import SourceFile, first_place
 from lab.systems.reading.client_values import ClientValue, Evidence, LibraryUse
 from lab.systems.reading.libraries import Library, Option, Side, Version, version_by
+from lab.systems.reading.signs import Declaration
 
 
 class _Release(NamedTuple):
@@ -30,14 +31,20 @@ class ApplicationCode:
         self._builds = [build for module in modules for build in module.builds]
         self._using: dict[Library, list[SourceFile]] = {}
 
-    def uses(self, libraries: Sequence[Library]) -> Iterator[LibraryUse]:
+    def uses(self, libraries: Sequence[Library], declarations: Sequence[Declaration] = ()) -> Iterator[LibraryUse]:
         """Yield those of a system's libraries that it sends or receives with. A framework stands for its base."""
         own = (library for library in libraries if library.ecosystem is self._modules[0].ecosystem)
         places = {library: place for library in own if (place := self._place_of(library))}
         bases = {library.base for library in places}
         for library, place in places.items():
             if library not in bases and library.fits(self._has) and (use := self._use_of(library, place)):
-                yield use
+                yield replace(use, declared_topic=self._declared_topic(declarations))
+
+    def _declared_topic(self, declarations: Sequence[Declaration]) -> ClientValue | None:
+        for pattern, setting, value in declarations:
+            if place := first_place(pattern, self._files):
+                return ClientValue(setting, value, Evidence.SIGN, (place,))
+        return None
 
     def files_with(self, library: Library) -> list[SourceFile]:
         """Return the source files that use a library or its base."""

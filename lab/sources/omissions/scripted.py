@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from lab.findings.omission import Omission, Omitted, Weight
-from lab.settings.formats.text_files import TextFile
+from lab.settings.formats.text_files import Place, TextFile
 from lab.sources.omissions.forms import files_digest
 from lab.systems.reading.inventory import Inventory
 
@@ -17,6 +17,14 @@ def refused_topics(scripted: Sequence[TextFile], inventory: Inventory) -> list[O
         if not (mistakes := inventory.read_topic(topic, None).mistakes):
             return []
         reasons += mistakes
-    place = scripted[0].place()
-    what = f"no topic that a script creates can be judged: {reasons[0].removeprefix(f'{place}: ')}"
+    place, reason = _located(reasons[0], scripted)
+    what = f"the topics that scripts create do not fit this cluster: {reason}"
     return [Omission(Omitted.TOPIC_OR_CLUSTER, place, what, Weight.DECIDING, digest=files_digest(scripted))]
+
+
+def _located(mistake: str, scripted: Sequence[TextFile]) -> tuple[Place, str]:
+    """Return the command with whose place a mistake begins, and the rest of it; or else the first, and all of it."""
+    for place in (file.place() for file in scripted):
+        if mistake.startswith(f"{place}: "):
+            return place, mistake.removeprefix(f"{place}: ")
+    return scripted[0].place(), mistake

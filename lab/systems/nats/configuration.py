@@ -443,7 +443,7 @@ def _apply_stream(reading: Reading, streams: Sequence[Part]) -> None:
         replicas = int(reading.value("topic.num_replicas"))
         if replicas > nodes and not judge_with_fewer_replicas(reading, "topic.num_replicas"):
             words = f"the stream has {replicas} replicas, and the files describe {many(nodes, 'server')}"
-            words += "; --replicas sets their number"
+            words += "; if there are more, give their number with --replicas"
             reading.refuse(reading.where("topic.num_replicas"), words)
 
 

@@ -13,7 +13,7 @@ from lab.systems.reading.mentions import (
     resources,
     start_options,
 )
-from lab.systems.reading.signs import Signs
+from lab.systems.reading.signs import Declaration, Signs
 
 _TOOL: Final = r"(?<![\w.-])nats(?![\w.:/-])"
 _SUBJECT: Final = r"""(?<![\w-])(?:stream|str|s|consumer|con|c|kv|object|obj)["',\s-]+"""
@@ -33,6 +33,7 @@ _MENTIONS: Final = (
     ),
 )
 
+_REPLICAS: Final = r"\bnum_replicas\W{1,20}COUNT\b|\bStreamConfig[^;}]{0,600}?\b[rR]eplicas\W{1,20}COUNT\b"
 SIGNS: Final = Signs(
     title="NATS",
     words=("nats", "jetstream"),
@@ -47,4 +48,5 @@ SIGNS: Final = Signs(
     copies=r"topic\.num_replicas",
     sound_servers={"nats.conf": "jetstream { sync_interval: always }"},
     releases=("2.9.25", "2.10.27", "2.11.17", "2.12.1", "2.14.11", "2.15.4"),
+    declarations=tuple(Declaration(_REPLICAS.replace("COUNT", count), "topic.num_replicas", count) for count in "35"),
 )

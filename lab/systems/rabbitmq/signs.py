@@ -16,7 +16,7 @@ from lab.systems.reading.mentions import (
     resources,
     start_options,
 )
-from lab.systems.reading.signs import Signs
+from lab.systems.reading.signs import Declaration, Signs
 
 _CLIENT_KEYS: Final = r"publisher[._-]?confirm(?:s|[._-]?type)|acknowledge[._-]?mode|auto[._-]?ack|delivery[._-]?mode"
 _REMOVALS: Final = (
@@ -54,6 +54,7 @@ _MENTIONS: Final = (
     Mention(r"cloud(?::\s+|\.)stream[:.]", Extent.VALUE, "the clients of Spring Cloud Stream are not read", "rabbit"),
 )
 
+_QUORUM_QUEUE: Final = r"queue[-_]type\W{1,40}quorum\b|\bQueueTypeQuorum\b|\.quorum\(\)"
 SIGNS: Final = Signs(
     title="RabbitMQ",
     words=("rabbitmq", "rabbit"),
@@ -78,4 +79,5 @@ SIGNS: Final = Signs(
     releases=("3.10.8", "3.12.13", "3.13.7", "4.1.3", "4.2.5"),
     current="4.2.5",
     clients_are_rivals=False,
+    declarations=(Declaration(_QUORUM_QUEUE, "topic.x-queue-type", "quorum"),),
 )

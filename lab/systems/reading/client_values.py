@@ -47,6 +47,7 @@ class LibraryUse:
     folders: tuple[str, ...]  # of the application's modules, beginning with its own
     shown_sides: frozenset[Side]  # empty if the source code does not tell
     values: Mapping[Side, tuple[ClientValue, ...]]
+    declared_topic: ClientValue | None = None  # the setting with which the application creates a replicated topic
 
     @property
     def sides(self) -> list[Side]:

@@ -162,6 +162,7 @@ class Inventory:
     descriptions: Mapping[TopicId, Description] = field(default_factory=dict)  # of topics, and of their consumers
     clients: Sequence[Client] = ()  # only an audit has them
     libraries: Sequence[LibraryUse] = ()  # those of the cluster's applications
+    declared_topic: ClientValue | None = None  # as of one of these; only an audit has it
     read_lines: set[tuple[str, int]] = field(default_factory=set)  # by file; no mention names these
     has_only_clients: bool = False  # no file describes the cluster, so its servers are assumed
     guesses: dict[Guess, str] = field(default_factory=dict)
@@ -185,6 +186,10 @@ class Inventory:
     def uses(self, library: Library) -> bool:
         """Return whether an application of the cluster has a library."""
         return any(use.library is library for use in self.libraries)
+
+    def is_assumed(self, topic: TopicId) -> bool:
+        """Return whether no file describes a topic, which only stands for those that a policy matches."""
+        return topic in self.descriptions and self.descriptions[topic].is_assumed
 
     def name_of(self, path: Path) -> str:
         """Return what results call one of the user's files."""

@@ -16,6 +16,14 @@ class Member(NamedTuple):
     ties: frozenset[Hashable]  # servers that share one of these belong together
 
 
+class Declaration(NamedTuple):
+    """Source code with which an application creates a replicated topic."""
+
+    pattern: str  # for code without comments, in its own case
+    setting: str  # of the topic
+    value: str
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Signs:
     """The strings are regular expressions for text in lower case, apart from titles, words, notes and releases."""
@@ -37,6 +45,7 @@ class Signs:
     scripted_topics: Callable[[TextFile], Iterable[TextFile]] = lambda script: ()  # those that its commands create
     judged_commands: Callable[[Sequence[TextFile], Sequence[TextFile]], Iterable[TextFile]] = lambda files, topics: ()
     """Returns what the reader itself makes of the commands in these files, beside these files of topics."""
+    declarations: tuple[Declaration, ...] = ()  # the first that is found counts
     archive: str = NOTHING  # the name of a release's archive, folder or image; its group is the version
     managed: Mapping[str, str] = field(default_factory=dict)  # by service, its resources in Terraform or CloudFormation
     managed_note: str = ""  # a sentence about dumps of such services

@@ -146,7 +146,7 @@ def _check_replicas(reading: Reading) -> None:
             judge_with_fewer_replicas(reading, MIN_IN_SYNC)
     elif replicas > brokers:
         words = f"the topic has {replicas} replicas, and the files describe {many(brokers, 'broker')}"
-        reading.refuse(reading.where(REPLICAS), f"{words}; --replicas sets their number")
+        reading.refuse(reading.where(REPLICAS), f"{words}; if there are more, give their number with --replicas")
     if (in_sync := _number(reading, MIN_IN_SYNC)) <= replicas:
         return
     words = f"{MIN_IN_SYNC}={in_sync}, and the topic has {many(replicas, 'replica')}"

@@ -102,10 +102,12 @@ def async_flush(cluster: Cluster) -> Iterator[Match]:
     for master, others in _masters(cluster):
         if master.values["flushDiskType"] == "ASYNC_FLUSH":
             has_copy = any(master.appointed or other.role == SLAVE for other in others)
+            lacks_slave = not has_copy and master.role == "SYNC_MASTER" and copies_before_send_ok(master) > 1
             yield Match(
                 f"{master.group} answers SEND_OK before the message is on disk",
                 master.place("flushDiskType"),
                 amount=" from the master; all copies, when replicas share a room" if has_copy else "",
+                condition="once it has the slave that it waits for" if lacks_slave else "",
                 subject=master.group,
             )
 

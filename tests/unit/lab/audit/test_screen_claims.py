@@ -1,0 +1,140 @@
+"""Each entry of an audit is true of all that it names, and what holds for any such deployment is folded."""
+
+import json
+
+import pytest
+
+from lab.audit.report import audit_markdown
+from lab.audit.screen.entries import Fold, selection_of
+from lab.errors import ExitCode
+from lab.findings.omission import Omitted
+from tests.unit.lab.audit.applications import audit_of, written
+from tests.unit.lab.audit.clusters import EXAMPLES, audited, edited
+from tests.unit.lab.audit.test_screen import EVICTS, NATS, OPERATED_RABBIT, POOL, REDIS, TOPIC, entries_in, flat, screen
+
+LONE_LEADERS = POOL.replace("min.insync.replicas: 2", "min.insync.replicas: 1").replace("4.1.0", "3.6.0")
+WITHOUT_STREAM = NATS.rpartition("---")[0]
+ONE_KAFKA = "services:\n  k: {image: 'apache/kafka:4.1.0'}\n"
+
+
+def topic(name, replicas=3, config="{}"):
+    return TOPIC.replace("orders", name).replace("replicas: 3", f"replicas: {replicas}, config: {config}")
+
+
+def test_topics_with_other_figures_get_their_own_sentence(tmp_path):
+    hours = {"a": 1, "b": 6, "c": 1}
+    topics = (topic(name, config=f"{{retention.ms: {count * 3_600_000}}}") for name, count in hours.items())
+    folder = written(tmp_path, {"k.yaml": POOL + "".join(topics)})
+    assert [part.first.topics for part in entries_in(folder)["age-limit"].parts] == [("a", "c"), ("b",)]
+    text = flat(screen(folder))
+    assert "2 topics: a, c = effect: consumers may be away for at most 60 min" in text
+    assert "for 1 topic (b): topic.retention.ms=21600000 deletes messages after 6 h" in text
+    assert audit_markdown(audit_of(folder)).count("| age-limit ") == 2
+
+
+@pytest.mark.parametrize(("replicas", "is_per_topic"), [(1, True), (2, True), (3, False)])
+def test_a_fix_that_harms_other_topics_is_given_for_each_topic(tmp_path, replicas, is_per_topic):
+    audit = audit_of(written(tmp_path, {"k.yaml": LONE_LEADERS + topic("orders") + topic("logs", replicas)}))
+    (change,) = (one.change for one in audit.findings if one.kind == "lone-leader" and "orders" in one.topics)
+    assert ["KafkaTopic" in change, "(logs)" in change, "spec.kafka" not in change] == [is_per_topic] * 3
+
+
+@pytest.mark.parametrize(
+    ("manifest", "package", "code", "setting"),
+    [
+        (OPERATED_RABBIT, "pika", 'c.queue_declare(q, arguments={"x-queue-type": "quorum"})', "x-queue-type=quorum"),
+        (WITHOUT_STREAM, "nats-py", "js.add_stream(name=s, num_replicas=3)", "num_replicas=3"),
+    ],
+    ids=["rabbitmq", "nats"],
+)
+def test_a_declaration_in_the_source_code_replaces_the_assumed_topic(tmp_path, manifest, package, code, setting):
+    def folder_with(name, line):
+        program = f"import {package.removesuffix('-py')}\n{line}\n"
+        return written(tmp_path / name, {"k.yaml": manifest, "requirements.txt": package, "app.py": program})
+
+    audit = audit_of(folder := folder_with("code", code))
+    (omission,) = (one for one in audit.omissions if one.kind is Omitted.TOPIC_OR_CLUSTER)
+    assert (audit.exit_code, str(omission.place)) == (ExitCode.UNKNOWN, "app.py:2")
+    assert audited(folder, "--set", f"topic.{setting}")[0] == ExitCode.VALID
+    assert audit_of(folder_with("comment", f"# {code}")).exit_code is ExitCode.INVALID
+
+
+def test_a_quorum_queue_on_one_node_still_has_one_copy(tmp_path):
+    files = {"requirements.txt": "pika", "app.py": 'import pika\nARGUMENTS = {"x-queue-type": "quorum"}\n'}
+    audit = audit_of(written(tmp_path, files | {"k.yaml": OPERATED_RABBIT.replace("replicas: 3", "replicas: 1")}))
+    assert "single-copy" in {finding.kind for finding in audit.findings if finding.is_error}
+
+
+@pytest.mark.parametrize(
+    ("constraints", "fold"),
+    [("", Fold.GENERAL), (", deploy: {placement: {constraints: [node.hostname==a]}}", Fold.NONE)],
+)
+def test_one_host_is_folded_unless_the_owner_has_chosen_it(tmp_path, constraints, fold):
+    command = "-js -sd /data --cluster_name c --cluster nats://0.0.0.0:6222 --routes nats://a:6222,nats://b:6222"
+    services = (
+        f"  {name}: {{image: 'nats:2.12.1', command: '-n {name} {command}', volumes: ['{name}:/data']{constraints}}}\n"
+        for name in "abc"
+    )
+    entry = entries_in(written(tmp_path, {"compose.yml": "services:\n" + "".join(services)}))["shared-host"]
+    assert (entry.level, entry.fold) == ("error", fold)
+    assert ("--accept shared-host" in screen(tmp_path)) is (fold is Fold.GENERAL)
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "fold"),
+    [("compose.yml", ONE_KAFKA, Fold.GENERAL), ("k.yaml", OPERATED_RABBIT.replace(": 3", ": 1"), Fold.NONE)],
+    ids=["compose", "manifest"],
+)
+def test_a_single_node_is_folded_only_in_a_compose_file(tmp_path, name, text, fold):
+    (entry,) = (entry for ids, entry in entries_in(written(tmp_path, {name: text})).items() if "single-copy" in ids)
+    assert (entry.level, entry.fold) == ("error", fold)
+
+
+def test_a_soft_rule_of_placement_is_folded_and_named(tmp_path):
+    soft = OPERATED_RABBIT.replace(
+        "  labelSelector", "  whenUnsatisfiable: ScheduleAnyway\n              labelSelector"
+    )
+    folder = written(tmp_path, {"mq.yaml": soft})
+    (finding,) = (one for one in selection_of(audit_of(folder)).folded if one.kind == "shared-zone")
+    assert "only preferred" in finding.problem
+    assert "shared-zone" in screen(folder)
+
+
+@pytest.mark.parametrize(("role", "has_condition"), [("SYNC_MASTER", True), ("ASYNC_MASTER", False)])
+def test_a_master_that_never_answers_send_ok_flushes_late_only_with_a_slave(tmp_path, role, has_condition):
+    audit = audit_of(written(tmp_path, {"m.conf": f"brokerName=a\nbrokerRole={role}\n"}), version="4.9.7")
+    assert [bool(finding.condition) for finding in audit.findings if finding.kind == "async-flush"] == [has_condition]
+
+
+@pytest.mark.parametrize(("version", "was_seen"), [("2.10.22", True), ("2.10.5", False)])
+def test_a_known_defect_says_whether_it_was_seen_in_this_version(version, was_seen):
+    findings = audit_of(EXAMPLES / "nats", version=version).findings
+    (finding,) = (finding for finding in findings if finding.kind == "known-defect-nats-kills")
+    assert ("not ruled out" not in finding.problem) is was_seen
+
+
+def test_scripted_topics_that_do_not_fit_have_one_place(tmp_path):
+    script = "".join(f"kafka-topics.sh --create --topic {name} --replication-factor 3\n" for name in "ab")
+    audit = audit_of(written(tmp_path, {"compose.yml": ONE_KAFKA, "topics.sh": script}))
+    (omission,) = (one for one in audit.omissions if one.kind is Omitted.TOPIC_OR_CLUSTER)
+    assert (omission.place.name, "topics.sh" in omission.what) == ("topics.sh", False)
+
+
+def test_a_script_that_writes_a_file_of_grafana_is_no_manifest(tmp_path):
+    script = "redis-server --appendonly yes\ncat > source.yml <<END\napiVersion: 1\nEND\n"
+    compose = REDIS.replace("NAME", "queue").replace("OPTIONS", "")
+    assert "manifest" not in screen(written(tmp_path, {"compose.yml": compose, "install.sh": script}))
+
+
+def test_a_policy_is_not_called_a_queue(tmp_path):
+    folder = edited(tmp_path / "conf", "rabbitmq")
+    policy = {"name": "short", "vhost": "/", "pattern": ".*", "definition": {"max-length": 1000}}
+    (folder / "definitions.json").write_text(json.dumps({"rabbit_version": "4.1.0", "policies": [policy]}))
+    text = flat(screen(folder))
+    assert ("for the queues that the policy short applies to" in text, "1 queue" in text) == (True, False)
+
+
+def test_the_errors_of_a_cache_are_counted_as_errors(tmp_path):
+    folder = written(tmp_path, {"compose.yml": REDIS.replace("NAME", "redis").replace("OPTIONS", EVICTS)})
+    errors = {finding.kind for finding in audit_of(folder).findings if finding.is_error}
+    assert f"{len(errors)} errors (only if this cache holds messages)" in flat(screen(folder))
