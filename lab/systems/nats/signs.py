@@ -33,7 +33,7 @@ _MENTIONS: Final = (
     ),
 )
 
-_REPLICAS: Final = r"\bnum_replicas\W{1,20}COUNT\b|\bStreamConfig[^;}]{0,600}?\b[rR]eplicas\W{1,20}COUNT\b"
+_REPLICAS: Final = r"\bStreamConfig\{(?:[^{}]|\{[^{}]{0,600}\}){0,600}?\bReplicas:\s*COUNT\b"
 SIGNS: Final = Signs(
     title="NATS",
     words=("nats", "jetstream"),

@@ -42,21 +42,22 @@ def test_a_fix_that_harms_other_topics_is_given_for_each_topic(tmp_path, replica
 @pytest.mark.parametrize(
     ("manifest", "package", "code", "setting"),
     [
-        (OPERATED_RABBIT, "pika", 'c.queue_declare(q, arguments={"x-queue-type": "quorum"})', "x-queue-type=quorum"),
-        (WITHOUT_STREAM, "nats-py", "js.add_stream(name=s, num_replicas=3)", "num_replicas=3"),
+        (OPERATED_RABBIT, "rabbitmq/amqp091-go", 'var t = amqp.Table{"x-queue-type": "quorum"}', "x-queue-type=quorum"),
+        (WITHOUT_STREAM, "nats-io/nats.go", "var c = StreamConfig{Subjects: []S{a}, Replicas: 3}", "num_replicas=3"),
     ],
     ids=["rabbitmq", "nats"],
 )
 def test_a_declaration_in_the_source_code_replaces_the_assumed_topic(tmp_path, manifest, package, code, setting):
     def folder_with(name, line):
-        program = f"import {package.removesuffix('-py')}\n{line}\n"
-        return written(tmp_path / name, {"k.yaml": manifest, "requirements.txt": package, "app.py": program})
+        files = {"k.yaml": manifest, "go.mod": f"module app\nrequire github.com/{package} v1.10.0\n"}
+        program = f'package app\nimport "github.com/{package}"\n{line}\nfunc f() {{ js.Publish(s, m) }}\n'
+        return written(tmp_path / name, files | {"app.go": program})
 
     audit = audit_of(folder := folder_with("code", code))
     (omission,) = (one for one in audit.omissions if one.kind is Omitted.TOPIC_OR_CLUSTER)
-    assert (audit.exit_code, str(omission.place)) == (ExitCode.UNKNOWN, "app.py:2")
+    assert (audit.exit_code, str(omission.place)) == (ExitCode.UNKNOWN, "app.go:3")
     assert audited(folder, "--set", f"topic.{setting}")[0] == ExitCode.VALID
-    assert audit_of(folder_with("comment", f"# {code}")).exit_code is ExitCode.INVALID
+    assert audit_of(folder_with("comment", f"// {code}")).exit_code is ExitCode.INVALID
 
 
 def test_a_quorum_queue_on_one_node_still_has_one_copy(tmp_path):
