@@ -23,7 +23,8 @@ def as_declared(subject: Subject) -> Subject | None:
     assignment = Assignment(value.setting, value.text, origin, slot=slot_of(value.setting))
     declared = subject.with_values([assignment], without=[value.setting])
     try:
-        return declared if subject.claims.replicas == 1 < declared.claims.replicas else None
+        fits_cluster = declared.claims.replicas <= max(subject.shape.cluster.nodes)
+        return declared if fits_cluster and subject.claims.replicas == 1 else None
     except PlanError:  # the cluster cannot have such a topic, so the code is meant for another
         return None
 

@@ -63,7 +63,7 @@ def test_a_declaration_in_the_source_code_replaces_the_assumed_topic(tmp_path, m
 def test_a_quorum_queue_on_one_node_still_has_one_copy(tmp_path):
     files = {"requirements.txt": "pika", "app.py": 'import pika\nARGUMENTS = {"x-queue-type": "quorum"}\n'}
     audit = audit_of(written(tmp_path, files | {"k.yaml": OPERATED_RABBIT.replace("replicas: 3", "replicas: 1")}))
-    assert "single-copy" in {finding.kind for finding in audit.findings if finding.is_error}
+    assert {finding.kind for finding in audit.findings if finding.is_error} == {"single-copy"}
 
 
 @pytest.mark.parametrize(
