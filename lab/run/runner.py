@@ -58,16 +58,7 @@ from lab.show import Live, Plain, Show, Silent
 from lab.systems import product_of
 from lab.systems.interface.contract import Views
 from lab.workers.levers import NodesAndWorkers
-from lab.workers.messages import (
-    Begin,
-    Guarantees,
-    Joined,
-    JoinGroup,
-    JournalSize,
-    Ready,
-    ReportJournalSize,
-    received_on,
-)
+from lab.workers.messages import Begin, Guarantees, Joined, JoinGroup, JournalSize, Ready, ReportJournalSize
 from lab.workers.pool import WorkerPool
 from lab.workers.worker import WorkerSpec
 from lab.workloads.clients import ClientsFactory
@@ -219,7 +210,7 @@ class Run:
         self.pool = pool or WorkerPool(clock)
         self.cluster.client_pids = self.pool.pids
         self.cluster.roles.client_state = self.pool.state
-        self.cluster.roles.client_received = lambda host: received_on(host, self.pool.progress.values())
+        self.cluster.roles.client_received = self.pool.received_on
         self._load_clock = LoadClock(0, clock)
         declaration = self.cluster.system.declaration
         self._line = ProgressLine(

@@ -1,6 +1,5 @@
 """The messages between the lab and its client workers, sent over pipes; plain frozen values."""
 
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from lab.plans.topology import Queue
@@ -164,11 +163,6 @@ class Progress:
     first_ack_ns: int | None
     acknowledged: dict[str, int] = field(default_factory=dict)  # by queue
     received: dict[str, int] = field(default_factory=dict)  # by queue, in the consumer group
-
-
-def received_on(host: str, progress: Iterable[Progress]) -> int:
-    """Return how many messages the consumers of a host have got, by the newest report of each worker."""
-    return sum(sum(worker.received.values()) for worker in progress if worker.host == host)
 
 
 @dataclass(frozen=True, slots=True)

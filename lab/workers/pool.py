@@ -170,6 +170,10 @@ class WorkerPool:
             return NodeState.DEAD
         return NodeState.PAUSED if host in self.paused else NodeState.RUNNING
 
+    def received_on(self, host: str) -> int:
+        """Return how many messages the consumers of a host have got, by the newest report of each worker."""
+        return sum(sum(worker.received.values()) for worker in self.progress.values() if worker.host == host)
+
     def expect_end(self, host: str) -> None:
         """Note that a fault is about to kill this worker, so that its end is no error."""
         self._killed.add(host)
