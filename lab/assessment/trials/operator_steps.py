@@ -11,7 +11,7 @@ from lab.stored.outcome import Outcome
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 
-_TAKEN_OVER: Final = "taken-over"
+_OF_PROMOTION: Final = ("taken-over", "position-reused")
 
 
 def promoted_in(faults: Mapping[str, ObservedFault]) -> tuple[str, ...]:
@@ -20,10 +20,11 @@ def promoted_in(faults: Mapping[str, ObservedFault]) -> tuple[str, ...]:
 
 
 def lost_by_promotion(outcome: Outcome, faults: Mapping[str, ObservedFault], claims: Claims) -> int:
-    """Return how many messages the promoted node lacked, and the old leader would still have had on its return."""
+    """Return how many messages the promoted node lacked, and the old leader would still have had on its return.
+    With them count the new messages at their offsets, which consumers skip."""
     if not promoted_in(faults) or any(_may_damage_store(fault, claims) for fault in faults.values()):
         return 0
-    return sum(cause.messages for cause in outcome.causes if cause.name == _TAKEN_OVER)
+    return sum(cause.messages for cause in outcome.causes if cause.name in _OF_PROMOTION)
 
 
 def _may_damage_store(fault: ObservedFault, claims: Claims) -> bool:

@@ -221,6 +221,6 @@ def test_the_handover_of_a_run_that_an_earlier_release_stored_is_read_from_its_t
 )
 def test_a_loss_is_due_to_the_promotion_only_if_the_old_leader_kept_the_messages(kind, is_written, expected):
     faults = {"leader": FAULT | {"kind": kind}, OPERATOR: FAULT | {"kind": "promote"}}
-    causes = (Cause("taken-over", "lost", 7), Cause("unknown", "lost", 2))
+    causes = (Cause("taken-over", "lost", 4), Cause("position-reused", "never handled", 3), Cause("unknown", "lost", 2))
     outcome = replace(SURVIVED, verdict="invalid", lost=9, causes=causes, examined={"faults": faults})
     assert row_of(EVENT["kill-leader"], Claims(written=is_written), outcome, "", None).lost_by_promotion == expected
