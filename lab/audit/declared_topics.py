@@ -35,7 +35,7 @@ def with_other_topics_unjudged(judged: Judged) -> Judged:
     value, noun = inventory.declared_topic, inventory.noun
     assert value is not None
     setting = f"{value.setting.removeprefix('topic.')}={value.text}"
-    what = f"the source code declares a {noun} with {setting}; such a {noun} is judged, and other {noun}s are not"
+    what = f"the source code declares a {noun} with {setting}; the result holds only for such {noun}s"
     step = f"if all that matter have it, pass --set {value.setting}={value.text}; or audit a dump"
     omission = Omission(Omitted.TOPIC_OR_CLUSTER, value.places[0], what, Weight.DECIDING, step)
     omission = replace(omission, cost=f"a {noun} with the default has one copy", digest=digest_of(setting))

@@ -50,7 +50,7 @@ def _full_lines(entry: Entry, style: Style) -> Iterator[str]:
         yield from _remark("effect", effect)
     if finding.severity is not Severity.FACT:
         is_rendered = bool(places) and style.sources.is_rendered(places[0]) and not finding.condition
-        yield from _remark("fix, through the chart's values" if is_rendered else "fix", finding.change)
+        yield from _remark("fix, in the chart's values or template" if is_rendered else "fix", finding.change)
     if finding.command:
         yield printable(f"  = see it: {finding.command}")
     yield from _further_lines(entry, style)
@@ -87,7 +87,7 @@ def _folded_error_lines(entry: Entry, style: Style) -> Iterator[str]:
     finding, places = entry.first, _places(entry.first)
     if entry.fold is Fold.ASSUMED:
         missing = style.noun if finding.basis is Basis.ASSUMED_TOPIC else "client"
-        text = f"{_statement(finding)}; no file shows your {missing}s, so if they differ"
+        text = f"{_statement(finding)}; this assumes default {missing}s, so if yours are safer"
     else:
         text = f"{_statement(finding)} ({places[0] if places else finding.where}); {finding.excuse or finding.cost}"
     *lines, last = wrapped(f"{text}:", "  - ", hanging=0)

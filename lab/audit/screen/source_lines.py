@@ -64,7 +64,7 @@ class SourceLines:
         return str(place)
 
     def is_rendered(self, place: Place) -> bool:
-        """Return whether Helm has written a line, so that the user changes it through the chart's values."""
+        """Return whether Helm has written a line, so that the user changes it in the chart."""
         file = self._file_with(place)
         return file is not None and bool(file.document_at(place.line).template)
 

@@ -106,7 +106,7 @@ def async_flush(cluster: Cluster) -> Iterator[Match]:
             yield Match(
                 f"{master.group} answers SEND_OK before the message is on disk",
                 master.place("flushDiskType"),
-                amount=" from the master; all copies, when replicas share a room" if has_copy else "",
+                amount=" from the master, and for good if its slaves lose power, too" if has_copy else "",
                 condition="once it has the slave that it waits for" if lacks_slave else "",
                 subject=master.group,
             )
