@@ -14,8 +14,8 @@ from tests.servers import server_or_skip
 
 pytestmark = [pytest.mark.live("private-mounts", "loop-ext4", "fuse"), pytest.mark.thorough, pytest.mark.headline]
 
-SEEDS = (("nats", 128), ("valkey", 113), ("nats", 129), ("valkey", 111))
-"""Short ones: a killed leader, a killed consumer, servers that refuse each other, and late requests."""
+SEEDS = (("valkey", 113), ("nats", 126), ("nats", 129), ("valkey", 130))
+"""Short ones, the longest first. In the last two, the servers refuse each other."""
 
 
 def test_real_servers_confirm_the_forecasts_and_contradict_planted_ones(tmp_path):
