@@ -166,7 +166,12 @@ KAFKA_GO: Final = Library(
             meaning="ReadMessage commits before it returns",
         ),
     ),
-    rules=(rules.KAFKA_GO_NO_ACKS, rules.KAFKA_GO_READ_MESSAGE),
+    rules=(
+        rules.KAFKA_GO_REQUIRE_NONE,
+        rules.KAFKA_GO_NO_ACKS,
+        rules.KAFKA_GO_REQUIRE_ONE,
+        rules.KAFKA_GO_READ_MESSAGE,
+    ),
     source="kafka-go, writer.go and reader.go",
     load_client=JAVA,
 )

@@ -25,8 +25,9 @@ _IGNORED: Final = "the future of a send is discarded"
 
 
 def _java_acks(value: str) -> SourceRule:
-    key, text = argument(1, r'ACKS_CONFIG$|^"acks"$'), argument(2, f'^"{value}"$')
-    query = java_call("^(put|setProperty)$", key, text)
+    after_key = {"follows": {"regex": "^,$", "follows": {"regex": r'ACKS_CONFIG$|^"acks"$'}}}
+    in_map = {"inside": {"kind": "argument_list", "inside": java_call("^(put|setProperty|of|entry)$")}}
+    query = {"all": [node("string_literal", f'^"{value}"$'), after_key, in_map]}
     return SourceRule(
         f"java-acks-{value}",
         Side.PRODUCER,
@@ -41,7 +42,21 @@ def _java_acks(value: str) -> SourceRule:
 def _sarama_acks(name: str, value: str, constant: str) -> SourceRule:
     sides = [part("left", r"\.RequiredAcks$"), part("right", rf"^(\w+\.{constant}|{value})$")]
     query = {"kind": "assignment_statement", "all": sides}
-    return SourceRule(name, Side.PRODUCER, "acks", value, {GO: query}, cue="RequiredAcks", unless=r"\bWaitForAll\b")
+    return _go_acks(name, value, query, "WaitForAll")
+
+
+def _kafka_go_acks(name: str, value: str, constant: str) -> SourceRule:
+    forms = [
+        node("assignment_statement", rf"\.RequiredAcks\s*=\s*kafka\.{constant}$"),
+        node("keyed_element", rf"^RequiredAcks\s*:\s*kafka\.{constant}$"),
+    ]
+    return _go_acks(name, value, {"any": forms}, "RequireAll")
+
+
+def _go_acks(name: str, value: str, query: Query, safe_constant: str) -> SourceRule:
+    """A file that also has the safe constant may choose by a setting. Another file may be another service."""
+    safe = rf"\b{safe_constant}\b"
+    return SourceRule(name, Side.PRODUCER, "acks", value, {GO: query}, cue="RequiredAcks", unless_in_file=safe)
 
 
 def _kafkajs_acks(value: str) -> SourceRule:
@@ -75,6 +90,8 @@ KAFKAJS_ACKS_0, KAFKAJS_ACKS_1 = map(_kafkajs_acks, "01")
 PYTHON_ACKS_0, PYTHON_ACKS_1 = map(_python_acks, "01")
 SARAMA_NO_RESPONSE: Final = _sarama_acks("sarama-no-response", "0", "NoResponse")
 SARAMA_WAIT_FOR_LOCAL: Final = _sarama_acks("sarama-wait-for-local", "1", "WaitForLocal")
+KAFKA_GO_REQUIRE_NONE: Final = _kafka_go_acks("kafka-go-require-none", "0", "RequireNone")
+KAFKA_GO_REQUIRE_ONE: Final = _kafka_go_acks("kafka-go-require-one", "1", "RequireOne")
 
 JAVA_SEND_IGNORED: Final = _ignored_send(
     "java-send-ignored",
@@ -103,7 +120,7 @@ KAFKA_GO_NO_ACKS: Final = SourceRule(
             "all": [part("type", r"^kafka\.Writer$")],
             "any": [
                 {"not": containing(node("keyed_element", r"^RequiredAcks\b"))},
-                containing(node("keyed_element", r"^RequiredAcks\s*:\s*(kafka\.RequireNone|0)$")),
+                containing(node("keyed_element", r"^RequiredAcks\s*:\s*0$")),
             ],
         }
     },
@@ -119,7 +136,7 @@ KAFKA_GO_READ_MESSAGE: Final = SourceRule(
     "true",
     {GO: call(r"\.ReadMessage$", argument(1, "(?i)ctx|context"))},
     cue="ReadMessage",
-    unless=r"\.FetchMessage\b",
+    unless_in_file=r"\.FetchMessage\b",
     meaning="ReadMessage commits before it returns",
 )
 

@@ -21,7 +21,7 @@ def _acknowledges_late(fix: str) -> Option:
     return Option(Side.CONSUMER, AUTO_ACK, None, fix)
 
 
-_PERSISTENT_IN_PYTHON: Final = r"(?i)delivery_mode\W{1,6}(?:2|[\w.]*persistent)"
+_PERSISTENT_IN_PYTHON: Final = r"(?i)delivery_mode\W{1,6}(?:2|[\w.]*(?<!not_)persistent)"
 
 AMQP_CLIENT: Final = Library(
     name="amqp-client",

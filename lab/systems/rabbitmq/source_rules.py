@@ -20,7 +20,7 @@ from lab.systems.reading.source_queries import (
 )
 
 CONFIRMS, AUTO_ACK = "client.confirms", "client.auto_ack"
-CONFIRMS_IN_GO: Final = r"\.(?:Confirm|Tx)\("
+CONFIRMS_IN_GO: Final = r"\.Confirm\(\s*(?:true|false|[\w.]*[wW]ait)|\.Tx\(\)"
 CONFIRMS_IN_PIKA: Final = r"confirm_delivery|tx_select"
 CONFIRMS_IN_AMQPLIB: Final = r"createConfirmChannel|amqp-connection-manager"  # the latter confirms by default
 _NO_REPLY_QUEUE: Final[Query] = {"not": {"regex": r"amq\.rabbitmq\.reply-to"}}

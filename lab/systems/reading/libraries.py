@@ -76,6 +76,7 @@ class SourceRule:
     receiver: str = ""  # for a call in Java: a pattern for the type with which its file declares the object
     fix: str = ""  # if that of the setting's `Option` does not fit
     unless: str = NOTHING  # a pattern of source code, with which the whole application may be safe after all
+    unless_in_file: str = NOTHING  # one that excuses only the code of its own file
     meaning: str = ""  # as of an `Option`
     shows_default: bool = False  # the code only leaves the library's default in force
 

@@ -6,6 +6,8 @@ from lab.errors import ExitCode
 from lab.findings.finding import Basis
 from lab.findings.omission import Omitted
 from lab.sources.applications import calls, finder
+from lab.sources.listing import listing_of
+from lab.systems.reading.libraries import Side
 from lab.systems.registry import libraries_of, readers
 from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, written
 from tests.unit.lab.audit.clusters import audited, forecast_in
@@ -40,6 +42,10 @@ CASES = {  # the system, the finding, the language with the import, the code, it
         "-1",
     ),
     "kafka-go-no-acks": ("kafka", NONE, KAFKA_GO, "w := &kafka.Writer{%s}", "Topic: t", "RequiredAcks: -1"),
+    "kafka-go-require-none": (
+        "kafka", NONE, KAFKA_GO, "w := kafka.NewWriter(c); w.RequiredAcks = kafka.Require%s", "None", "All",
+    ),
+    "kafka-go-require-one": ("kafka", WEAK, KAFKA_GO, "w := kafka.Writer{RequiredAcks: kafka.Require%s}", "One", "All"),
     "kafka-go-read-message": ("kafka", EARLY, KAFKA_GO, "kafka.NewReader(c).%sMessage(ctx)", "Read", "Fetch"),
     "franz-go-greedy-commit": (
         "kafka", EARLY, ("go", "github.com/twmb/franz-go/pkg/kgo"), "n(kgo.ConsumerGroup(g), kgo.%s())",
@@ -128,6 +134,42 @@ def test_a_send_of_another_type_or_in_a_comment_is_no_finding(tmp_path):
     code = SENDER + "check(p.send(m)); mailProducer.send(m); /* p.send(m); */"
     folder = written(tmp_path, {"A.java": FRAMES["java"].format(ROCKETMQ[1], code)})
     assert IGNORED not in of_clients(audit_of(folder))
+
+
+@pytest.mark.parametrize(
+    "name", ["sarama-no-response", "kafka-go-require-none", "kafka-go-require-one", "kafka-go-read-message"]
+)
+@pytest.mark.parametrize("is_in_same_file", [False, True])
+def test_only_a_safe_option_in_the_same_file_excuses_an_unsafe_one(name, is_in_same_file, tmp_path):
+    (unsafe,), (safe,) = program(name).values(), program(name, is_safe=True).values()
+    files = {"shop/a/a.go": safe, "shop/b/b.go": unsafe + safe.splitlines()[2] * is_in_same_file}
+    assert (CASES[name][1] in of_clients(audit_of(written(tmp_path, files)))) is not is_in_same_file
+
+
+@pytest.mark.parametrize(
+    ("code", "is_found"),
+    [
+        ('Map.of(SERVERS, s, ProducerConfig.ACKS_CONFIG, "0");', True),
+        ('Map.entry("acks", "0");', True),
+        ('Map.of("acks", "all", "retries", "0");', False),
+        ('p.getProperty("acks", "0");', False),
+    ],
+)
+def test_acks_are_found_in_a_literal_map(code, is_found, tmp_path):
+    folder = written(tmp_path, {"A.java": FRAMES["java"].format(KAFKA[1], f"new KafkaProducer(p); {code}")})
+    assert (NONE in of_clients(audit_of(folder))) is is_found
+
+
+def test_a_method_of_the_application_is_not_taken_for_confirms(tmp_path):
+    code = CASES["amqp-go-no-confirms"][3] % "order.Confirm(ctx); db.Tx(ctx);"
+    assert NONE in of_clients(audit_of(written(tmp_path, {"a.go": FRAMES["go"].format(AMQP_GO[1], code)})))
+
+
+@pytest.mark.parametrize(("mode", "values"), [("NOT_PERSISTENT", ["1"]), ("PERSISTENT", [""])])
+def test_the_transient_mode_is_not_taken_for_the_persistent_one(mode, values, tmp_path):
+    written(tmp_path, {"a.py": FRAMES["py"].format("aio_pika", f"e.publish(M(delivery_mode=DeliveryMode.{mode}))")})
+    (use,) = finder.Applications(listing_of(tmp_path), parses=False).of_system("rabbitmq").uses
+    assert [value.text for value in use.values[Side.PRODUCER] if value.setting == "client.delivery_mode"] == values
 
 
 def test_a_safe_option_in_a_comment_does_not_count(tmp_path):
