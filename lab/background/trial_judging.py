@@ -58,8 +58,8 @@ def judge(programs: FaultedPrograms, application: Application, findings: list[Fi
     if consumers and (standstill := programs.late_consumers()):
         findings.append(standstill)
     findings += _second_copies(messages, keys, consumers, application.once, tally)
-    findings += _keys_of_several_processes(programs, messages) if application.restarts else []
-    risks = _risks(programs, messages)
+    findings += _keys_of_several_processes(programs, messages)
+    risks = _risks(programs, messages, tally.skipped_at_start)
     tally.gaps = {fault.id: risk.gap for fault, risk in zip(programs.faults, risks, strict=True)}
     if not lost and all(finding.severity is Severity.NOTE for finding in findings):
         findings += map(doubt, cluster.store_doubts())
@@ -116,12 +116,14 @@ def _repeated(keys: Mapping[str, int], messages: Messages) -> dict[str, int]:
     return {key: count for key, count in counts.items() if count > 1}
 
 
-def _risks(programs: FaultedPrograms, messages: Messages) -> list[FaultRisk]:
-    """Return what each fault has met, after all programs have ended."""
+def _risks(programs: FaultedPrograms, messages: Messages, skipped: Collection[str]) -> list[FaultRisk]:
+    """Return what each fault has met, after all programs have ended. Keys that the consumers have ``skipped`` at their
+    start have not waited for them."""
     consumers = programs.consumers
+    handled_ns = [dict.fromkeys(skipped, 0), *(consumer.handled_times for consumer in consumers)]
     return fault_risks(
         programs.faults,
-        waits_of(programs.producer.times, [consumer.handled_times for consumer in consumers]),
+        waits_of(programs.producer.times, handled_ns),
         [consumer.name for consumer in consumers],
         removes=bool(consumers) and messages.is_never_complete,
     )

@@ -11,6 +11,7 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
+from checkers.risk import RiskGap
 from lab.background import handling, trial, trial_faults, trial_start
 from lab.background.fault_play import FaultPlay, Half, PlayState, chained
 from lab.background.program_output import Acknowledged
@@ -302,6 +303,18 @@ def test_a_key_that_comes_again_after_a_restart_needs_a_message_of_its_own(tried
     producer.exits, producer.keys_of_processes = 1, Counter({"1": 2, "2": 1})
     result = tried(Cluster(producer, copies=copies), restarts=True)
     assert (result.partition(":")[0], "true exited 1 time, and was started again" in result) == (verdict, True)
+
+
+@pytest.mark.parametrize(("copies", "verdict"), [({}, "unknown"), ({"1": 2}, "valid")])
+def test_the_same_holds_for_a_producer_that_a_fault_has_killed(tried, copies, verdict):
+    producer = Program()
+    producer.keys_of_processes = Counter({"1": 2, "2": 1})
+    assert tried(Cluster(producer, copies=copies), ("kill:producer", RESTART)).startswith(verdict)
+
+
+def test_a_key_that_was_skipped_at_the_start_is_no_work_for_a_killed_consumer(tried):
+    tried(cluster := Cluster(Program(), Program(range(2, NEVER))), ("pause:leader", "kill:consumer"))
+    assert cluster.result.tally.gaps["f2"] is RiskGap.IDLE_CONSUMER
 
 
 @pytest.mark.parametrize(
