@@ -61,7 +61,8 @@ KAFKA_CLIENTS: Final = Library(
 )
 
 _RECOVERS: Final = (
-    r"DeadLetterPublishingRecoverer|@RetryableTopic|RetryTopicConfiguration|CommonErrorHandler|DefaultErrorHandler"
+    r"DeadLetterPublishingRecoverer|@RetryableTopic|RetryTopicConfiguration|ConsumerRecordRecoverer"
+    r"|CommonContainerStoppingErrorHandler|UNLIMITED_ATTEMPTS"
 )
 
 SPRING_KAFKA: Final = Library(
