@@ -4,6 +4,7 @@ import contextlib
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
+from typing import Final
 
 from checkers.risk import FaultRisk
 from checkers.text.formatting import many
@@ -22,10 +23,14 @@ from lab.background.message_keys import single_keys
 from lab.background.messages import Messages
 from lab.background.program import Program
 from lab.background.program_output import Acknowledged
+from lab.background.standstill import end_of
 from lab.background.trial_faults import TOLD_AFTER_S, FaultedPrograms, doubt
 from lab.background.trial_result import Application, Tally
 from lab.background.trial_risks import fault_risks, risk_findings, times_of_keys, waits_of
 from lab.errors import UnprovenError
+
+IDLE_CONSUMER: Final = "idle-consumer"
+REDELIVERY_SLACK_S: Final = 10.0
 
 
 def judge(programs: FaultedPrograms, application: Application, findings: list[Finding], tally: Tally) -> str:
@@ -57,6 +62,7 @@ def judge(programs: FaultedPrograms, application: Application, findings: list[Fi
             findings.append(programs.hang_of_consumers)
     if consumers and (standstill := programs.late_consumers()):
         findings.append(standstill)
+    findings += _idle_consumers(programs)
     findings += _second_copies(messages, keys, consumers, application.once, tally)
     findings += _keys_of_several_processes(programs, messages)
     risks = _risks(programs, messages, tally.skipped_at_start)
@@ -89,7 +95,27 @@ def _await_consumers(programs: FaultedPrograms, messages: Messages, printed: Ack
         programs.show.line(f"{waiting}, until none is for up to {programs.handle_s:g} s (--resume-within)")
         if not _unhandled_in_the_end(programs, messages, awaited):
             await_shared_keys(repeated, consumers, programs.handle_s)
+    await_handling(skipped, consumers, _until_first_redelivery_s(programs))
     return lost
+
+
+def _until_first_redelivery_s(programs: FaultedPrograms) -> float:
+    """Return how much longer the cluster may take to deliver the first keys again. Until then they look as if the
+    consumers had skipped them."""
+    redelivery_s, times_ns = programs.cluster.redelivery_s, programs.producer.acknowledged_ns
+    if not (redelivery_s and times_ns):
+        return 0.0
+    return min(programs.handle_s, redelivery_s + REDELIVERY_SLACK_S - (times_ns[-1] - times_ns[0]) / 1e9)
+
+
+def _idle_consumers(programs: FaultedPrograms) -> list[Finding]:
+    """Return a note for each consumer that has worked, but left all keys after the last fault to the others."""
+    healed_ns = max(map(end_of, programs.faults), default=0)
+    working = [consumer for consumer in programs.consumers if consumer.handled_ns]
+    idle = [consumer.name for consumer in working if consumer.handled_ns[-1] < healed_ns]
+    text = "handled nothing after the last fault, while another consumer did; it hangs, or has been given no work"
+    notes = [Finding(IDLE_CONSUMER, Severity.NOTE, f"{name} {text}") for name in idle]
+    return notes if len(idle) < len(working) else []
 
 
 def _unhandled_in_the_end(programs: FaultedPrograms, messages: Messages, keys: Sequence[str]) -> list[str]:

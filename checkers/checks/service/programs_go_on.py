@@ -25,6 +25,7 @@ KINDS: Final = (
     "nothing-at-risk",
     "weak-acknowledgement",
     "restarted",
+    "idle-consumer",
 )
 
 

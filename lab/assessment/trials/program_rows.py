@@ -15,6 +15,7 @@ from lab.assessment.program_result import ProgramResult, ProgramRow
 from lab.background.loss_explanation import FaultTimes, keys_text
 from lab.background.standstill import LATE_OUTPUT_NS, end_of, longest_silence_s
 from lab.background.trial import RESTARTED, WEAK_ACKNOWLEDGEMENT, Trial
+from lab.background.trial_judging import IDLE_CONSUMER
 from lab.events import Event
 from lab.events.evidence import NoRisk, missing_proof
 from lab.events.faults import BACKLOG, CONSUMER, LEADER
@@ -47,7 +48,7 @@ def program_row(event: Event, trial: Trial, downtime_s: float | None) -> Program
         ProgramResult.AT_RISK: weak_acknowledgements(trial),
     }
     result = next((result for result, holds in conditions.items() if holds), ProgramResult.UNPROMISED)
-    notes = [finding.text for finding in findings if finding.kind == RESTARTED]
+    notes = [finding.text for finding in findings if finding.kind in (RESTARTED, IDLE_CONSUMER)]
     return ProgramRow(
         result,
         " ".join(map(as_sentences, reasons)),

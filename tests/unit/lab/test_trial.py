@@ -355,6 +355,19 @@ def test_a_key_that_the_consumers_have_passed_is_awaited_only_for_its_redelivery
     assert tried(cluster).startswith(verdict)
 
 
+@pytest.mark.parametrize(("redelivery_s", "verdict"), [(30, "valid"), (0, "invalid")])
+def test_the_first_key_is_awaited_until_it_may_have_been_delivered_again(tried, redelivery_s, verdict):
+    cluster = Cluster(Program(), Program(range(1, NEVER), late=[(31, "0")]))
+    cluster.redelivery_s = redelivery_s
+    assert tried(cluster).startswith(verdict)
+
+
+@pytest.mark.parametrize(("seconds", "is_named"), [(range(0, 3, 2), True), (range(0, NEVER, 2), False)])
+def test_a_consumer_that_leaves_all_later_keys_to_another_is_named(tried, seconds, is_named):
+    tried(cluster := Cluster(Program(), Program(seconds), Program()))
+    assert ("idle-consumer" in [finding.kind for finding in cluster.result.findings]) is is_named
+
+
 def test_a_program_that_could_not_create_its_topic_gets_a_cluster_without_it(tried):
     cluster = Cluster(Program(), creates=["it exists"])
     assert tried(cluster).startswith("valid")
