@@ -20,7 +20,7 @@ once it is killed. A program that exits is started again. `make libraries` write
   so their number depends on how long that start takes.
 * **Duplicates** are orders that were handled more than once.
 * **A stall** is the longest time between two orders, from the first fault on. One that is as long as a fault may have
-  ended only with its healing.
+  ended only with its healing, which after a kill includes the start of the node.
 
 Each row is a single run. No loss in it does not prove that a setting is safe, and no consumer is killed here.
 [`lab try`](../../examples/libraries/README.md) tries other faults, and your own program."""
