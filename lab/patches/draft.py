@@ -122,7 +122,8 @@ class Draft:
         steps = {one: [*self._editing.steps(change)] for one, change in changes.items()}
         edits: dict[Wanted, list[Splice]] = {}
         for one, change in changes.items():
-            if all(step.kind is not StepKind.APPLICATION for step in steps[one]):
+            is_of_application = any(step.kind is StepKind.APPLICATION for step in steps[one])
+            if not is_of_application and change.name not in self._editing.in_no_file:
                 try:
                     edits[one] = self._edits(change, editor)
                 except (NotEditableError, OSError, UnicodeError) as error:

@@ -100,7 +100,7 @@ SHARED_STORE = _rule(
 )
 NOT_ADMITTED = _rule(
     MistakeKind.NOT_ADMITTED,
-    "nodes that refuse each other: passwords, cookies, cluster ids, `protected-mode`, `bind`",
+    "nodes that refuse or miss each other: passwords, cookies, cluster ids, `protected-mode`, `bind`, 127.0.0.1",
     Severity.LOSS,
     "give all nodes the same",
     "quorum",

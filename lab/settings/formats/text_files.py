@@ -48,6 +48,7 @@ class TextFile:
     deleted_by: str = ""  # the operator that deletes the topic of this file, with its messages, if the resource is gone
     is_exact: bool = field(default=False, compare=False)
     """Of an `unwrapped_file`: its server starts with just these lines, to which no script, operator or image adds."""
+    has_own_loopback: bool = field(default=False, compare=False)  # its container shares no network with another node
     replicas: int = field(default=1, compare=False)  # how many nodes are known to get it
     varying_lines: frozenset[int] = field(default=frozenset(), compare=False)  # those in which they differ
 

@@ -5,8 +5,8 @@ from typing import Final
 
 from lab.settings.declared import Scope
 from lab.systems.kafka.configuration.kinds import Kind, kind_of
-from lab.systems.kafka.configuration.topics import INTERNAL_FACTORS, TRANSACTION_MIN_IN_SYNC, TRANSACTION_STATE
-from lab.systems.kafka.settings import FACTOR, FLUSH, MIN_IN_SYNC, REPLICAS, has_eligible_replicas
+from lab.systems.kafka.configuration.topics import CONSUMER_OFFSETS, INTERNAL_FACTORS, INTERNAL_MIN_IN_SYNC
+from lab.systems.kafka.settings import FACTOR, FLUSH, MIN_IN_SYNC, OFFSETS_MIN_IN_SYNC, REPLICAS, has_eligible_replicas
 from lab.systems.reading.editing import RESTART, Changing, Editing, ManualStep, Member, Spelling, StepKind, running
 
 _SERVER: Final = ("--bootstrap-server", "HOST:9092")
@@ -19,6 +19,7 @@ _IN_CODE: Final = {
 def _steps(change: Changing) -> Iterator[ManualStep]:
     topic, assignment = change.topic.name if change.topic else "TOPIC", f"{change.key}={change.value}"
     internal = {key: name for name, key in INTERNAL_FACTORS.items()}
+    with_own_minimum = {key: name for name, key in INTERNAL_MIN_IN_SYNC.items()}
     if change.key in _IN_CODE:
         yield ManualStep(StepKind.APPLICATION, f"Give consumers `{assignment}`, and let them {_IN_CODE[change.key]}.")
     elif change.name in internal:
@@ -33,8 +34,8 @@ def _steps(change: Changing) -> Iterator[ManualStep]:
     elif change.name == MIN_IN_SYNC and has_eligible_replicas(change.values) and not change.is_operated:
         text = f"A running cluster has stored its `{MIN_IN_SYNC}`, and ignores the files. Change the stored value:"
         yield _altering(text, assignment, "brokers", "--entity-default")
-    elif change.name == TRANSACTION_MIN_IN_SYNC:
-        yield _of_topic(TRANSACTION_STATE, f"{MIN_IN_SYNC}={change.value}")
+    elif change.name in with_own_minimum:
+        yield _of_topic(with_own_minimum[change.name], f"{MIN_IN_SYNC}={change.value}")
     elif change.scope is Scope.TOPIC and not change.is_operated:
         yield _of_topic(topic, assignment)
     elif change.scope is Scope.SERVER and not change.is_operated:
@@ -67,6 +68,8 @@ def _members(kind: str, change: Changing) -> Iterator[Member]:
 
 
 def _spelling(change: Changing) -> Spelling | None:
+    if change.name == OFFSETS_MIN_IN_SYNC:
+        return Spelling(f"{MIN_IN_SYNC}={change.value}", f"the settings of {CONSUMER_OFFSETS}")
     if change.name == REPLICAS:
         return Spelling(f"--replication-factor {change.value}")
     return Spelling(f"{change.key}={change.value}", "the topic's settings") if change.scope is Scope.TOPIC else None
@@ -84,5 +87,6 @@ EDITING: Final = Editing(
     members=_members,
     variable=_variable,
     options=lambda key, value: ("--override", f"{key}={value}"),
+    in_no_file=(OFFSETS_MIN_IN_SYNC,),
     is_output=lambda file: kind_of(file) is Kind.DESCRIPTION,
 )

@@ -21,6 +21,7 @@ from lab.systems.kafka.settings import (
     CONTROLLER,
     FLUSH,
     MIN_IN_SYNC,
+    OFFSETS_MIN_IN_SYNC,
     REPLICAS,
     ZOOKEEPER,
     ZOOKEEPER_SERVERS,
@@ -88,8 +89,9 @@ def _quorums(values: Resolved, promise: Promise) -> Iterator[Quorum]:
         if voters.separate or values.get(COMBINED):  # further brokers would not vote
             remedy = Remedy(topology={f"role.{CONTROLLER}": str(3 - voters.combined)} if voters.total < 3 else {})
         yield Quorum(Purpose.FAILOVER, "controller", voters.total, needed, remedy=remedy, role=role, has_metadata=True)
+    of_offsets = OFFSETS_MIN_IN_SYNC if values.get(OFFSETS_MIN_IN_SYNC).isdecimal() else MIN_IN_SYNC
     for purpose, factor, least in (
-        (Purpose.PROGRESS, "offsets.topic.replication.factor", MIN_IN_SYNC),
+        (Purpose.PROGRESS, "offsets.topic.replication.factor", of_offsets),
         (Purpose.TRANSACTIONS, "transaction.state.log.replication.factor", "transaction.state.log.min.isr"),
     ):
         of_servers = values.value(least)

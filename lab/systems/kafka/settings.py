@@ -26,6 +26,7 @@ ELIGIBLE_REPLICAS: Final = "eligible.leader.replicas.version"
 TRANSACTION_VERSION: Final = "transaction.version"
 ZOOKEEPER_SESSION: Final = "zookeeper.session.timeout.ms"
 ZOOKEEPER_SERVERS: Final = "zookeeper.servers"  # the audit's name for the size of the ensemble
+OFFSETS_MIN_IN_SYNC: Final = "offsets.topic.min.insync.replicas"  # the audit's name for that of __consumer_offsets
 COMBINED: Final = "combined.nodes"  # the lab's name for the number of brokers that are controllers too
 IN_FLIGHT: Final = "max.in.flight.requests.per.connection"
 

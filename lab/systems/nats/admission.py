@@ -19,12 +19,31 @@ from lab.systems.reading.identities import (
     place_of,
     repeated_ids,
 )
+from lab.systems.reading.inventory import RefusedLine
+from lab.systems.reading.refused_lines import note_refused
 
 ROUTE_LOGIN: Final = "route-login"
 """In cluster.node_values: servers admit only the routes of those with the same number."""
 LOGIN_ENTRY: Final = "cluster.authorization"
 """Its value is USER:PASSWORD, if the block has both."""
 OPTIONS: Final = r"nats-server\b.*\s--?(n|name|server_name|routes)\b"
+NAME_OPTIONS: Final = r"nats-server\b(?:.|\\\n)*\s--?(n|name|server_name|cluster_name)\b"
+
+
+def note_missing_names(reading: Reading, servers: Sequence[Part]) -> None:
+    """Note the servers that exit at once, since JetStream in a cluster needs their name and that of the cluster."""
+    named_by_file = exact_files(reading, servers, NAME_OPTIONS)
+    for server in servers:
+        listener = server.entries.get("cluster.listen") or server.entries.get("cluster.port")
+        if listener is None or server.file not in named_by_file:
+            continue
+        options = {"server_name": "--name"}
+        if not server.file.origin:  # the file that is made for a container lacks its --cluster_name
+            options["cluster.name"] = "--cluster_name"
+        for key, option in options.items():
+            if not server.value(key):
+                problem = f"JetStream in a cluster needs {key}, or the option {option}"
+                note_refused(reading, RefusedLine(place_of(listener), problem))
 
 
 def admission_mistakes(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:

@@ -14,7 +14,7 @@ from checkers.text.formatting import many
 from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.nats_conf import Block, Parser
 from lab.settings.formats.text_files import TextFile, places_text
-from lab.systems.nats.admission import LOGIN_ENTRY, admission_mistakes
+from lab.systems.nats.admission import LOGIN_ENTRY, admission_mistakes, note_missing_names
 from lab.systems.nats.replica_states import outages_of
 from lab.systems.nats.settings import CONSUMER_COUNT, CONSUMER_FIELDS, DECLARED, FILTER_GAP
 from lab.systems.nats.signs import SIGNS
@@ -165,6 +165,7 @@ def _read(reading: Reading) -> None:
     reading.apply("broker", parts, SERVER)
     reading.belongs("sync_interval", servers, spelled="jetstream.sync_interval")
     _note_nodes(reading, servers)
+    note_missing_names(reading, servers)
     reading.inventory.unbuilt.mistakes += admission_mistakes(reading, servers)
     _read_streams(reading, streams, consumers)
 

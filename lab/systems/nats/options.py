@@ -30,12 +30,14 @@ CLIENT_CHOICES: Final = {
 }
 CLIENT_MINIMA: Final = {
     "retries": 0,
-    "ack_wait": 10**6,
+    "ack_wait": 1,
     "max_deliver": -1,
     "max_ack_pending": -1,
     "batch": 1,
     "inactive_threshold": 0,
 }
+BARE_NANOSECONDS_FROM: Final = 10**6
+"""A smaller ack_wait without a unit was hardly meant as nanoseconds."""
 OF_THE_LABS_CLIENTS: Final = (*CLIENT_CHOICES, *CLIENT_MINIMA)
 """All other settings of [client] are arguments of nats.connect."""
 
@@ -68,7 +70,8 @@ def client_options(values: Resolved) -> dict[str, Any]:
     for name in OF_THE_LABS_CLIENTS:
         text = values[f"client.{name}"]
         options[name] = value = api_value(text)
-        if name in CLIENT_MINIMA and (type(value) is not int or value < CLIENT_MINIMA[name]):
+        lacks_unit = name == "ack_wait" and text.isdecimal() and int(text) < BARE_NANOSECONDS_FROM
+        if name in CLIENT_MINIMA and (type(value) is not int or value < CLIENT_MINIMA[name] or lacks_unit):
             expected = (
                 "a duration such as 5s"
                 if name in ("ack_wait", "inactive_threshold")

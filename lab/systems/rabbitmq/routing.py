@@ -41,6 +41,8 @@ class Routing:
         self._from: dict[Name, _Bindings] = {}
         self._to_queue: dict[Name, list[JsonObject]] = {}
         for binding, _ in objects.get("bindings", ()):
+            if _ends_in_queue(binding) and _name(binding, "destination") not in self._queues:
+                continue  # the server creates no binding to a missing queue
             key, bindings = _key(binding), self._from.setdefault(_name(binding, "source"), _Bindings())
             (bindings.patterns if "*" in key or "#" in key else bindings.plain).setdefault(key, []).append(binding)
             if _ends_in_queue(binding):

@@ -110,6 +110,7 @@ class Editing:
     programs: Mapping[str, str] = field(default_factory=dict)  # the default command, by a pattern of images
     option_variables: Mapping[str, str] = field(default_factory=dict)  # the variable with further options, likewise
     is_output: Callable[[TextFile], bool] = lambda file: False  # a native file that a command has printed
+    in_no_file: tuple[str, ...] = ()  # the settings that only their steps change
     prevents_updates: str = ""  # the switch in a resource's spec with which its operator applies no change
 
     def as_typed(self, change: Changing) -> Spelling:

@@ -24,6 +24,7 @@ from lab.systems.reading.identities import (
     repeated_ids,
 )
 from lab.systems.valkey.accounts import DEFAULT_USER, USER_RULES, Account, Login
+from lab.systems.valkey.loopback import LOOPBACK, loopback_mistakes
 from lab.systems.valkey.modes import WITHOUT_SENTINELS
 from lab.systems.valkey.needed_commands import denied_commands, renamed_commands
 from lab.systems.valkey.node_values import LOGIN, PROTECTED, REPLICA_LOGIN, SENTINEL_LOGIN
@@ -44,7 +45,6 @@ OPTIONS: Final = (
 OTHER_NAME: Final = "monitor under another name"
 """The entry of a Sentinel that has the master's address, but not its name."""
 _OF_DEFAULT_USER: Final = (USER_RULES + DEFAULT_USER, "requirepass")
-LOOPBACK: Final = re.compile(r"-?(127\.[\d.]+|::1|localhost)")
 
 
 def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part]) -> Iterator[SetupMistake]:
@@ -73,6 +73,7 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Seq
     )
     yield from _repeated_ids(nodes, ids_of(of_each_node(sentinels)[:watchers], exact, "myid"))
     yield from _other_master_names(nodes)
+    yield from loopback_mistakes(reading, nodes, servers, sentinels)
     yield from _closed_servers(nodes)
     yield from _wrong_passwords(nodes)
     yield from _closed_sentinels(nodes)

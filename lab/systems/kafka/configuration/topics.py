@@ -10,7 +10,16 @@ from checkers.text.formatting import many
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import TextFile
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, known_by, plain_value, properties_of
-from lab.systems.kafka.settings import BROKER, DECLARED, FACTOR, MIN_IN_SYNC, PARTITIONS, REPLICAS, caps_min_in_sync
+from lab.systems.kafka.settings import (
+    BROKER,
+    DECLARED,
+    FACTOR,
+    MIN_IN_SYNC,
+    OFFSETS_MIN_IN_SYNC,
+    PARTITIONS,
+    REPLICAS,
+    caps_min_in_sync,
+)
 from lab.systems.reading.file_reading import Entry, Part, Reading, Rules, without
 from lab.systems.reading.inventory import Description, TopicId, signature
 from lab.systems.reading.too_few_nodes import judge_with_fewer_replicas
@@ -21,12 +30,14 @@ SPELLINGS: Final = {
     "topic": "name", "topic.name": "name",
 }  # fmt: skip
 """How people write what is no setting of a topic into its properties."""
+CONSUMER_OFFSETS: Final = "__consumer_offsets"
 TRANSACTION_STATE: Final = "__transaction_state"
 TRANSACTION_MIN_IN_SYNC: Final = "transaction.state.log.min.isr"
 INTERNAL_FACTORS: Final = {
-    "__consumer_offsets": "offsets.topic.replication.factor",
+    CONSUMER_OFFSETS: "offsets.topic.replication.factor",
     TRANSACTION_STATE: "transaction.state.log.replication.factor",
 }
+INTERNAL_MIN_IN_SYNC: Final = {CONSUMER_OFFSETS: OFFSETS_MIN_IN_SYNC, TRANSACTION_STATE: TRANSACTION_MIN_IN_SYNC}
 RULES: Final = Rules(
     left_out={"it names brokers by their ids": r".*\.throttled\.replicas"},
     unknown="a topic of Kafka has no such setting",
@@ -60,7 +71,8 @@ def topics_in(
 def keep_internal_topics(reading: Reading, topics: Mapping[str, Sequence[Topic]]) -> None:
     """Note the values that Kafka's own topics have. The servers' settings count only when these are created."""
     kept = [(name, OWN_REPLICAS, key) for name, key in INTERNAL_FACTORS.items()]
-    for name, own_key, key in (*kept, (TRANSACTION_STATE, MIN_IN_SYNC, TRANSACTION_MIN_IN_SYNC)):
+    kept += [(name, MIN_IN_SYNC, key) for name, key in INTERNAL_MIN_IN_SYNC.items()]
+    for name, own_key, key in kept:
         for topic in topics.get(name, ()):
             if own_key in topic.settings.entries:
                 reading.keep_for_audit(key, topic.settings.entries[own_key])

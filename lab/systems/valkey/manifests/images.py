@@ -1,8 +1,10 @@
 """Makes the file of a server or Sentinel in a container from its files, its options and Bitnami's variables."""
 
+import json
 import re
 import shlex
 from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
@@ -12,6 +14,7 @@ from lab.settings.formats.placed_texts import Placed, common_length, defaults, t
 from lab.settings.formats.shell_commands import split_words
 from lab.systems.interface.versions import version_numbers
 from lab.systems.reading.container_servers import Images, Server
+from lab.systems.reading.identities import is_literal
 from lab.systems.valkey.settings import KEEPS_SNAPSHOTS_SINCE, USUAL_SNAPSHOTS
 
 SENTINEL: Final = "sentinel"
@@ -24,6 +27,7 @@ FOLDER: Final = re.compile(r"""(?im)^[ \t]*dir[ \t]+["']?([^\s"']+)""")
 SNAPSHOT: Final = re.compile(r"""(?im)^[ \t]*dbfilename[ \t]+["']?([^\s"']+)""")
 SHARDED: Final = re.compile(r"(?im)^[ \t]*cluster-enabled[ \t]+yes")
 UNKNOWN_OPTIONS: Final = re.compile(r"\$[({]?\w*(ARGS|OPTS|OPTIONS|FLAGS)[)}]?")
+MASTERS_PASSWORD: Final = ("PRIMARY_PASSWORD", "MASTER_PASSWORD")
 BITNAMI: Final = "Bitnami's image"
 
 
@@ -56,7 +60,9 @@ def _read(server: Server) -> None:
     usual = f"/bitnami/{server.product or 'valkey'}/data" if is_bitnami else "/data"
     server.stores = () if is_sentinel else [usual if folder in ("", ".", "./") else folder]
     server.store_name = ["dump.rdb", *SNAPSHOT.findall(text)][-1]
-    if is_bitnami or not (calls or server.has_vendors_image):  # the image's script may add passwords from variables
+    if is_bitnami:
+        server.has_unread_settings = not _has_known_logins(server)
+    elif not (calls or server.has_vendors_image):  # the image's script may add passwords from variables
         server.has_unread_settings = True
     server.has_unread_settings |= any(UNKNOWN_OPTIONS.fullmatch(word.text) for word in arguments)
     server.take_version(MAJORS)
@@ -80,6 +86,9 @@ def _read_only_file(server: Server, arguments: Sequence[Placed]) -> Iterator[Set
 def _complete(cluster: Sequence[Server]) -> None:
     """The replicas of a workload copy each other only if a setting, a Sentinel or a script makes them."""
     server, *others = cluster
+    if all(node.start.container.own_network and node.start.workload.resource is None for node in cluster):
+        for node in cluster:
+            node.files = [replace(file, has_own_loopback=True) for file in node.files]
     is_plain = server.has_vendors_image and server.is_exact and not server.start.workload.init_containers
     has_role = server.is_follower or _variable(server, "REPLICATION_MODE").text
     is_sharded = any(SHARDED.search(file.text) for file in server.files)
@@ -162,6 +171,12 @@ def _of_bitnami_server(server: Server) -> Iterator[Placed]:
         yield policy.with_text(policy.text.replace("#", " ") or '""').behind("save ")
         disabled = _variable(server, "DISABLE_COMMANDS")
         yield from (disabled.with_text(f'rename-command {name} ""') for name in re.findall(r"[^\s,]+", disabled.text))
+        yield from _login_line(server, "requirepass", "PASSWORD")
+        role = _variable(server, "REPLICATION_MODE").text
+        if role in ("master", "primary"):
+            yield from _login_line(server, "masterauth", "PASSWORD")
+        elif role:
+            yield from _login_line(server, "masterauth", *MASTERS_PASSWORD)
         yield from _mounted(server, "overrides.conf")
     if (mode := _variable(server, "REPLICATION_MODE")).text in ("slave", "replica"):
         yield mode.with_text(f"replicaof {_master(server)} 6379")
@@ -174,7 +189,34 @@ def _of_bitnami_sentinel(server: Server) -> list[Placed]:
         _variable(server, "SENTINEL_QUORUM", "2").behind(f"sentinel monitor {name} {_master(server)} 6379 "),
         down.behind(f"sentinel down-after-milliseconds {name} "),
         _variable(server, "SENTINEL_FAILOVER_TIMEOUT", "180000").behind(f"sentinel failover-timeout {name} "),
+        *_login_line(server, "requirepass", "SENTINEL_PASSWORD"),
+        *_login_line(server, f"sentinel auth-pass {name}", *MASTERS_PASSWORD),
+        *_login_line(server, f"sentinel auth-user {name}", "PRIMARY_USER", "MASTER_USER"),
     ]
+
+
+def _login_line(server: Server, setting: str, *names: str) -> list[Placed]:
+    """Return the line that Bitnami's image makes of the first of these variables that is set. The content of a file
+    that NAME_FILE names is unknown, so it becomes a placeholder."""
+    prefix = "VALKEY" if "valkey" in server.start.container.image else "REDIS"
+    for name in (f"{prefix}_{name}" for name in names):
+        if server.start.value(f"{name}_FILE"):
+            return [server.start.variables[f"{name}_FILE"].with_text(f"{setting} ${name}")]
+        if value := server.start.value(name):
+            return [server.start.variables[name].with_text(f"{setting} {json.dumps(value, ensure_ascii=False)}")]
+    return []
+
+
+def _has_known_logins(server: Server) -> bool:
+    """Return whether the lines of `_login_line` and the user's own are all that a container of Bitnami's image has.
+    With a whole file, or with a masterauth among the overrides, the lab does not know which password counts."""
+    container = server.start.container
+    if "bitnami" not in container.image or not server.has_vendors_image or container.missing_variables:
+        return False
+    has_whole_file = any(_mounted(server, f"{name}.conf") for name in ("redis", "valkey", SENTINEL))
+    overrides_login = re.search(r"(?im)^[ \t]*(master|primary)auth\b", text_of(_mounted(server, "overrides.conf")))
+    has_unknown_role = not is_literal(_variable(server, "REPLICATION_MODE").text)
+    return not (has_whole_file or overrides_login or has_unknown_role or _variable(server, "ACLFILE").text)
 
 
 def _cluster_of(server: Server, servers: Sequence[Server]) -> Hashable:

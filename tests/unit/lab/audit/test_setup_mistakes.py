@@ -91,6 +91,27 @@ def disabling(commands):
     return services(server % "REDIS_REPLICATION_MODE: master", replica, replica, *[sentinel] * 3)
 
 
+def on_one_host(files):
+    """Return the files of `valkey` for the loopback, with other ports for each node."""
+    for number in (1, 2, 3):
+        files = files.replace(f"{number}/valkey.conf\n", f"{number}/valkey.conf\nport {6378 + number}\n")
+        files = files.replace(f"{number}/sentinel.conf\n", f"{number}/sentinel.conf\nport {26378 + number}\n")
+    return files.replace("192.0.2.1", "127.0.0.1")
+
+
+def bitnami(product, master, of_replicas="PASSWORD: hunter22", of_sentinels="PASSWORD: hunter22"):
+    def service(image, *variables):
+        listed = ", ".join(f"{product.upper()}_{variable}" for variable in variables)
+        return f"image: 'bitnami/{image}:8.0', environment: {{{listed}}}"
+
+    host, password = f"{master}_HOST: s0", "PASSWORD: hunter22"
+    replica = service(product, "REPLICATION_MODE: replica", host, password, f"{master}_{of_replicas}")
+    sentinel = service(f"{product}-sentinel", host, f"{master}_{of_sentinels}")
+    return services(
+        service(product, f"REPLICATION_MODE: {master.lower()}", password), replica, replica, *[sentinel] * 3
+    )
+
+
 def delayed(kind):
     peers = "".join(f"cluster_formation.classic_config.nodes.{number} = rabbit@h{number}\n" for number in range(3))
     return f"""--- rabbitmq.conf\n{peers}--- definitions.json
@@ -106,13 +127,14 @@ POD_NAME = "env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
 CLAIM = "persistentVolumeClaim: {claimName: all}"
 NATS = "-js --cluster_name c --cluster nats://0.0.0.0:6222 --routes nats://s0:6222"
 NATS_POD = f"image: 'nats:2.11', {POD_NAME}, args: [{NATS.replace(' ', ', ')}, -sd, /data, -n, '%s']"
-NATS_SERVICE = f"image: 'nats:2.11', volumes: ['all:/data'], command: {NATS} -sd /data/%s"
+NATS_SERVICE = f"image: 'nats:2.11', volumes: ['all:/data'], command: {NATS} -n $$NAME -sd /data/%s"
 ROCKETMQ_POD = "image: 'apache/rocketmq:5.3.3', command: [sh, mqbroker, -n, 'n:9876']"
 ROCKETMQ_STORE = "mountPath: /home/rocketmq/store"
 BITNAMI = (
     "image: 'bitnami/rabbitmq:3.12', "
     "env: [{name: RABBITMQ_ERL_COOKIE, value: c}, {name: RABBITMQ_FORCE_BOOT, value: '%s'}]"
 )
+REDIS = "image: 'redis:7.4', command: redis-server"
 SENTINEL = "redis-sentinel /s/sentinel.conf"
 RENAMING = """--- redis.yaml
 apiVersion: databases.spotahome.com/v1
@@ -140,8 +162,38 @@ CASES = {  # the rule, files with the mistake, similar ones without it, and the 
     "bind": (
         "not-admitted",
         valkey("bind 127.0.0.1"),
-        valkey("bind 127.0.0.1").replace("192.0.2.1", "127.0.0.1"),
+        on_one_host(valkey("bind 127.0.0.1")),
         None,
+    ),
+    "monitored loopback": (
+        "not-admitted",
+        valkey().replace("jobs 192.0.2.1", "jobs 127.0.0.1"),
+        on_one_host(valkey()),
+        None,
+    ),
+    "followed loopback": (
+        "not-admitted",
+        valkey().replace("replicaof 192.0.2.1", "replicaof localhost"),
+        valkey().replace("replicaof 192.0.2.1 6379", "replicaof localhost 6380"),  # a tunnel
+        None,
+    ),
+    "loopback of a container": (
+        "not-admitted",
+        services(REDIS, f"{REDIS} --port 6380 --replicaof 127.0.0.1 6379"),
+        services(*(f"network_mode: host, {REDIS} {more}" for more in ("", "--port 6380 --replicaof 127.0.0.1 6379"))),
+        None,
+    ),
+    "Bitnami's replicas": (
+        "not-admitted",
+        bitnami("redis", "MASTER", of_replicas="PASSWORD: other"),
+        bitnami("redis", "MASTER"),
+        {"login": [1, 1, 1], "replica-login": [1, 2, 2], "sentinel-login": [1, 1, 1]},
+    ),
+    "Bitnami's Sentinels": (
+        "not-admitted",
+        bitnami("valkey", "PRIMARY", of_sentinels="PASSWORD: ''"),
+        bitnami("valkey", "PRIMARY", "PASSWORD: '${SECRET}'", "PASSWORD_FILE: /run/secrets/password"),
+        {"login": [1, 1, 1], "replica-login": [1, 1, 1], "sentinel-login": [0, 0, 0]} | STUCK,
     ),
     "masterauth": (
         "not-admitted",
@@ -277,6 +329,58 @@ def test_the_forecast_follows_the_mistake(files, event, service, is_error, tmp_p
 def test_a_script_may_give_ids_and_passwords(tmp_path):
     script = "--- start.sh\nvalkey-server valkey.conf --masterauth $PASSWORD\n"
     assert not mistakes_in(audit_of_text(tmp_path, valkey("requirepass hunter22", None, AUTH_PASS) + script))
+
+
+def test_a_missing_file_of_variables_may_give_the_password(tmp_path):
+    files = bitnami("redis", "MASTER", of_replicas="PORT_NUMBER: 6379")
+    assert mistakes_in(audit_of_text(tmp_path / "a", files)) == {"not-admitted"}
+    assert not mistakes_in(audit_of_text(tmp_path / "b", files.replace("image:", "env_file: secret.env, image:")))
+
+
+NAMED = (
+    "--- n.conf\nserver_name: a\njetstream {store_dir: /d}\ncluster {name: c, port: 6222, routes: [nats://b:6222]}\n"
+)
+
+
+@pytest.mark.parametrize(
+    ("files", "is_refused"),
+    [
+        (NAMED, False),
+        (NAMED.replace("server_name: a", ""), True),
+        (NAMED.replace("name: c, ", ""), True),
+        (NAMED.replace("server_name: a", "") + "--- up.sh\nnats-server -c n.conf \\\n  --name $HOST\n", False),
+        (pods(NATS_POD % "$(POD)"), False),
+        (pods(NATS_POD.replace(", -n, '%s'", "")), True),
+    ],
+)
+def test_jetstream_in_a_cluster_needs_names(files, is_refused, tmp_path):
+    assert ("refused-at-start" in {finding.kind for finding in audit_of_text(tmp_path, files).findings}) == is_refused
+
+
+@pytest.mark.parametrize(("minimum", "is_fragile"), [(3, True), (2, False)])
+def test_the_consumer_offsets_may_have_their_own_minimum(minimum, is_fragile, tmp_path):
+    topic = (
+        f"Topic: __consumer_offsets\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: min.insync.replicas={minimum}"
+    )
+    audit = audit_of_text(tmp_path, f"{kafka('456')}--- topics.txt\n{topic}\n")
+    assert ("fragile-offsets" in {finding.kind for finding in audit.findings}) == is_fragile
+
+
+@pytest.mark.parametrize(("bound", "is_dropped"), [("gone", True), ("other", False)])
+def test_dead_letters_need_a_declared_queue(bound, is_dropped, tmp_path):
+    files = delayed("fanout").replace('"quorum"', '"quorum", "x-dead-letter-exchange": "later"', 1)
+    files = files.replace('"next", "destination": "work"', f'"later", "destination": "{bound}"')
+    findings = audit_of_text(tmp_path, files).findings
+    assert ("dead-letters-dropped" in {finding.kind for finding in findings}) == is_dropped
+
+
+@pytest.mark.parametrize(("wait", "expected"), [("", {"little-handling-time"}), (", ackWait: 30s", set())])
+def test_nacks_default_leaves_no_time_for_a_message(wait, expected, tmp_path):
+    resource = "---\n{apiVersion: jetstream.nats.io/v1beta2, kind: %s, metadata: {name: s}, spec: {%s}}\n"
+    files = f"{NAMED}--- s.yaml\n" + resource % ("Stream", "name: S, subjects: [a], replicas: 3, storage: file")
+    files += resource % ("Consumer", f"streamName: S, durableName: c, ackPolicy: explicit{wait}")
+    kinds = {finding.kind for finding in audit_of_text(tmp_path, files).findings}
+    assert kinds & {"little-handling-time", "not-audited"} == expected
 
 
 SAMPLE_ID = "echo node.id=0 > /data/k.properties; echo zookeeper.connect=z:2181 >> /data/k.properties"

@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 
 from checkers.remedy import ChangeKind
 from lab.assessment.patching import patch_of_audit, with_patches
@@ -16,6 +17,7 @@ from lab.assessment.result import AdviceStep, Assessment, Candidate, Change, Goa
 from lab.assessment.trials.native_lines import native_hunks
 from lab.audit.audit import audit_of
 from lab.audit.sources import Choices, audits_of
+from lab.commands.cli import main
 from lab.events.claimed_advice import without_mode_for_other_clients
 from lab.patches.hunks import Hunk
 from lab.sources.reading import configuration_of
@@ -203,3 +205,12 @@ def test_strimzi_changes_the_stored_minimum_itself():
     (patch,) = advised(Path("k.yaml"), step("min.insync.replicas=2"))
     assert patch.path
     assert not of_kind(patch, StepKind.RUNNING)
+
+
+def test_the_minimum_of_the_consumer_offsets_is_changed_by_a_command_alone():
+    topic = "Topic: __consumer_offsets\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: min.insync.replicas=3"
+    folder = edited(Path("conf"), "kafka", ("top*", "", topic))
+    CliRunner().invoke(main, ["audit", str(folder), "--patch", "fix.patch"])
+    patch = Path("fix.patch").read_text()
+    assert "--entity-name=__consumer_offsets --add-config min.insync.replicas=2" in patch
+    assert "offsets.topic.min" not in patch
