@@ -6,6 +6,7 @@ import yaml
 
 NATS_CONF = """jetstream { store_dir: /data }
 cluster { name: bus, port: 6222, routes: ["nats://bus-0:6222", "nats://bus-1:6222", "nats://bus-2:6222"] }
+server_name: $POD_NAME
 """
 RABBITMQ_CONF = "cluster_formation.peer_discovery_backend = k8s\ndefault_queue_type = quorum\n"
 SERVERS = {

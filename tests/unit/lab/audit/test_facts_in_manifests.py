@@ -278,7 +278,9 @@ def test_the_exchanges_and_bindings_of_rabbitmqs_operator_are_followed(tmp_path,
     }
     owner = {"rabbitmqClusterReference": {"name": "mq"}}
     objects = (resource(kind, api="rabbitmq.com/v1beta1", spec=specs[kind] | owner) for kind in ("Queue", *kinds))
-    assert ("age-limit", level) in levels_in(manifest(tmp_path, *rabbits({}), *objects))
+    dead = resource("Queue", api="rabbitmq.com/v1beta1", spec={"name": "dead", "durable": True} | owner)
+    dead["metadata"]["name"] = "dead"
+    assert ("age-limit", level) in levels_in(manifest(tmp_path, *rabbits({}), *objects, dead))
 
 
 @pytest.mark.parametrize(("reference", "is_filled_in"), [("$(DIR)", True), ("$$(DIR)", False)])
