@@ -28,22 +28,24 @@ LOGIN_ENTRY: Final = "cluster.authorization"
 """Its value is USER:PASSWORD, if the block has both."""
 OPTIONS: Final = r"nats-server\b.*\s--?(n|name|server_name|routes)\b"
 NAME_OPTIONS: Final = r"nats-server\b(?:.|\\\n)*\s--?(n|name|server_name|cluster_name)\b"
+_NAMED_BY_OPTIONS: Final = (
+    "Options give the server_name or cluster.name that a file lacks, or JetStream does not start."
+)
 
 
 def note_missing_names(reading: Reading, servers: Sequence[Part]) -> None:
-    """Note the servers that exit at once, since JetStream in a cluster needs their name and that of the cluster."""
+    """Note the servers that exit at once, since JetStream in a cluster needs their name. Only the command line of a
+    container is known; beside a native file, an option is assumed to give the name."""
     named_by_file = exact_files(reading, servers, NAME_OPTIONS)
     for server in servers:
         listener = server.entries.get("cluster.listen") or server.entries.get("cluster.port")
         if listener is None or server.file not in named_by_file:
             continue
-        options = {"server_name": "--name"}
-        if not server.file.origin:  # the file that is made for a container lacks its --cluster_name
-            options["cluster.name"] = "--cluster_name"
-        for key, option in options.items():
-            if not server.value(key):
-                problem = f"JetStream in a cluster needs {key}, or the option {option}"
-                note_refused(reading, RefusedLine(place_of(listener), problem))
+        if server.file.origin and not server.value("server_name"):
+            problem = "JetStream in a cluster needs server_name, or the option --name"
+            note_refused(reading, RefusedLine(place_of(listener), problem))
+        elif not server.file.origin and not (server.value("server_name") and server.value("cluster.name")):
+            reading.assumed += [] if _NAMED_BY_OPTIONS in reading.assumed else [_NAMED_BY_OPTIONS]
 
 
 def admission_mistakes(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:

@@ -343,18 +343,26 @@ NAMED = (
 
 
 @pytest.mark.parametrize(
-    ("files", "is_refused"),
+    ("files", "is_assumed"),
     [
         (NAMED, False),
         (NAMED.replace("server_name: a", ""), True),
         (NAMED.replace("name: c, ", ""), True),
         (NAMED.replace("server_name: a", "") + "--- up.sh\nnats-server -c n.conf \\\n  --name $HOST\n", False),
-        (pods(NATS_POD % "$(POD)"), False),
-        (pods(NATS_POD.replace(", -n, '%s'", "")), True),
     ],
 )
-def test_jetstream_in_a_cluster_needs_names(files, is_refused, tmp_path):
-    assert ("refused-at-start" in {finding.kind for finding in audit_of_text(tmp_path, files).findings}) == is_refused
+def test_the_names_that_a_native_file_of_nats_lacks_are_assumed_to_be_options(files, is_assumed, tmp_path):
+    audit = audit_of_text(tmp_path, files)
+    assert "refused-at-start" not in {finding.kind for finding in audit.findings}
+    assert any("server_name" in sentence for sentence in audit.configuration.assumed) == is_assumed
+
+
+@pytest.mark.parametrize(
+    ("pod", "is_refused"), [(NATS_POD % "$(POD)", False), (NATS_POD.replace(", -n, '%s'", ""), True)]
+)
+def test_jetstream_in_a_cluster_of_pods_needs_names(pod, is_refused, tmp_path):
+    kinds = {finding.kind for finding in audit_of_text(tmp_path, pods(pod)).findings}
+    assert ("refused-at-start" in kinds) == is_refused
 
 
 @pytest.mark.parametrize(("minimum", "is_fragile"), [(3, True), (2, False)])
