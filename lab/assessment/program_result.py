@@ -17,7 +17,7 @@ class ProgramResult(StrEnum):
     STUCK = auto()  # a program never went on, or has exited
     NOT_TRIED = auto()
     UNDECIDED = auto()
-    STALL = auto()  # nothing was lost, but the producer went on only when the fault had ended
+    STALL = auto()  # nothing was lost, but a program went on only when the fault had ended
     AT_RISK = auto()  # nothing was lost, but the programs acknowledge too early
     UNPROMISED = auto()  # by the cluster
     NO_LOSS = auto()

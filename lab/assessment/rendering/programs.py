@@ -21,7 +21,7 @@ _RESULTS: Final[dict[ProgramResult, tuple[Tone, str]]] = {
     ProgramResult.STUCK: ("stopped", "never resumes"),
     ProgramResult.NOT_TRIED: ("untried", "not tried"),
     ProgramResult.UNDECIDED: ("unknown", "undecided"),
-    ProgramResult.STALL: ("stopped", "no loss, sends stop"),
+    ProgramResult.STALL: ("stopped", "no loss, but stops"),
     ProgramResult.AT_RISK: ("unpromised", "no loss, but at risk"),
     ProgramResult.UNPROMISED: ("unpromised", "no loss, not promised"),
     ProgramResult.NO_LOSS: ("valid", "no loss"),
@@ -51,7 +51,9 @@ def headline(programs: ProgramRow) -> str:
 
 
 def programs_line(programs: ProgramRow) -> str:
-    """Return one line for a run that has just ended."""
+    """Return one line for a run that has just ended. What the cluster promises is not known yet."""
+    if programs.result is ProgramResult.UNPROMISED:
+        return "no loss"
     return headline(programs) + (f": {programs.reason}" if programs.result.gate == "unknown" else "")
 
 
@@ -121,7 +123,7 @@ def _risks(table: ProgramTable) -> Iterator[str]:
         yield f"Of your programs, {listed(table.stuck_programs)} never resumed {named_events(table.stuck)}."
     clauses = {
         ProgramResult.LONG_DOWNTIME: "Your programs are down for longer than your limit",
-        ProgramResult.STALL: "Your producer stops until the fault is repaired",
+        ProgramResult.STALL: "One of your programs stops until the fault is repaired",
     }
     yield from (
         f"{clause} {named_events(rows)}." for result, clause in clauses.items() if (rows := table.having(result))

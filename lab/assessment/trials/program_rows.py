@@ -23,7 +23,7 @@ from lab.events.observed import Observed, ObservedFault, Reaction, Service
 from lab.plans.fault_tables import SERVING
 from lab.stored.outcome import Outcome
 
-_WAITED: Final = "The producer went on only when the lab had ended the fault; a longer fault stops it longer."
+_WAITED: Final = "A program went on only when the lab had ended the fault; a longer fault stops it longer."
 
 
 def program_row(event: Event, trial: Trial, downtime_s: float | None) -> ProgramRow:
@@ -121,9 +121,9 @@ def _longest_silence_s(event: Event, trial: Trial, *, handled: bool) -> float | 
 
 
 def _has_waited(fault: FaultTimes, trial: Trial) -> bool:
-    """Return whether the producer was not seen to be served again while the leader was away."""
+    """Return whether the producer or the consumers were not seen to be served again while the leader was away."""
     if "producers" in (reaction := fault.seen.get("reaction", {})):
-        return not reaction["producers"]
+        return not reaction["producers"] or reaction.get("consumers") is False
     return not any(
         fault.at_ns + LATE_OUTPUT_NS < t_ns < (fault.at_ns + end_of(fault)) / 2 for t_ns in trial.acknowledged_ns
     )

@@ -40,6 +40,7 @@ def trial_with(*findings, fault_id="leader", is_steady=True, reaction=SERVED, si
         (trial_with(Finding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, "acks=1")), ProgramResult.AT_RISK, False),
         (trial_with(reaction={"failover": True, "producers": False}), ProgramResult.STALL, False),
         (trial_with(Finding("unproven", Severity.UNDECIDED, "no read")), ProgramResult.UNDECIDED, False),
+        (trial_with(reaction=SERVED | {"consumers": False}), ProgramResult.STALL, False),
         (trial_with(is_steady=False), ProgramResult.UNDECIDED, True),
         (trial_with(gaps={"leader": RiskGap.EMPTY_QUEUE}), ProgramResult.UNDECIDED, True),
         (trial_with(reaction={"failover": False}, silent=()), ProgramResult.UNDECIDED, True),
