@@ -58,8 +58,8 @@ def _section(libraries: Sequence[Library], results: Results) -> Iterator[str]:
     faults = ", then ".join(f"`{fault['kind']}` for {fault['for'].removesuffix('s')} s" for fault in plan["fault"])
     yield f"## {BROKERS[plan['cluster']['system']]} {plan['cluster']['version']}"
     names = {library.name for library in libraries}
-    lasted_s = [each.longest_fault_s for each in results.values() if each.library in names and each.longest_fault_s]
-    lasted = f" With its healing, a fault lasted up to {max(lasted_s):.0f} s." if lasted_s else ""
+    lasted_s = [each.longest_fault_s or 0.0 for each in results.values() if each.library in names and each.counts]
+    lasted = f" With its healing, a fault lasted up to {max(lasted_s):.0f} s." if min(lasted_s, default=0.0) else ""
     yield f"[The plan](../../examples/libraries/plans/{plan_file.name}) has {faults}.{lasted}"
     rows = (
         _row(library, setting, results.get((library.name, setting))) for library in libraries for setting in Setting
