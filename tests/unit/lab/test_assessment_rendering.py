@@ -236,7 +236,7 @@ def test_an_upgrade_names_the_losses_that_only_the_new_version_has(render):
     assert "lab run nats-catch-up" in text
     assert "Known losses of NATS 2.12.1 and 2.15.3" in text
     assert "message was lost; but the upgrade to 2.15.3 adds a known loss" in text
-    assert "after one flipped bit on one node (seen in NATS 2.12.1, 2.15.3)" in text
+    assert "after one flipped bit on one node (seen in NATS 2.12.1, 2.15.3, 2.15.4)" in text
 
 
 @pytest.mark.parametrize("render", [render_markdown, page_text])
