@@ -311,14 +311,14 @@ class Pipeline:
             self._store.begin_sync(self._sync_ended)
 
     def _sync_ended(self) -> None:
-        """Send the replies that waited for the sync, and sync what was written meanwhile (group commit)."""
+        """Sync what was written meanwhile (group commit), and send the replies that waited while the disk works."""
         self._syncing = False
         if self._store.failed is not None:
             self.fail(self._store.failed)
             return
-        self.advance()
         if self._store.config.sync_flush and not self._failed and self._background is not None:
             self._start_sync()
+        self.advance()
 
     def _sync_periodically(self) -> None:
         self._background = self._loop.call_later(self._flush_interval_s, self._sync_periodically)
