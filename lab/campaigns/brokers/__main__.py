@@ -10,7 +10,7 @@ import click
 
 from lab.assessment.assess import assess
 from lab.campaigns.brokers.clusters import CLUSTERS
-from lab.campaigns.brokers.column import Column, column_of, read_columns, write_columns
+from lab.campaigns.brokers.column import Column, column_of, read_columns, with_repeated_cells, write_columns
 from lab.campaigns.brokers.page import page
 from lab.campaigns.brokers.stalls import measure_stalls, read_stalls, stalls_file, write_stalls
 from lab.errors import ExitCode, LabError
@@ -23,7 +23,10 @@ from lab.errors import ExitCode, LabError
 @click.option("--out", default="runs/brokers", show_default=True, type=click.Path(path_type=Path), help="For the runs.")
 @click.option("--jobs", type=click.IntRange(1), help="Number of parallel runs; by default as many as fit.")
 @click.option("--stalls", is_flag=True, help="Measure only the table of stalls, one run at a time.")
-def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int | None, stalls: bool) -> None:
+@click.option("--event", "events", multiple=True, help="Repeat only this event, without the advice; repeatable.")
+def main(
+    only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int | None, stalls: bool, events: tuple[str, ...]
+) -> None:
     """Assess each broker as shipped and as recommended, and write one page. Needs root and a quiet machine.
 
     After an interruption, the same command without --again continues with the run that was under way. A cluster that
@@ -31,6 +34,8 @@ def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int | 
     """
     if stalls:
         sys.exit(_update_stalls(only or tuple(CLUSTERS), again, path, out / "stalls"))
+    if events:
+        sys.exit(_repeat_events(only or tuple(CLUSTERS), events, path, out, jobs))
     chosen, progress, kept = only or tuple(CLUSTERS), out / "columns.json", path.with_suffix(".json")
     finished = {name: column for name, column in _current_columns(progress).items() if not (again and name in chosen)}
     write_columns(progress, finished)
@@ -50,6 +55,26 @@ def main(only: tuple[str, ...], again: bool, path: Path, out: Path, jobs: int | 
         click.echo(f"{len(columns)} of {len(CLUSTERS)} clusters are in {path}")
     if not all(name in finished for name in chosen):
         sys.exit(ExitCode.SETUP_FAILED)
+
+
+def _repeat_events(chosen: tuple[str, ...], events: tuple[str, ...], path: Path, out: Path, jobs: int | None) -> int:
+    """Repeat the events on those chosen clusters that the page has, write it after each, and return the exit code."""
+    kept, exit_code = path.with_suffix(".json"), 0
+    columns = _current_columns(kept)
+    for name in (name for name in chosen if name in columns):
+        click.echo(f"repeating {', '.join(events)} on {CLUSTERS[name].title} {CLUSTERS[name].version}", err=True)
+        try:
+            columns[name] = with_repeated_cells(columns[name], _assessed(name, out, jobs, events))
+        except LabError as error:
+            click.echo(f"  not repeated: {error}", err=True)
+            exit_code = ExitCode.SETUP_FAILED
+            continue
+        except KeyboardInterrupt:
+            click.echo("interrupted; the same command continues", err=True)
+            return ExitCode.UNKNOWN
+        write_columns(kept, columns)
+        path.write_text(page(columns, read_stalls(stalls_file(path))), "utf-8")
+    return exit_code
 
 
 def _update_stalls(chosen: tuple[str, ...], again: bool, path: Path, out: Path) -> int:
@@ -78,11 +103,15 @@ def _current_columns(path: Path) -> dict[str, Column]:
     return {name: column for name, column in read_columns(path).items() if column.version == versions.get(name)}
 
 
-def _assessed(name: str, out: Path, jobs: int | None) -> Column:
-    """Assess one cluster, or continue its assessment. Raises LabError, and KeyboardInterrupt after Ctrl-C."""
+def _assessed(name: str, out: Path, jobs: int | None, events: tuple[str, ...] = ()) -> Column:
+    """Assess one cluster, or continue its assessment; with `events`, only these and without the advice.
+
+    Raises LabError, and KeyboardInterrupt after Ctrl-C.
+    """
     cluster, load_before = CLUSTERS[name], os.getloadavg()[0]
     plan, began = cluster.write_plan(out / f"{name}.toml"), time.monotonic()
-    assessment = assess(plan, advice=cluster.is_shipped, zones=cluster.zones, latency=False, jobs=jobs, out=out)
+    advice = cluster.is_shipped and not events
+    assessment = assess(plan, only=events, advice=advice, zones=cluster.zones, latency=False, jobs=jobs, out=out)
     wall_s = round(time.monotonic() - began, 1)
     pace = f"{jobs} at a time" if jobs else "as many at a time as fitted"
     circumstances = (

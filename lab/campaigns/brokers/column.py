@@ -1,7 +1,7 @@
 """What the page shows of one assessment, and the file that keeps these columns beside the page."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
@@ -59,6 +59,7 @@ class Column:
     steps: Sequence[Step] = ()
     wall_s: float | None = None  # None unless one call has made all runs
     is_older: bool = False  # measured by release 0.3.0
+    repeated: Sequence[str] = ()  # the events whose cells in `as_shipped` are newer than all others
 
 
 def column_of(assessment: Assessment, circumstances: str, wall_s: float | None = None) -> Column:
@@ -77,6 +78,17 @@ def column_of(assessment: Assessment, circumstances: str, wall_s: float | None =
         [event for event, each in candidate.worsenings.items() if each.kind is Worse.FAILED_CHECK],
         [_step(candidate, step) for step in candidate.steps],
         None if any(row.is_resumed for row in candidate.rows) else wall_s,
+    )
+
+
+def with_repeated_cells(column: Column, newer: Column) -> Column:
+    """Return `column` with the cells of `newer`, an assessment of some of its events without the advice."""
+    events = ", ".join(newer.as_shipped)
+    return replace(
+        column,
+        conditions=f"{column.conditions} Repeated without the advice: {events}. {newer.conditions}",
+        as_shipped={**column.as_shipped, **newer.as_shipped},
+        repeated=sorted({*column.repeated, *newer.as_shipped}),
     )
 
 

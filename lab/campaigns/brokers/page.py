@@ -43,6 +43,10 @@ concerns it. The advice can lengthen stalls: with an fsync for each message, a s
 
 The runs for the verdicts shared their machine, so this page shows none of their stalls. `brokers.json`, beside this
 page, has the date, machine, load and assumptions of each assessment, and the cause of each loss."""
+REPEATED: Final = (
+    "After a change to an event, `--event` repeats it without the advice. The cells with the advice are therefore "
+    "older than the others for {events}."
+)
 OLDER_MARK: Final = "(brokerlab 0.3.0)"
 NOT_ANNOUNCED: Final = "We know of no passage in the manual that announces this loss."
 _MARKS: Final = {Result.PROMISED: "✓", Result.UNPROMISED: "~", Result.AT_RISK: "~ at risk"}
@@ -76,6 +80,8 @@ def _blocks(columns: Mapping[str, Column], stalls: Mapping[str, Stalls]) -> Iter
     for name in shipped:
         yield from _broker(name, columns)
     yield from ("## Method", METHOD)
+    if repeated := sorted({event for _, column in assessed for event in column.repeated}):
+        yield REPEATED.format(events=_quoted(repeated))
     yield from _forecasts(column for _, column in assessed)
 
 

@@ -80,6 +80,26 @@ def test_the_column_of_another_version_is_not_kept(tmp_path, monkeypatch):
     assert make_brokers(tmp_path, monkeypatch) == (0, ["kafka"])
 
 
+def test_a_repeated_event_replaces_its_cell_and_no_other(tmp_path, monkeypatch):
+    make_brokers(tmp_path, monkeypatch)
+    before = read_columns(tmp_path / "brokers.json")
+
+    def assess(plan, *, only, advice, **options):
+        assert (only, advice) == ((LOSING.event,), False)
+        return assessment(candidate(replace(LOSING, lost=7)))
+
+    monkeypatch.setattr(program, "assess", assess)
+    arguments = ["--page", str(tmp_path / "brokers.md"), "--out", str(tmp_path), "--only=nats", "--event", LOSING.event]
+    assert CliRunner().invoke(program.main, arguments, catch_exceptions=False).exit_code == 0
+    after = read_columns(tmp_path / "brokers.json")
+    assert [name for name in before if after[name] != before[name]] == ["nats"]
+    old, new = before["nats"], after["nats"]
+    changed = {
+        event: new.as_shipped[event].lost for event, cell in old.as_shipped.items() if new.as_shipped[event] != cell
+    }
+    assert (changed, new.with_advice, new.repeated) == ({LOSING.event: 7}, old.with_advice, [LOSING.event])
+
+
 def line_of_page(start):
     lines = page({"kafka": column_of(assessment(advised()), "")}).splitlines()
     return next(line for line in lines if line.startswith(start))
