@@ -14,7 +14,10 @@ from lab.assessment.result import Assessment, Change
 
 _KEPT: Final = ("report", "folder", "page", "tables", "origins", "latency_cost", "loss", "known_losses")
 """Fields that are never shown as they are, or that have no text of the user."""
-_ABSOLUTE_PATH: Final = re.compile(r"""(?<![\w./…~*)\]-])/(?:[^\s/'"`]+/)+(?=[^\s/])""")
+_PATH_BEGINS: Final = r"(?:(?<![\w./…~*)\]-])|(?<=file://)|(?<=(?<![^\s'])-[A-Za-z]))"
+"""Not within a word or a URL, apart from file:///opt/x and an option such as -I/opt/x."""
+_ABSOLUTE_PATH: Final = re.compile(rf"""{_PATH_BEGINS}/(?:[^\s/'"`]+/)+(?=[^\s/])""")
+_COMMAND_OPTIONS: Final = ("--producer", "--consumer")
 
 
 def forwardable(assessment: Assessment) -> Assessment:
@@ -92,7 +95,16 @@ def _command(command: str, short: Mapping[str, str]) -> str:
         arguments = shlex.split(command)
     except ValueError:
         return _text(command, short)
-    return shlex.join(_argument(argument, short) for argument in masked_arguments(arguments))
+    cleaned = []
+    for before, argument, masked in zip(("", *arguments), arguments, masked_arguments(arguments), strict=False):
+        option, _, value = argument.partition("=")
+        if before in _COMMAND_OPTIONS:
+            cleaned.append(_command(argument, short))
+        elif option in _COMMAND_OPTIONS and value:
+            cleaned.append(f"{option}={_command(value, short)}")
+        else:
+            cleaned.append(_argument(masked, short))
+    return shlex.join(cleaned)
 
 
 def _argument(argument: str, short: Mapping[str, str]) -> str:
