@@ -2,8 +2,9 @@
 
 from dataclasses import dataclass
 
+from lab.assessment.conclusions.downtime import Stop, stop_of
 from lab.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow, Programs
-from lab.assessment.result import Candidate, Row
+from lab.assessment.result import Candidate, Result, Row
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +35,18 @@ class ProgramTable:
         return list(dict.fromkeys(name for _, programs in self.pairs for name in programs.stuck))
 
     @property
+    def with_own_failure(self) -> list[Row]:
+        """The events in which the programs lost messages or stopped, and the row of the lab's clients clears the
+        cluster of that."""
+        return [row for row, programs in self.pairs if _is_own_failure(row, programs)]
+
+    @property
+    def with_unexplained_loss(self) -> list[Row]:
+        """The events in which only the programs lost messages, but the cluster is not known to rule that out."""
+        losing = ((row, programs) for row, programs in self.pairs if programs.lost and not row.lost)
+        return [row for row, programs in losing if not _is_own_loss(row, programs)]
+
+    @property
     def loses(self) -> bool:
         """Whether the programs have lost or skipped messages, even if that is accepted."""
         return bool(self.having(ProgramResult.LOSS) or self.common.skipped_at_start)
@@ -58,6 +71,17 @@ class ProgramTable:
     def has_passed(self) -> bool:
         """Whether nothing speaks against the programs."""
         return not self.loses and all(programs.result is ProgramResult.NO_LOSS for _, programs in self.pairs)
+
+
+def _is_own_loss(row: Row, programs: ProgramRow) -> bool:
+    """Without a promise the lab's clients may just have been lucky, unless the messages are still there."""
+    return bool(programs.lost) and not row.lost and (row.result is Result.PROMISED or programs.never_handled > 0)
+
+
+def _is_own_failure(row: Row, programs: ProgramRow) -> bool:
+    has_recovered = not (row.never_recovered or row.breakdown or stop_of(row) is Stop.ENDLESS)
+    has_stalled_alone = programs.result is ProgramResult.STALL and stop_of(row) is None
+    return _is_own_loss(row, programs) or (has_recovered and (bool(programs.stuck) or has_stalled_alone))
 
 
 def program_table(candidate: Candidate) -> ProgramTable:

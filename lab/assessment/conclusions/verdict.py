@@ -7,6 +7,7 @@ from lab.assessment.conclusions.downtime import stop_of
 from lab.assessment.conclusions.known_losses import added_by_upgrade
 from lab.assessment.conclusions.programs import program_table
 from lab.assessment.conclusions.table import Table
+from lab.assessment.program_result import ProgramResult
 from lab.assessment.result import INVALID, UNKNOWN, VALID, Assessment, Candidate
 
 
@@ -59,7 +60,9 @@ def headline_of(assessment: Assessment) -> Headline:
         for each in candidates
         if are_all_unsafe and Table(each.advised_rows).is_safe and program_table(each).has_passed
     ]
-    stopping = {row.event for row in assessment.rows if stop_of(row)} if assessment.verdict == VALID else set()
+    stalling = [row for each in candidates for row in program_table(each).having(ProgramResult.STALL)]
+    stopped = [*filter(stop_of, assessment.rows), *stalling]
+    stopping = {row.event for row in stopped if assessment.verdict == VALID}
     return Headline(*_ground(assessment), tuple(dict.fromkeys(risky)), tuple(cured), len(stopping))
 
 

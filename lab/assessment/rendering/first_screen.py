@@ -4,12 +4,14 @@ from collections.abc import Sequence
 from typing import Final
 
 from checkers.text.formatting import capitalized, listed, many, sentence
+from lab.assessment.conclusions.programs import program_table
 from lab.assessment.conclusions.risks import Level, findings_beyond_runs, level_of, risks_of
 from lab.assessment.conclusions.table import Table
 from lab.assessment.conclusions.verdict import Ground, headline_of
+from lab.assessment.program_result import ProgramResult
 from lab.assessment.rendering import summary
 from lab.assessment.rendering.phrases import Tone
-from lab.assessment.result import VALID, Assessment, Candidate
+from lab.assessment.result import VALID, Assessment, Candidate, Row
 
 WORDS_ABOVE_ADVICE: Final = 34
 """For the sentence and the cautions, so that the first change is still on the first screen of a page."""
@@ -39,11 +41,17 @@ def one_sentence(assessment: Assessment) -> str:
         excuse = "" if ground is Ground.LOSS else ", which the exit code ignores"
         return f"Messages were lost {_share_of_losses(assessment.candidates)}{excuse}."
     text = summary.headline(assessment) if len(assessment.candidates) == 1 else summary.reason_text(assessment)
-    if ground in (Ground.VALID, Ground.VALID_BUT_INAPPLICABLE) and table.lucky:
-        text += f", but {many(len(table.lucky), 'result is', 'results are')} not guaranteed"
+    of_programs = (row for candidate in assessment.candidates for row in _lucky_programs(candidate))
+    lucky = [*table.lucky, *(row for row in of_programs if row not in table.lucky)]
+    if ground in (Ground.VALID, Ground.VALID_BUT_INAPPLICABLE) and lucky:
+        text += f", but {many(len(lucky), 'result is', 'results are')} not guaranteed"
     if assessment.verdict == VALID and assessment.omitted_events:
         text += f"; {many(len(assessment.omitted_events), 'event was', 'events were')} not tried"
     return sentence(capitalized(text))
+
+
+def _lucky_programs(candidate: Candidate) -> list[Row]:
+    return program_table(candidate).having(ProgramResult.AT_RISK, ProgramResult.UNPROMISED)
 
 
 def _share_of_losses(candidates: Sequence[Candidate]) -> str:

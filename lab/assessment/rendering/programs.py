@@ -148,11 +148,14 @@ def _loss(row: Row) -> str:
 def with_changes_of_programs(candidate: Candidate, of_cluster: Sequence[str], *, has_advice: bool) -> list[str]:
     """Return the sentences of the line "Change". Those about the cluster come first only if it `has_advice`."""
     table = program_table(candidate)
-    only_programs_lose = any(not row.lost for row in table.having(ProgramResult.LOSS))
     if table.common.weak_acknowledgements:
         of_programs = ["Change your programs.", *table.common.weak_acknowledgements]
-    elif only_programs_lose or table.stuck or table.common.skipped_at_start or table.having(ProgramResult.STALL):
+    elif table.with_own_failure or table.common.skipped_at_start:
         of_programs = [f"Check your programs; the table “{TITLE}” says what went wrong."]
+    elif unexplained := table.with_unexplained_loss:
+        of_programs = [
+            f"Check both the cluster and your programs: either may cause the loss {named_events(unexplained)}."
+        ]
     else:
         return [*of_cluster]
     return (

@@ -1,6 +1,7 @@
 """The three lines of an assessment, its colour, its folded rows and the causes under its red rows."""
 
 import re
+import shlex
 from dataclasses import replace
 from pathlib import Path
 
@@ -9,13 +10,16 @@ import pytest
 from checkers.facts.group_outages import GroupOutage
 from checkers.summary import Cause
 from lab.assessment.conclusions.downtime import Stop, stop_of
+from lab.assessment.conclusions.programs import program_table
 from lab.assessment.conclusions.risks import Level, level_of
 from lab.assessment.conclusions.tradeoff import Duplicates, added_duplicates, benefit_of, cost_of
+from lab.assessment.program_result import ProgramResult, ProgramRow
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.rendering.causes import cause_line
 from lab.assessment.rendering.drawings import cluster_tiers
 from lab.assessment.rendering.first_screen import headline_tone, one_sentence
 from lab.assessment.rendering.folding import compared_rows, folded_rows
+from lab.assessment.rendering.privacy import forwardable
 from lab.assessment.rendering.three_lines import three_lines
 from lab.assessment.result import Advice, AdviceStep, Goal, OtherRun
 from lab.assessment.trials.latency_cost import LatencyCost
@@ -187,3 +191,45 @@ def test_a_page_links_only_to_itself_and_no_relative_path_spells_out_a_local_one
 def test_each_group_is_drawn_with_messages(groups, copies):
     (brokers,) = cluster_tiers(candidate(SAFE, roles={"broker": 4}, replicas=2, groups=groups))
     assert brokers.copies == copies
+
+
+LOSES = ProgramRow(ProgramResult.LOSS, acknowledged=90, lost=3)
+STALLS, HANGS = ProgramRow(ProgramResult.STALL), ProgramRow(ProgramResult.STUCK, stuck=("shop-1",))
+
+
+@pytest.mark.parametrize(
+    ("row", "programs", "is_own", "is_unexplained"),
+    [
+        (CLEAN, LOSES, True, False),
+        (LUCKY, LOSES, False, True),
+        (UNDECIDED, LOSES, False, True),
+        (LUCKY, replace(LOSES, never_handled=3), True, False),
+        (LOSING, LOSES, False, False),
+        (CLEAN, STALLS, True, False),
+        (STOPPED, STALLS, False, False),
+        (STOPPED, HANGS, True, False),
+        (replace(CLEAN, producers_down_s=(9.0, None)), HANGS, False, False),
+    ],
+)
+def test_the_programs_are_blamed_only_for_what_the_cluster_is_cleared_of(row, programs, is_own, is_unexplained):
+    result = assessment(candidate(replace(row, programs=programs)))
+    table = program_table(result.candidates[0])
+    assert (bool(table.with_own_failure), bool(table.with_unexplained_loss)) == (is_own, is_unexplained)
+    assert ("Check your programs" in lines_of(result)[1]) is is_own
+
+
+@pytest.mark.parametrize(
+    ("programs", "words"), [(STALLS, "stopped in 1 event"), (ProgramRow(ProgramResult.AT_RISK), "not guaranteed")]
+)
+def test_a_valid_headline_has_the_reservations_about_the_programs(programs, words):
+    assert words in one_sentence(assessment(candidate(replace(CLEAN, programs=programs))))
+    assert words not in one_sentence(assessment(candidate(replace(CLEAN, programs=ProgramRow(ProgramResult.NO_LOSS)))))
+
+
+@pytest.mark.parametrize("joint", [" ", "="])
+def test_the_commands_of_programs_keep_their_words_and_lose_their_folders_and_secrets(joint):
+    program = "/home/alice/shop place -I/home/alice/lib --rules file:///home/alice/a.yml --password 'open sesame'"
+    command = f"lab assess --producer{joint}{shlex.quote(program)}"
+    shown = forwardable(replace(assessment(candidate(CLEAN)), command=command)).command
+    words = shlex.split(shlex.split(shown)[-1].removeprefix("--producer="))
+    assert words == ["…/shop", "place", "-I…/lib", "--rules", "file://…/a.yml", "--password", "***"]
