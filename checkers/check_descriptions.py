@@ -259,7 +259,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         {
             "never-handled": "Consumers went on with later messages, and never handled these.",
             "nothing-at-risk": "A fault put no message at risk. Undecided if that holds for all faults of brokers.",
-            "idle-consumer": "A note: one of several consumers handled nothing after the last fault.",
+            "idle-consumer": "One of several consumers handled nothing after the last fault, so it may hang.",
             "stored-twice": "Several messages have one key; a note unless `--once stored` is given.",
             "handled-twice": "A key was handled several times; a note unless `--once handled` is given.",
             "standstill": "Undecided: a producer that still ran, or consumers that had work, did not go on in time.",

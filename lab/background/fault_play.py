@@ -13,8 +13,6 @@ from lab.background.program import Program
 from lab.background.program_targets import PARTITION, checked_action, isolation_of, program_fault
 from lab.generator.faults import FaultPlan
 
-OWN_NODE_FREEZES, OWN_NODE_DIES = OF_OWN_NODE = ("own-node-freezes", "own-node-dies")
-"""The ids of two faults that hit the same broker, and only if the producer is connected to no other."""
 SERIES_GAP_NS: Final = 1_000_000_000
 """Faults with less time between them in the plan are one series, after which the programs must go on."""
 
@@ -53,6 +51,7 @@ class Half(msgspec.Struct, frozen=True):
     hit: str = Hit.BROKERS.name
     misses_replicas: bool = False
     seen: dict[str, Any] = {}  # what the scheduler's waits saw: "service" and "reaction"
+    windows_ns: tuple[tuple[int, int], ...] = ()  # see `FaultTimes`
 
 
 class PlayState(msgspec.Struct, frozen=True):
@@ -114,7 +113,7 @@ class FaultPlay:
         self._programs_of = {fault.plan.id: fault.programs for fault in faults}
         self._by_id: dict[str, FaultTimes] = {}
         self._reported_keys = 0
-        programs = {"producer": producer.name, "has_consumers": bool(consumers)}
+        programs = {"producer": producer.name, "consumers": [consumer.name for consumer in consumers]}
         ask({"do": "play", "faults": msgspec.to_builtins(faults), **programs})
 
     def exchange(self, released: str = "", *, stops: bool = False) -> PlayState:
@@ -133,7 +132,7 @@ class FaultPlay:
             programs = self._programs_of.get(half.id, ())
             times = FaultTimes(half.id, half.spec, half.done, half.lasts, half.done_ns, None, programs, half.begun_ns)
             times.hit, times.misses_replicas = Hit.CLIENTS if programs else Hit[half.hit], half.misses_replicas
-            times.seen = dict(half.seen)
+            times.seen, times.windows_ns = dict(half.seen), half.windows_ns
             self._by_id[half.id] = times
             self.injected.append(times)
         elif half.id in self._by_id:

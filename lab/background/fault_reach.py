@@ -46,6 +46,7 @@ class FaultReach:
             proven_ns=self._cluster.clock.monotonic_ns(),
             doubt=_doubt_about(masked_text(spec), record),
             seen={key: record.evidence[key] for key in ("service", "reaction") if key in record.evidence},
+            windows_ns=tuple((start_ns + begin_ns, start_ns + end_ns) for begin_ns, end_ns in _windows_of(record)),
             **({} if is_healing else self.of_injection(spec, record)),
         )
 
@@ -65,6 +66,12 @@ def proof_text(record: Record) -> str:
     """Return "proven", or why an injection or a healing is not."""
     reason = str(record.evidence.get("reason", ""))
     return "proven" if record.verified is Verified.TRUE else ": ".join(filter(None, ("NOT proven", reason)))
+
+
+def _windows_of(record: Record) -> list[tuple[int, int]]:
+    """Return each attempt at the window before a fault, on the clock of the history."""
+    window = record.evidence.get("window")
+    return [*window["earlier"], (window["from"], window["to"])] if isinstance(window, dict) else []
 
 
 def _doubt_about(spec: str, record: Record) -> str:

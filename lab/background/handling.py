@@ -70,9 +70,19 @@ def unhandled_finding(
     if missing[-1] != keys[-1]:
         text = f"{counted} were never handled, although {names} went on with later ones: {keys_text(missing)}"
         return Finding("never-handled", Severity.VIOLATION, text)
-    silence = f"{counted} are not handled: {keys_text(missing)}"
+    return stall_finding(missing, keys, programs, faults)
+
+
+def stall_finding(
+    missing: Sequence[str], keys: Sequence[str], programs: Sequence[Program], faults: Sequence[FaultTimes]
+) -> Finding:
+    """Return the finding that some of the keys wait for these programs, which have not gone on."""
+    names = ", ".join(program.name for program in programs)
+    silence = f"{len(missing)} of {len(keys)} acknowledged keys are not handled: {keys_text(missing)}"
     last_ns = max((t_ns for program in programs for t_ns in program.handled_ns), default=0)
-    if faults:
+    if not last_ns:
+        silence += f"; {names} handled nothing at all, or the pattern for handled keys finds nothing in that output"
+    elif faults:
         silence = standstill_text(names, last_fault_before_silence(faults, last_ns), silence)
     return Finding("standstill", Severity.UNDECIDED, silence, tuple(program.name for program in programs))
 

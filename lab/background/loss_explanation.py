@@ -28,6 +28,7 @@ class FaultTimes:
     hit: Hit = Hit.BROKERS
     misses_replicas: bool = False  # it hit only brokers that hold no replica of the topic
     seen: dict[str, Any] = field(default_factory=dict)  # by the waits of its plan: "service" and "reaction"
+    windows_ns: Sequence[tuple[int, int]] = ()  # when replication or fsyncs were stopped just before it
 
 
 def render_loss(

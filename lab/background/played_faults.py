@@ -11,8 +11,9 @@ from typing import Any, Final
 
 import msgspec
 
-from lab.background.fault_play import OF_OWN_NODE, OWN_NODE_FREEZES, AimedFault, Half, PlayState
+from lab.background.fault_play import AimedFault, Half, PlayState
 from lab.background.hosted_programs import HostedPrograms
+from lab.background.own_nodes import OF_OWN_NODE, OwnNodes
 from lab.background.program_service import ProgramCounts, ProgramService
 from lab.background.program_targets import with_connected
 from lab.generator.faults import FaultPlan, with_leader
@@ -20,6 +21,7 @@ from lab.recording.journal import Journal
 from lab.run.fault_scheduler import FaultRecorder, FaultScheduler, make_fault
 from lab.run.testcluster import TestCluster
 from lab.workloads.load_clock import LoadClock
+from nemesis.effects import Effect
 from nemesis.fault import Action, Fault, FaultRun, Record, Verified
 
 POLL_S: Final = 0.02
@@ -46,13 +48,13 @@ class PlayedFaults(FaultRecorder):
         self._producer = str(command["producer"])
         self._aimed = {fault.plan.id: fault for fault in msgspec.convert(command["faults"], list[AimedFault])}
         self._counts = ProgramCounts(cluster.clock.monotonic_ns, journal.start_ns)
-        self._service = ProgramService(cluster, self._counts, has_consumers=command["has_consumers"])
+        self._service = ProgramService(cluster, self._counts, has_consumers=bool(command["consumers"]))
         self._clock = LoadClock(cluster.clock.monotonic_ns(), cluster.clock)
         self._halves: list[Half] = []
         self._failures: list[str] = []
         self._healings = 0  # those that are under way
         self._waiting: list[str] = []  # the ids of the faults that wait for their release
-        self._own_node = ""  # the target of the faults `OF_OWN_NODE`
+        self._own_nodes = OwnNodes(programs.connected_brokers, self._producer, command["consumers"])
         planned = tuple(fault.plan for fault in self._aimed.values())
         self.scheduler = FaultScheduler(
             with_leader(planned, cluster.plan.nemesis.first_leader, next(iter(self._leaders()), "")),
@@ -83,9 +85,12 @@ class PlayedFaults(FaultRecorder):
         try:
             if aimed is None or not aimed.action:
                 await self._look()
+            connections = self._own_nodes.connections() if action is Action.INJECT else {}
             record = await super().half(incident, action, notes)
         finally:
             self._healings -= action is Action.HEAL
+        if aimed and not aimed.programs and aimed.plan.effects.has(Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS):
+            self._own_nodes.note_hit(connections, record.targets)
         if not record.skipped:
             self._halves.append(self._describe(record))
         return record
@@ -107,10 +112,8 @@ class PlayedFaults(FaultRecorder):
             following.cancel()
 
     async def _may_begin(self, fault: FaultPlan) -> bool:
-        goes_on = await self._await_release(fault)
-        if fault.id == OWN_NODE_FREEZES and len(connected := self._programs.connected_brokers(self._producer)) == 1:
-            self._own_node = connected[0]
-        return goes_on and (fault.id not in OF_OWN_NODE or bool(self._own_node))
+        goes_on = self._own_nodes.may_need(fault.id) and await self._await_release(fault)
+        return goes_on and (fault.id not in OF_OWN_NODE or self._own_nodes.choose(fault.id))
 
     async def _await_release(self, fault: FaultPlan) -> bool:
         """Return whether the faults go on."""
@@ -127,9 +130,8 @@ class PlayedFaults(FaultRecorder):
             return self._programs.fault(action, self._aimed[fault.id].programs)
         connected, leaders = self._programs.connected_brokers(self._producer), self._leaders()
         node = min(connected, key=lambda broker: broker not in leaders, default="leader")
-        return make_fault(
-            replace(fault, spec=with_connected(fault.spec, self._own_node if fault.id in OF_OWN_NODE else node))
-        )
+        node = self._own_nodes.target if fault.id in OF_OWN_NODE else node
+        return make_fault(replace(fault, spec=with_connected(fault.spec, node)))
 
     def _leaders(self) -> list[str]:
         views = (self._cluster.last_views(group) for group in self._cluster.topology.groups)

@@ -4,20 +4,14 @@ import asyncio
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Sequence
 from itertools import pairwise
-from typing import Final
 
-from lab.background.standstill import RESUME_MIN_S
+from lab.background.standstill import PACE_NS, READ_DELAY_NS, RESUME_MIN_S
 from lab.plans.topology import Queue
 from lab.run.service_watch import ServiceWatch
 from lab.run.status_polling import STATUS_EVERY_S
 from lab.run.testcluster import TestCluster
 from lab.workers.messages import Progress
 from nemesis.watching import SendsSeen
-
-LATE_OUTPUT_NS: Final = 30_000_000
-"""A key that is read so soon after a window has opened may have been acknowledged before."""
-PACE_NS: Final = 2_000_000_000
-"""The pace of a producer is that of so long a time before a window."""
 
 
 class ProgramCounts:
@@ -41,7 +35,7 @@ class ProgramCounts:
         due_ns = opened_ns + max(pauses_ns)
 
         def look() -> SendsSeen:
-            acknowledged = len(times_ns) - bisect_right(times_ns, opened_ns + LATE_OUTPUT_NS)
+            acknowledged = len(times_ns) - bisect_right(times_ns, opened_ns + READ_DELAY_NS)
             return SendsSeen((due_ns - self._start_ns,), acknowledged)
 
         return look

@@ -11,6 +11,10 @@ RESUME_MIN_S: Final = 35.0
 """A program gets at least so long to go on, since RocketMQ's clients ask for new routes only every 30 s."""
 LATE_OUTPUT_NS: Final = 250_000_000
 """A key that is read so soon after a fault's beginning may have been acknowledged before it."""
+READ_DELAY_NS: Final = 30_000_000
+"""The same for the opening of a window before a fault, whose time is known more exactly."""
+PACE_NS: Final = 2_000_000_000
+"""The pace of a producer is that of so long a time before a window."""
 BUSY_NS: Final = 1_000_000_000
 """A program that has printed no key for so long is not at work, whatever its pace was."""
 PACE_READS: Final = 10

@@ -11,13 +11,15 @@ from checkers.text.passwords import masked_text
 from checkers.verdict import Severity
 from lab.background.application_history import Finding
 from lab.background.cluster import Cluster
-from lab.background.fault_play import OF_OWN_NODE, AimedFault, FaultPlay, PlayState, aimed_faults
+from lab.background.fault_play import AimedFault, FaultPlay, PlayState, aimed_faults
 from lab.background.handling import await_handling, unhandled_finding
 from lab.background.loss_explanation import FaultTimes
+from lab.background.own_nodes import OF_OWN_NODE
 from lab.background.program import Program
 from lab.background.standstill import end_of, fault_at_end, last_fault_before_silence, late_resumption, standstill_text
 from lab.errors import UnprovenError
 from lab.generator.faults import FaultPlan, fault_schedule
+from lab.plans.fault_tables import REACTIONS
 from lab.plans.plan import Plan
 from lab.show import Show
 
@@ -26,10 +28,11 @@ TOLD_AFTER_S: Final = 3.0
 """A wait for a program is announced when it has lasted so long."""
 LATE_ANSWER_NS: Final = 1_000_000_000
 """A key that comes so soon after a healing may be the answer to an earlier send."""
+UNPROVEN: Final = "unproven"
 LONGER: Final = "if it needs longer, set --resume-within"
 
 
-def doubt(text: str, kind: str = "unproven") -> Finding:
+def doubt(text: str, kind: str = UNPROVEN) -> Finding:
     """Return a reason for which the absence of a loss proves nothing."""
     return Finding(kind, Severity.UNDECIDED, text)
 
@@ -71,8 +74,8 @@ class FaultedPrograms:
             released = "" if standstill else state.waiting
             if not released:
                 time.sleep(POLL_S)
-        if self.producer.ended and not standstill and (missed := self._missed(schedule)):
-            doubts.append(doubt(_too_short(time.monotonic() - began, missed)))
+        if self.producer.ended and not standstill:
+            doubts += map(doubt, self._early_end(schedule, time.monotonic() - began))
         if not standstill:
             self._wait(self._end_of_time_limit(plan, schedule, began))
         with contextlib.suppress(UnprovenError):  # the exchange tells it
@@ -80,8 +83,18 @@ class FaultedPrograms:
         self._exchange(play, doubts)
         if not self.faults:
             return doubts or [doubt("no fault was injected")]
-        standstill = standstill or self._producer_standstill()
-        return [*doubts, standstill] if standstill else doubts
+        if standstill := standstill or self._producer_standstill():
+            return [*doubts, standstill]
+        self._await_each_consumer()
+        return doubts
+
+    def idle_consumers(self) -> list[Program]:
+        """Return the consumers that have handled nothing after the last fault, if another one has."""
+        since_ns = max(map(end_of, self.faults), default=0)
+        if self.producer.acknowledged_ns[-1] > since_ns + LATE_ANSWER_NS:
+            since_ns += LATE_ANSWER_NS
+        idle = self._silent_since(since_ns)
+        return idle if len(idle) < len(self.consumers) else []
 
     def handled_ns(self) -> list[int]:
         """Return when the consumers have printed keys, in rising order."""
@@ -96,6 +109,35 @@ class FaultedPrograms:
             self.show.line(f"{half.spec} is healed" if half.is_healing else f"{half.spec}: {half.done}")
         doubts += map(doubt, filter(None, [*(half.doubt for half in state.halves), *state.failures]))
         return state
+
+    def _silent_since(self, since_ns: int) -> list[Program]:
+        return [consumer for consumer in self.consumers if max(consumer.handled_ns[-1:], default=0) <= since_ns]
+
+    def _await_each_consumer(self) -> None:
+        """Let the producer go on until each of several consumers has handled a key after the last fault. Otherwise one
+        would hide that another hangs."""
+        since_ns = max(map(end_of, self.faults)) + LATE_ANSWER_NS
+        deadline = since_ns / 1e9 + self.handle_s
+
+        def is_done() -> bool:
+            return len(self.consumers) < 2 or all(consumer.ended for consumer in self._silent_since(since_ns))
+
+        if not self._wait(min(deadline, time.monotonic() + TOLD_AFTER_S), is_done) and deadline > time.monotonic():
+            names = ", ".join(consumer.name for consumer in self._silent_since(since_ns))
+            self.show.line(f"waiting up to {deadline - time.monotonic():.0f} s for a key from {names}")
+            self._wait(deadline, is_done)
+
+    def _early_end(self, schedule: Sequence[FaultPlan], lived_s: float) -> list[str]:
+        """Say what a producer that has ended by itself did not live to see; nothing if it has seen all."""
+        if missed := self._missed(schedule):
+            return [_too_short(lived_s, missed)]
+        awaiting = {fault.id for fault in schedule if fault.until in REACTIONS}
+        return [
+            f"{self.producer.name} ended during {fault.spec} ({fault.id}), before the cluster had recovered from it: "
+            "give it more to do"
+            for fault in self.faults
+            if fault.id in awaiting and fault.healed_ns is None
+        ]
 
     def _missed(self, schedule: Sequence[FaultPlan]) -> list[tuple[int, str]]:
         """Return the time and the text of each fault that has not begun."""

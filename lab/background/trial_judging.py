@@ -16,6 +16,7 @@ from lab.background.handling import (
     handled_counts,
     shared_keys_text,
     skipped_at_start,
+    stall_finding,
     unhandled_finding,
 )
 from lab.background.loss_explanation import keys_text
@@ -23,8 +24,7 @@ from lab.background.message_keys import single_keys
 from lab.background.messages import Messages
 from lab.background.program import Program
 from lab.background.program_output import Acknowledged
-from lab.background.standstill import end_of
-from lab.background.trial_faults import TOLD_AFTER_S, FaultedPrograms, doubt
+from lab.background.trial_faults import TOLD_AFTER_S, UNPROVEN, FaultedPrograms, doubt
 from lab.background.trial_result import Application, Tally
 from lab.background.trial_risks import fault_risks, risk_findings, times_of_keys, waits_of
 from lab.errors import UnprovenError
@@ -41,6 +41,7 @@ def judge(programs: FaultedPrograms, application: Application, findings: list[Fi
         findings += _stop(producer)
     printed, messages = producer.acknowledged, cluster.messages(application.topic, key=application.key)
     lost = _await_consumers(programs, messages, printed) if consumers else set()
+    exited = [consumer for consumer in consumers if consumer.ended]
     for consumer in consumers:
         findings += _stop(consumer)
     unproven = ""
@@ -62,7 +63,7 @@ def judge(programs: FaultedPrograms, application: Application, findings: list[Fi
             findings.append(programs.hang_of_consumers)
     if consumers and (standstill := programs.late_consumers()):
         findings.append(standstill)
-    findings += _idle_consumers(programs)
+    findings += _idle_consumers(programs, exited, findings)
     findings += _second_copies(messages, keys, consumers, application.once, tally)
     findings += _keys_of_several_processes(programs, messages)
     risks = _risks(programs, messages, tally.skipped_at_start)
@@ -108,14 +109,23 @@ def _until_first_redelivery_s(programs: FaultedPrograms) -> float:
     return min(programs.handle_s, redelivery_s + REDELIVERY_SLACK_S - (times_ns[-1] - times_ns[0]) / 1e9)
 
 
-def _idle_consumers(programs: FaultedPrograms) -> list[Finding]:
-    """Return a note for each consumer that has worked, but left all keys after the last fault to the others."""
-    healed_ns = max(map(end_of, programs.faults), default=0)
-    working = [consumer for consumer in programs.consumers if consumer.handled_ns]
-    idle = [consumer.name for consumer in working if consumer.handled_ns[-1] < healed_ns]
-    text = "handled nothing after the last fault, while another consumer did; it hangs, or has been given no work"
-    notes = [Finding(IDLE_CONSUMER, Severity.NOTE, f"{name} {text}") for name in idle]
-    return notes if len(idle) < len(working) else []
+def _idle_consumers(
+    programs: FaultedPrograms, exited: Collection[Program], findings: Sequence[Finding]
+) -> list[Finding]:
+    """Return a doubt for each consumer that has left all keys after the last fault to the others, unless one of the
+    ``findings`` names it as stuck."""
+    stuck, doubts = {name for finding in findings for name in finding.stuck}, []
+    for consumer in (consumer for consumer in programs.idle_consumers() if consumer.name not in stuck):
+        if has_exited := consumer in exited:
+            text = "has ended; if a supervisor would start it again, add --restart"
+        elif consumer.handled_ns:
+            text = "handled nothing after the last fault, while another consumer did; it hangs, or has no work"
+        else:
+            text = "has handled nothing, or --handled finds nothing in its output"
+        remedy = "" if has_exited else ": try it as the only consumer"
+        names = (consumer.name,) if has_exited else ()
+        doubts.append(Finding(IDLE_CONSUMER, Severity.UNDECIDED, f"{consumer.name} {text}{remedy}", names))
+    return doubts
 
 
 def _unhandled_in_the_end(programs: FaultedPrograms, messages: Messages, keys: Sequence[str]) -> list[str]:
@@ -151,6 +161,7 @@ def _risks(programs: FaultedPrograms, messages: Messages, skipped: Collection[st
         programs.faults,
         waits_of(programs.producer.times, handled_ns),
         [consumer.name for consumer in consumers],
+        programs.producer.acknowledged_ns,
         removes=bool(consumers) and messages.is_never_complete,
     )
 
@@ -161,11 +172,13 @@ def _stop(program: Program) -> list[Finding]:
         program.stop()
     elif code := program.wait():
         text = f"{program.name} ended with {code}; if a supervisor would start it again, add --restart"
-        return [Finding("unproven", Severity.UNDECIDED, text, (program.name,))]
+        return [Finding(UNPROVEN, Severity.UNDECIDED, text, (program.name,))]
     return []
 
 
 def _skipped_at_start(programs: FaultedPrograms, missing: Sequence[str]) -> list[str]:
+    if not all(consumer.handled_ns for consumer in programs.consumers):  # a silent one may have got them
+        return []
     return skipped_at_start(missing, times_of_keys(programs.producer.times), programs.consumers)
 
 
@@ -177,7 +190,7 @@ def _unhandled_findings(
     later_keys = [key for key in keys if key not in skipped]
     if skipped:
         tally.skipped_at_start = list(skipped)
-        tally.start_finding = _unhandled(programs, messages, list(skipped), [*skipped, *later_keys])
+        tally.start_finding = _unhandled(programs, messages, list(skipped), [*skipped, *later_keys], is_start=True)
         findings.append(tally.start_finding)
     if later_missing := [key for key in missing if key not in skipped]:
         findings.append(_unhandled(programs, messages, later_missing, [*later_keys[:1], *skipped, *later_keys[1:]]))
@@ -186,24 +199,43 @@ def _unhandled_findings(
 
 
 def _keys_of_several_processes(programs: FaultedPrograms, messages: Messages) -> list[Finding]:
-    """Return a doubt if a producer has used keys again after a restart, so that one message may stand in for a lost
-    one."""
+    """Return a doubt if a producer has used keys again after a restart, so that one message may stand in for one that
+    is lost or was never handled."""
     repeated = {key: count for key, count in dict(programs.producer.keys_of_processes).items() if count > 1}
     keys = single_keys(Counter(repeated), {*messages.last_keys(), *handled_counts(programs.consumers)})
     copies, handled = messages.last_copies(keys), handled_counts(programs.consumers, keys)
-    found = handled if messages.is_never_complete else copies
-    if not (unclear := [key for key, count in keys.items() if found.get(key, 0) < count]):
+    counts = [*([] if messages.is_never_complete else [copies]), *([handled] if programs.consumers else [])]
+    unclear = [key for key, count in keys.items() if min((found.get(key, 0) for found in counts), default=0) < count]
+    if not unclear:
         return []
     text = (
         f"{programs.producer.name} acknowledged the same keys again after a restart ({keys_text(unclear)}), and fewer "
-        "messages have them: have it print keys that stay unique over restarts"
+        "messages with them were stored or handled: have it print keys that stay unique over restarts"
     )
     return [doubt(text)]
 
 
-def _unhandled(programs: FaultedPrograms, messages: Messages, missing: Sequence[str], keys: Sequence[str]) -> Finding:
+def _possible_holders(programs: FaultedPrograms, messages: Messages, missing: Sequence[str]) -> list[Program]:
+    """Return the idle consumers for which these keys may be waiting. Then the others have not skipped them."""
+    idle = programs.idle_consumers()
+    if idle and messages.were_passed(missing, handled_counts(programs.consumers)):
+        return [consumer for consumer in idle if not consumer.handled_ns]
+    return idle
+
+
+def _unhandled(
+    programs: FaultedPrograms,
+    messages: Messages,
+    missing: Sequence[str],
+    keys: Sequence[str],
+    *,
+    is_start: bool = False,
+) -> Finding:
     """Return the finding about keys that are not handled and not known to be lost, with where they are."""
-    finding = unhandled_finding(missing, keys, programs.consumers, programs.faults)
+    if not is_start and (holders := _possible_holders(programs, messages, missing)):
+        finding = stall_finding(missing, keys, holders, programs.faults)
+    else:
+        finding = unhandled_finding(missing, keys, programs.consumers, programs.faults)
     lines = [finding.text]
     if stored := len(messages.last_seen(missing)):
         lines.append(f"{stored} of them {'is' if stored == 1 else 'are'} still in {messages.topic}.")
@@ -225,7 +257,7 @@ def _second_copies(
     if messages.are_shared(keys):
         shared = "several messages share a key, so the lab has only compared their numbers, and counts no duplicates"
         text = f"{shared}: have the programs print something unique, such as the message's id"
-        return [Finding("unproven", Severity.UNDECIDED if once else Severity.NOTE, text)]
+        return [Finding(UNPROVEN, Severity.UNDECIDED if once else Severity.NOTE, text)]
     findings, handled = [], handled_counts(consumers, keys)
     repeated = {"stored": [key for key, count in messages.last_copies(keys).items() if count > 1]}
     if "stored" in once:

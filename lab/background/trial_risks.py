@@ -1,6 +1,8 @@
 """What each fault of `lab try` has met, by the times at which the programs printed their keys. Pure."""
 
+from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import pairwise
 from typing import Final
 
 from checkers.risk import NOTHING_AT_RISK, UNDER_WAY_NS, FaultRisk, RiskGap, lacks_risk, risk_sentences
@@ -8,6 +10,7 @@ from checkers.verdict import Severity
 from lab.background.application_history import Finding
 from lab.background.loss_explanation import FaultTimes
 from lab.background.message_keys import DELIMITERS
+from lab.background.standstill import PACE_NS, READ_DELAY_NS
 
 HELD_NS: Final = 1_000_000_000
 """A key that was handled so soon after a fault began may have been with its consumer, and not in the queue."""
@@ -16,6 +19,7 @@ _REMEDIES: Final = {
         "Let the consumers fall some seconds behind, or add a fault kill:consumer that begins earlier and ends later."
     ),
     RiskGap.IDLE_CONSUMER: "Let the producer send faster than they handle.",
+    RiskGap.IDLE_WINDOW: "Let the producer send more often, at least ten times a second.",
 }
 
 Wait = tuple[int, float]
@@ -41,11 +45,17 @@ def _keys_of(batch: str) -> list[str]:
 
 
 def fault_risks(
-    faults: Sequence[FaultTimes], waits: Sequence[Wait], consumers: Sequence[str], *, removes: bool
+    faults: Sequence[FaultTimes],
+    waits: Sequence[Wait],
+    consumers: Sequence[str],
+    acknowledged_ns: Sequence[int],
+    *,
+    removes: bool,
 ) -> list[FaultRisk]:
     """Return what each fault has met. With ``removes``, the programs with the names ``consumers`` take messages out of
-    the queue."""
-    return [FaultRisk(f"{one.spec} ({one.id})", one.hit, _gap(one, waits, consumers, removes)) for one in faults]
+    the queue. ``acknowledged_ns`` are the rising times of the producer's keys."""
+    gaps = (_gap(fault, waits, consumers, removes) or _gap_of_windows(fault, acknowledged_ns) for fault in faults)
+    return [FaultRisk(f"{fault.spec} ({fault.id})", fault.hit, gap) for fault, gap in zip(faults, gaps, strict=True)]
 
 
 def risk_findings(risks: Sequence[FaultRisk], needed: float = 1) -> list[Finding]:
@@ -67,3 +77,19 @@ def _gap(fault: FaultTimes, waits: Sequence[Wait], consumers: Sequence[str], rem
     instants = (fault.asked_ns or fault.at_ns, fault.at_ns)  # consumers go on during a shutdown
     is_empty = removes and not all(has_waiting(t_ns - UNDER_WAY_NS, t_ns + HELD_NS) for t_ns in instants)
     return RiskGap.EMPTY_QUEUE if is_empty else None
+
+
+def _gap_of_windows(fault: FaultTimes, acknowledged_ns: Sequence[int]) -> RiskGap | None:
+    """A window has met a send if a key came in it, or was due by its end after the producer's longest recent pause."""
+    if not fault.windows_ns:
+        return None
+    first_ns = fault.windows_ns[0][0]
+    earlier_ns = acknowledged_ns[: bisect_right(acknowledged_ns, first_ns)]
+    pauses_ns = (later - earlier for earlier, later in pairwise(earlier_ns) if later > earlier_ns[-1] - PACE_NS)
+    pause_ns = max(pauses_ns, default=float("inf"))
+    for begin_ns, end_ns in fault.windows_ns:
+        before = bisect_right(acknowledged_ns, begin_ns + READ_DELAY_NS)
+        is_due = before > 0 and acknowledged_ns[before - 1] + pause_ns <= end_ns
+        if is_due or bisect_right(acknowledged_ns, end_ns) > before:
+            return None
+    return RiskGap.IDLE_WINDOW

@@ -1,20 +1,24 @@
 """The faults with which users' programs are tried: those of the events, adapted to clients that are not the lab's."""
 
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Final
 
-from lab.background.fault_play import OWN_NODE_DIES, OWN_NODE_FREEZES
+from lab.background.own_nodes import OF_SPARED_NODES, OWN_NODE_DIES, OWN_NODE_FREEZES
 from lab.background.program_targets import CONNECTED
+from lab.background.standstill import RESUME_MIN_S
 from lab.errors import PlanError
 from lab.events.catalogue import EVENTS
 from lab.events.event import Event, Victim
 from lab.events.faults import BACKLOG, BRIEF_S, CONSUMER, KILL, LEADER, PAUSE, Step, duration, first_step
 from lab.events.target import NotApplicableError, Target
+from lab.plans.fault_tables import SERVICE
 
-KILL_LEADER, ISOLATE_LEADER = "kill-leader", "isolate-leader"
-FOR_PROGRAMS: Final = (KILL_LEADER, ISOLATE_LEADER, "pause-leader", "restart", "kill-consumer")
+KILL_LEADER, ISOLATE_LEADER, PAUSE_LEADER = "kill-leader", "isolate-leader", "pause-leader"
+FOR_PROGRAMS: Final = (KILL_LEADER, ISOLATE_LEADER, PAUSE_LEADER, "restart", "kill-consumer")
 """The events of an assessment in which users' programs take part."""
 BETWEEN_FAULTS: Final = "2s"
+BEFORE_SPARED_NODE: Final = "1s"
 FROZEN: Final = "1s"
 BACKLOG_BEFORE_S, BACKLOG_S = 2.0, 6.0
 """Consumers that would empty the queue are frozen from so long before a fault, for so long in all."""
@@ -25,7 +29,11 @@ def program_steps(event: Event, target: Target) -> list[Step]:
     steps = event.steps(target)
     if event.victim is Victim.CONSUMER:  # the kill comes with the first key after the pause, before the backlog is gone
         return [step | {"at": "0s"} if step["id"] == CONSUMER and step.get("after") else step for step in steps]
-    return _with_backlog(steps, target)
+    kind = {KILL_LEADER: KILL, PAUSE_LEADER: PAUSE}.get(event.name)
+    if kind is None or "until" not in steps[0]:  # without a failover, the leader's fault stops every program
+        return _with_backlog(steps, target)
+    lasting = {"until": SERVICE, "for": duration(target.claims.election_s + RESUME_MIN_S)}
+    return [*_with_backlog(steps, target), *_on_spared_nodes(target, kind, LEADER, lasting)]
 
 
 def default_steps(target: Target) -> list[Step]:
@@ -55,7 +63,20 @@ def _on_own_node(target: Target, after: str) -> list[Step]:
         return []
     freeze = first_step(OWN_NODE_FREEZES, PAUSE.format(CONNECTED), after=after, at=BETWEEN_FAULTS, until=OWN_NODE_DIES)
     kill = {"id": OWN_NODE_DIES, "kind": KILL.format(CONNECTED), "during": OWN_NODE_FREEZES, "at": FROZEN}
-    return [freeze, kill | {"for": duration(BRIEF_S)}]
+    brief = {"for": duration(BRIEF_S)}
+    if target.no_consumers:
+        return [freeze, kill | brief]
+    brief["until"] = SERVICE  # fixed lengths would add up to more than the shortest time limit
+    return [freeze, kill | brief, *_on_spared_nodes(target, KILL, OWN_NODE_DIES, brief)]
+
+
+def _on_spared_nodes(target: Target, kind: str, after: str, lasting: Step) -> list[Step]:
+    """Return faults of this kind for the programs that use a single node, which the earlier faults have not hit."""
+    ids = () if target.needs_operator else OF_SPARED_NODES[: len(target.topology.brokers) - 1]
+    return [
+        first_step(fault_id, kind.format(CONNECTED), after=earlier, at=BEFORE_SPARED_NODE, **lasting)
+        for earlier, fault_id in pairwise([after, *ids])
+    ]
 
 
 def _with_backlog(steps: Sequence[Step], target: Target) -> list[Step]:

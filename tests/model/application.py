@@ -31,6 +31,7 @@ class Shop:
     prints: int = 1  # and each line so often
     once: tuple[str, ...] = ()
     connections: int = 0  # to so many brokers the producer seems to be connected
+    sole_nodes: tuple[int, ...] = ()  # or else: the one broker of the consumer, and that of the producer
     flaw: str = ""  # of the programs
 
     def key_of(self, value):

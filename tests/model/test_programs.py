@@ -41,12 +41,15 @@ PROGRAMS = {
 }
 
 
-def assessed_with(folder, events, flaw="", scenario=SOUND, **options):
+def assessed_with(folder, events, flaw="", scenario=SOUND, sole_nodes=(), trials=None, **options):
     """Return the assessment, and for the last run of each event how many messages the programs have really lost."""
     missed = {}
 
     def try_program(checked, application, out, show, written):
-        trial, background, _ = model_trial(Shop(scenario, flaw=flaw), checked, application, out, written)
+        shop = Shop(scenario, flaw=flaw, sole_nodes=sole_nodes)
+        trial, background, _ = model_trial(shop, checked, application, out, written)
+        if trials is not None:
+            trials.append(trial)
         programs = background.programs
         missed[written.name] = sum(not (message.copies and programs.billed[message]) for message in programs.placed)
         return trial
@@ -128,17 +131,24 @@ def test_messages_that_are_skipped_at_the_start_are_reported_once(tmp_path, acce
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("connections", "of_own_node"), [(1, ["pause:broker-a-0", "kill:broker-a-0"]), (3, [])])
-def test_the_default_faults_of_lab_try_end_with_the_failover_and_hit_a_producers_only_node(
-    tmp_path, connections, of_own_node
-):
+@pytest.mark.parametrize(
+    ("shop", "of_own_node"),
+    [
+        (Shop(SOUND, connections=1), ["pause:broker-a-0", "kill:broker-a-0"]),
+        (Shop(SOUND, connections=3), []),
+        (Shop(SOUND, sole_nodes=(2, 1)), ["pause:broker-a-1", "kill:broker-a-1", "kill:broker-a-2"]),
+    ],
+)
+def test_the_default_faults_of_lab_try_end_with_the_failover_and_hit_a_programs_only_node(tmp_path, shop, of_own_node):
     tables = SOUND.plan_tables(write_system_file(SOUND, tmp_path))
     (plan := tmp_path / "plan.toml").write_text(
         tables_text({key: tables[key] for key in ("cluster", "broker", "load")})
     )
     application = Application(("true", "produce"), PROGRAMS["acknowledged"], TOPIC, PROGRAMS["key"])
+    if shop.sole_nodes:
+        application = replace(application, consumers=[("true", "consume")], handled=PROGRAMS["handled"])
     checked, written = checked_trial(*tables_of_trial(plan, RunOptions(), application), application)
-    trial, _, _ = model_trial(Shop(SOUND, connections=connections), checked, application, tmp_path, written)
+    trial, _, _ = model_trial(shop, checked, application, tmp_path, written)
     kill, isolation, *further = trial.faults
     assert (trial.verdict, [fault.spec for fault in further]) == ("valid", of_own_node), trial.explanation
     for fault, step in zip((kill, isolation), written.fault, strict=False):
@@ -151,3 +161,21 @@ def test_a_queue_that_the_consumer_would_empty_has_messages_when_the_leader_is_k
     queue = replace(SOUND, shape=replace(SOUND.shape, is_work_queue=True))
     assessment, _ = assessed_with(tmp_path, ("kill-leader", "restart"), scenario=queue)
     assert [(row.programs.reason, row.programs.lost) for row in assessment.rows] == [("", 0), ("", 0)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("event", "sole_nodes", "further"),
+    [
+        ("kill-leader", (0, 0), []),
+        ("kill-leader", (1, 0), ["kill:broker-a-1"]),
+        ("pause-leader", (1, 2), ["pause:broker-a-2", "pause:broker-a-1"]),
+    ],
+)
+def test_an_event_also_hits_the_only_node_of_a_program_that_it_has_missed(tmp_path, event, sole_nodes, further):
+    trials = []
+    assessment, _ = assessed_with(tmp_path, (event,), sole_nodes=sole_nodes, trials=trials)
+    leader, *others = trials[-1].faults
+    assert (bool(leader.windows_ns), [fault.spec for fault in others]) == (True, further)
+    (row,) = assessment.rows
+    assert (row.programs.result, len(row.programs.notes)) == (ProgramResult.NO_LOSS, bool(further))

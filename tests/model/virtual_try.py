@@ -75,7 +75,7 @@ class _Background:
         self._folder, self._infrastructure, self.broker = folder, infrastructure, infrastructure.broker
         self.programs, self._outputs = Programs(shop, self.broker), {}
         self.cluster = self._server = None
-        self._connected = list(self.broker.nodes)[: shop.connections]
+        self._shop = shop
         infrastructure.processes.run_program = self._run_program
         infrastructure.hosts.fd = lambda host: 0  # nobody enters a namespace
 
@@ -106,7 +106,11 @@ class _Background:
             self._nodes.system._library_log.close()
 
     def _peer_addresses(self, pid):
-        return {self._infrastructure.hosts.address(node) for node in self._connected}
+        nodes = list(self.broker.nodes)
+        connected = nodes[: self._shop.connections]
+        for name, number in zip(self._outputs, self._shop.sole_nodes, strict=False):
+            connected += [nodes[number]] * (self._infrastructure.processes.running_pids().get(name) == pid)
+        return {self._infrastructure.hosts.address(node) for node in connected}
 
     def _sleep(self, seconds):
         self._infrastructure.run(asyncio.sleep(max(seconds, SHORTEST_SLEEP_S)))

@@ -1,6 +1,6 @@
 """Makes the programs' row of an event from the result of `lab try`, with the proofs that the lab's own runs need."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -8,14 +8,16 @@ import msgspec
 from checkers.reasons import Sentence, SentenceKind
 from checkers.risk import NOTHING_AT_RISK, RiskGap
 from checkers.summary import RecoveryState
-from checkers.text.formatting import many
+from checkers.text.formatting import listed, many
 from checkers.text.passwords import masked_text
 from checkers.verdict import Severity
 from lab.assessment.program_result import ProgramResult, ProgramRow
+from lab.background.application_history import Finding
 from lab.background.loss_explanation import FaultTimes, keys_text
+from lab.background.own_nodes import OF_SPARED_NODES
 from lab.background.standstill import LATE_OUTPUT_NS, end_of, longest_silence_s
 from lab.background.trial import RESTARTED, WEAK_ACKNOWLEDGEMENT, Trial
-from lab.background.trial_judging import IDLE_CONSUMER
+from lab.background.trial_faults import UNPROVEN
 from lab.events import Event
 from lab.events.evidence import NoRisk, missing_proof
 from lab.events.faults import BACKLOG, CONSUMER, LEADER
@@ -32,12 +34,12 @@ def program_row(event: Event, trial: Trial, downtime_s: float | None) -> Program
     lost = len(tally.lost) + len(tally.never_handled)
     stuck = tuple(dict.fromkeys(name for finding in findings for name in finding.stuck))
     reasons = [f"{many(len(tally.lost), 'key is', 'keys are')} missing: {keys_text(tally.lost)}"] if tally.lost else []
-    reasons += [finding.text for finding in findings if finding.severity is not Severity.NOTE]
+    reasons += [finding.text for finding in findings if _leaves_doubt(finding)]
     if not reasons and (no_risk := missing_proof_of(event, trial)) is not None:
         reasons.append(no_risk.text)
     producer_s = None if trial.producer in stuck else _longest_silence_s(event, trial, handled=False)
     consumers_s = None if stuck else _longest_silence_s(event, trial, handled=True)
-    has_waited = any(_has_waited(fault, trial) for fault in trial.faults if fault.id == LEADER)
+    has_waited = any(_has_waited(fault, trial) for fault in trial.faults if fault.id in (LEADER, *OF_SPARED_NODES))
     is_too_slow = downtime_s is not None and (has_waited or max(producer_s or 0, consumers_s or 0) > downtime_s)
     conditions = {
         ProgramResult.LOSS: lost,
@@ -48,7 +50,6 @@ def program_row(event: Event, trial: Trial, downtime_s: float | None) -> Program
         ProgramResult.AT_RISK: weak_acknowledgements(trial),
     }
     result = next((result for result, holds in conditions.items() if holds), ProgramResult.UNPROMISED)
-    notes = [finding.text for finding in findings if finding.kind in (RESTARTED, IDLE_CONSUMER)]
     return ProgramRow(
         result,
         " ".join(map(as_sentences, reasons)),
@@ -60,9 +61,24 @@ def program_row(event: Event, trial: Trial, downtime_s: float | None) -> Program
         stuck,
         producer_s,
         consumers_s,
-        (*notes, *([_WAITED] if has_waited and not stuck else [])),
+        (*_notes(event, trial, reasons), *([_WAITED] if has_waited and not stuck else [])),
         report=trial.report,
     )
+
+
+def _leaves_doubt(finding: Finding) -> bool:
+    """With shared keys `lab try` only warns that a loss may be hidden. A row has no colour for that."""
+    return finding.severity is not Severity.NOTE or finding.kind == UNPROVEN
+
+
+def _notes(event: Event, trial: Trial, reasons: Sequence[str]) -> Iterator[str]:
+    """Yield what the lab has done beyond the event, and what it has not put at risk."""
+    remarks = (finding.text for finding in trial.findings if finding.kind in (RESTARTED, NOTHING_AT_RISK))
+    yield from (text for text in remarks if text not in reasons)
+    if spared := [fault.spec for fault in trial.faults if fault.id in OF_SPARED_NODES]:
+        yield f"A program used only a node that did not lead, so the lab went on with {listed(spared)}."
+    if trial.faults and _is_preparation(event, trial.faults[0]):
+        yield "The lab froze a consumer to make a backlog, and counts the consumers' downtime from the end of that."
 
 
 def weak_acknowledgements(trial: Trial) -> list[str]:
@@ -72,7 +88,7 @@ def weak_acknowledgements(trial: Trial) -> list[str]:
 
 def as_sentences(text: str) -> str:
     """Return the lines of a finding as one paragraph, without the indented ones, which quote a program's output."""
-    lines = (line.removesuffix("; its last lines:") for line in text.splitlines() if not line.startswith(" "))
+    lines = (line.removesuffix("; its last lines:") for line in text.split("\n") if line[:1].strip())
     return masked_text(" ".join(line if line.endswith(".") else f"{line}." for line in lines))
 
 
@@ -131,5 +147,6 @@ def _has_waited(fault: FaultTimes, trial: Trial) -> bool:
 
 def lacks_only_risk(event: Event, trial: Trial) -> bool:
     """Return whether a run is undecided for no other reason than that its event put nothing at risk."""
-    doubts = {finding.kind for finding in trial.findings if finding.severity is Severity.UNDECIDED}
+    findings = (finding for finding in trial.findings if finding.severity is not Severity.VIOLATION)
+    doubts = {finding.kind for finding in findings if _leaves_doubt(finding)}
     return doubts <= {NOTHING_AT_RISK} and (bool(doubts) or missing_proof_of(event, trial) is not None)

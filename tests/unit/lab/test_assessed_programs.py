@@ -1,5 +1,7 @@
 """The options with which an assessment takes a user's programs, and the row that follows from one of their runs."""
 
+from dataclasses import replace
+
 import pytest
 from click.testing import CliRunner
 
@@ -9,6 +11,7 @@ from lab.assessment.program_result import ProgramResult
 from lab.assessment.trials.program_rows import lacks_only_risk, program_row
 from lab.background.application_history import Finding
 from lab.background.loss_explanation import FaultTimes
+from lab.background.own_nodes import OF_SPARED_NODES
 from lab.background.trial import WEAK_ACKNOWLEDGEMENT
 from lab.background.trial_result import Tally, Trial
 from lab.commands.cli import main
@@ -17,7 +20,7 @@ from lab.events import EVENTS
 S = 1_000_000_000
 KILL_LEADER, KILL_CONSUMER = (event for event in EVENTS if event.name in ("kill-leader", "kill-consumer"))
 SERVED = {"failover": True, "producers": True}
-STUCK = Finding("standstill", Severity.UNDECIDED, "shop-1 stalled; its last lines:\n  password=secret", ("shop-1",))
+STUCK = Finding("standstill", Severity.UNDECIDED, "shop-1 stalled; its last lines:\n  \rmy secret", ("shop-1",))
 
 
 def trial_with(*findings, fault_id="leader", is_steady=True, reaction=SERVED, silent=range(6, 8), **tally):
@@ -40,6 +43,8 @@ def trial_with(*findings, fault_id="leader", is_steady=True, reaction=SERVED, si
         (trial_with(Finding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, "acks=1")), ProgramResult.AT_RISK, False),
         (trial_with(reaction={"failover": True, "producers": False}), ProgramResult.STALL, False),
         (trial_with(Finding("unproven", Severity.UNDECIDED, "no read")), ProgramResult.UNDECIDED, False),
+        (trial_with(Finding("unproven", Severity.NOTE, "shared keys")), ProgramResult.UNDECIDED, False),
+        (trial_with(gaps={"leader": RiskGap.IDLE_WINDOW}), ProgramResult.UNDECIDED, True),
         (trial_with(reaction=SERVED | {"consumers": False}), ProgramResult.STALL, False),
         (trial_with(is_steady=False), ProgramResult.UNDECIDED, True),
         (trial_with(gaps={"leader": RiskGap.EMPTY_QUEUE}), ProgramResult.UNDECIDED, True),
@@ -50,6 +55,14 @@ def test_only_a_run_with_the_proofs_of_its_event_passes(trial, result, is_repeat
     row = program_row(KILL_LEADER, trial, None)
     assert (row.result, lacks_only_risk(KILL_LEADER, trial)) == (result, is_repeated)
     assert "secret" not in row.reason
+
+
+def test_a_program_that_waits_for_its_own_frozen_node_stalls():
+    trial, seen = trial_with(), {"reaction": {"producers": False}}
+    own_node = FaultTimes(OF_SPARED_NODES[0], "pause:broker-2", "", False, 16 * S, 18 * S, seen=seen)
+    assert (
+        program_row(KILL_LEADER, replace(trial, faults=[*trial.faults, own_node]), None).result is ProgramResult.STALL
+    )
 
 
 @pytest.mark.parametrize(("gap", "lost"), [(None, 0), (RiskGap.IDLE_CONSUMER, None)])

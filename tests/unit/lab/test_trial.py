@@ -12,9 +12,12 @@ import pytest
 from click.testing import CliRunner
 
 from checkers.risk import RiskGap
+from checkers.verdict import Severity
 from lab.background import handling, trial, trial_faults, trial_start
 from lab.background.fault_play import FaultPlay, Half, PlayState, chained
+from lab.background.loss_explanation import FaultTimes
 from lab.background.program_output import Acknowledged
+from lab.background.trial_risks import fault_risks
 from lab.commands.cli import main
 from lab.generator.faults import FaultPlan
 from lab.plan_checks.checked_plan import check_plan
@@ -46,9 +49,9 @@ class Program:
 
     output, pid, exits, keys_of_processes = "sent 1\nsent 2", 0, 0, Counter()
 
-    def __init__(self, seconds=range(NEVER), *, ends=NEVER, code=0, late=()):
+    def __init__(self, seconds=range(NEVER), *, ends=NEVER, code=0, late=(), name=""):
         self.printed = sorted([*((second, str(second)) for second in seconds), *late])
-        self.ends, self.code = ends, code
+        self.ends, self.code, self.name = ends, code, name
 
     def so_far(self):
         return [(at, key) for at, key in self.printed if at <= min(self.clock.now, self.ends)]
@@ -130,7 +133,7 @@ class Cluster:
 
     def spawn(self, name, host="client-1", **patterns):
         program = self.unstarted.pop(0)
-        program.name, program.host, program.clock = name, host, self.clock
+        program.name, program.host, program.clock = program.name or name, host, self.clock
         return program
 
     def play(self, faults, producer, consumers):
@@ -178,12 +181,13 @@ class Cluster:
 def tried(monkeypatch, tmp_path):
     """Try the programs of a cluster. Its faults begin at 2.5 s and at ``second_at``, and last for two seconds."""
 
-    def run(cluster, faults=("pause:leader", RESTART), second_at=8.5, **demands):
+    def run(cluster, faults=("pause:leader", RESTART), second_at=8.5, until="", **demands):
         cluster.clock = Clock()
         for module in (trial_start, trial_faults, handling):
             monkeypatch.setattr(module, "time", cluster.clock)
         monkeypatch.setattr(trial, "Cluster", cluster.open)
         steps = [{"kind": kind, "at": f"{at}s", "for": "2s"} for kind, at in zip(faults, (2.5, second_at), strict=True)]
+        steps[-1]["until"] = until
         tables = {"time_limit": f"{second_at + 6}s", "load": {"topic": "orders"}, "fault": steps}
         consumers = [["env"]] * (len(cluster.programs) - 1)
         application = trial.Application(["true"], "(.+)", "orders", None, consumers, "(.+)" if consumers else None,
@@ -362,10 +366,62 @@ def test_the_first_key_is_awaited_until_it_may_have_been_delivered_again(tried, 
     assert tried(cluster).startswith(verdict)
 
 
-@pytest.mark.parametrize(("seconds", "is_named"), [(range(0, 3, 2), True), (range(0, NEVER, 2), False)])
-def test_a_consumer_that_leaves_all_later_keys_to_another_is_named(tried, seconds, is_named):
-    tried(cluster := Cluster(Program(), Program(seconds), Program()))
-    assert ("idle-consumer" in [finding.kind for finding in cluster.result.findings]) is is_named
+EVEN, ODD = range(0, NEVER, 2), range(1, NEVER, 2)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "is_passed", "verdict", "kinds", "stuck"),
+    [
+        (Program(EVEN), Program(ODD), False, "valid", set(), set()),
+        (Program([0, *range(40, NEVER)]), Program(range(1, 40)), False, "valid", set(), set()),  # it is waited for
+        (Program([0, 2]), Program(), False, "unknown", {"idle-consumer"}, set()),
+        (Program([]), Program(), False, "unknown", {"idle-consumer"}, set()),
+        (Program(ends=3), Program(), False, "unknown", {"idle-consumer"}, {"first"}),
+        (Program(EVEN[:2]), Program(ODD), False, "unknown", {"standstill"}, {"first"}),  # its partition waits
+        (Program(ODD[:2]), Program(EVEN), False, "unknown", {"standstill"}, {"first"}),
+        (Program([]), Program(ODD), True, "unknown", {"standstill"}, {"first"}),  # the pattern misses its keys
+        (Program([0, 2]), Program(WITHOUT_5), True, "invalid", {"never-handled", "idle-consumer"}, set()),
+    ],
+)
+def test_each_of_several_consumers_must_go_on(tried, first, second, is_passed, verdict, kinds, stuck):
+    first.name, cluster = "first", Cluster(Program(), first, second)
+    cluster.is_passed = is_passed
+    assert tried(cluster, resume_s=40).startswith(verdict)
+    findings = [finding for finding in cluster.result.findings if finding.severity is not Severity.NOTE]
+    assert {finding.kind for finding in findings} == kinds
+    assert {name for finding in findings for name in finding.stuck} == stuck
+
+
+@pytest.mark.parametrize(("handles_again", "verdict"), [(True, "valid"), (False, "unknown")])
+def test_keys_that_come_again_after_a_restart_do_not_hide_a_consumer_that_hangs(tried, handles_again, verdict):
+    again = [(second, str(second - 9)) for second in range(9, 18)]
+    producer, consumer = Program(range(9), late=again), Program(range(9), late=again * handles_again)
+    producer.keys_of_processes = Counter(dict.fromkeys("0123456", 2))
+    cluster = Cluster(producer, consumer, copies=producer.keys_of_processes)
+    assert tried(cluster, restarts=True).startswith(verdict)
+
+
+@pytest.mark.parametrize(("ends", "verdict"), [(9.5, "unknown"), (12, "valid")])
+def test_a_producer_must_outlast_a_fault_that_waits_for_the_failover(tried, ends, verdict):
+    assert tried(Cluster(Program(ends=ends)), until="failover").startswith(verdict)
+
+
+@pytest.mark.parametrize(
+    ("keys_s", "windows_s", "gap"),
+    [
+        ([0, 3, 6], [(6.5, 7), (8, 8.5)], RiskGap.IDLE_WINDOW),
+        ([0, 3, 6], [(6.5, 7), (8.75, 9.25)], None),  # a key was due, and was withheld
+        ([0, 3, 6, 6.75], [(6.5, 7)], None),
+        ([0, 0.1, 0.2, 3, 3.1, 3.2], [(3.5, 4)], RiskGap.IDLE_WINDOW),  # between two bursts
+        ([6], [(6.5, 7)], RiskGap.IDLE_WINDOW),
+        ([6], [], None),
+    ],
+)
+def test_a_window_that_met_no_send_has_put_nothing_at_risk(keys_s, windows_s, gap):
+    windows_ns = [(round(begin * S), round(end * S)) for begin, end in windows_s]
+    fault = FaultTimes("leader", "kill:leader", "", False, 10 * S, windows_ns=windows_ns)
+    (risk,) = fault_risks([fault], [], [], [round(second * S) for second in keys_s], removes=False)
+    assert risk.gap is gap
 
 
 def test_a_program_that_could_not_create_its_topic_gets_a_cluster_without_it(tried):
