@@ -17,7 +17,10 @@ SHOWN = 20
 @click.command()
 @out_option
 @click.option(
-    "--all", "every", is_flag=True, help=f"Also list the runs of assessments, and on a terminal more than {SHOWN} runs."
+    "--all",
+    "every",
+    is_flag=True,
+    help=f"Also list the runs of assessments, on a terminal more than {SHOWN} runs, and in a pipe uncut lines.",
 )
 @click.option("--json", "as_json", is_flag=True, help="All runs as JSON on stdout.")
 def runs(out: Path, every: bool, as_json: bool) -> None:
@@ -44,10 +47,11 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
     prefix = "" if out == RUNS else f"{out}/"
     width, assessments = _terminal_width(), stored_assessments(out)
     shown = runs_to_list(stored_runs, assessments, with_all=every)
-    parts = [assessments_text(assessments, name_prefix=prefix, width=width)] if assessments else []
+    shortens = width is None and not every  # in a pipe, each row stays one line
+    parts = [assessments_text(assessments, name_prefix=prefix, width=width, shortens=shortens)] if assessments else []
     if shown or not assessments:
         limit = SHOWN if sys.stdout.isatty() and not every else None
-        parts.append(runs_text(shown, out, name_prefix=prefix, width=width, limit=limit))
+        parts.append(runs_text(shown, out, name_prefix=prefix, width=width, limit=limit, shortens=shortens))
     if len(shown) < len(stored_runs):
         parts.append("`lab open NAME` shows a page; `lab runs --all` lists the runs of assessments.")
     end(ExitCode.VALID, "\n\n".join(parts))

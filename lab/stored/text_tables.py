@@ -21,6 +21,7 @@ from lab.stored.settings import settings_text
 HEAD: Final = ("run", "when", "verdict", "lost", "RTO", "changed")
 ASSESSMENTS_HEAD: Final[tuple[str, ...]] = ("assessment", "when", "verdict", "runs", "result")
 RIGHT: Final = (3, 4)
+LAST_CELL_WIDTH: Final = 80
 
 
 def runs_text(
@@ -30,11 +31,12 @@ def runs_text(
     name_prefix: str = "",
     width: int | None = None,
     limit: int | None = None,
+    shortens: bool = False,
 ) -> str:
     """Render the newest runs as a table, followed by the number of older runs and how to list them."""
     if not runs:
         return f"there are no runs in {folder}; `lab run demo` makes one"
-    text = table(runs[:limit], datetime.now(UTC), name_prefix=name_prefix, width=width)
+    text = table(runs[:limit], datetime.now(UTC), name_prefix=name_prefix, width=width, shortens=shortens)
     older = len(runs[limit:]) if limit is not None else 0
     return f"{text}\n{older:,} older runs: lab runs --all, or {folder / INDEX}" if older else text
 
@@ -44,19 +46,30 @@ def runs_json(runs: Sequence[StoredRun], folder: Path) -> str:
     return json.dumps([run.to_json(folder / run.name) for run in runs], indent=1)
 
 
-def table(runs: Sequence[StoredRun], now: datetime, *, name_prefix: str = "", width: int | None = None) -> str:
-    """Render a line for each run. `above` precedes each name; text beyond `width` continues on further lines."""
+def table(
+    runs: Sequence[StoredRun], now: datetime, *, name_prefix: str = "", width: int | None = None, shortens: bool = False
+) -> str:
+    """Render a line for each run. Text beyond `width` continues on further lines. If it `shortens`, the last column is
+    cut instead."""
     rows = [HEAD, *(_cells(run, now, name_prefix) for run in runs)]
-    return "\n".join(_named_rows(rows, RIGHT, width))
+    return "\n".join(_named_rows(_shortened(rows) if shortens else rows, RIGHT, width))
 
 
-def assessments_text(assessments: Sequence[StoredAssessment], *, name_prefix: str = "", width: int | None) -> str:
+def assessments_text(
+    assessments: Sequence[StoredAssessment], *, name_prefix: str = "", width: int | None, shortens: bool = False
+) -> str:
     """Render a line for each assessment, with the first sentence of its page."""
     rows, now = [ASSESSMENTS_HEAD], datetime.now(UTC)
     for each in assessments:
         verdict, text = (each.headline.verdict, each.headline.text) if each.headline else (NOTHING, "")
         rows.append((f"{name_prefix}{each.folder.name}", ago(each.changed, now), verdict, count(len(each.runs)), text))
-    return "\n".join(_named_rows(rows, (3,), width))
+    return "\n".join(_named_rows(_shortened(rows) if shortens else rows, (3,), width))
+
+
+def _shortened(rows: Sequence[Sequence[str]]) -> list[Sequence[str]]:
+    return [
+        (*cells, last if len(last) <= LAST_CELL_WIDTH else f"{last[: LAST_CELL_WIDTH - 1]}…") for *cells, last in rows
+    ]
 
 
 def _named_rows(rows: Sequence[Sequence[str]], right: Sequence[int], width: int | None) -> list[str]:

@@ -324,6 +324,14 @@ def test_a_folder_that_takes_no_page_is_listed_all_the_same(runs: Path) -> None:
     assert not Path("nowhere").exists()
 
 
+def test_a_pipe_gets_short_lines_unless_it_asks_for_all(runs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("COLUMNS", raising=False)
+    monkeypatch.setattr("lab.stored.text_tables.settings_text", lambda _: "x" * 300)
+    stored(runs, "demo")
+    short, whole = (lab("runs", *options).stdout.splitlines() for options in ([], ["--all"]))
+    assert (len(short), len(short[1]) < 160, whole[1].endswith("x" * 300)) == (2, True, True)
+
+
 def test_a_narrow_screen_gets_everything(runs: Path) -> None:
     """What was changed goes below its run where it does not fit beside it."""
     stored(runs, "demo", recording="invalid")
