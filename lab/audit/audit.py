@@ -6,9 +6,10 @@ from pathlib import Path
 from typing import Final
 
 from checkers.text.passwords import masked_command
+from lab.audit.intended_risks import with_intentions
 from lab.audit.judging import Judge, node_findings
 from lab.audit.omission_rules import omission_findings
-from lab.audit.one_machine import with_compose_excuses
+from lab.audit.one_machine import with_footprints
 from lab.audit.result import Audit, Group, Judged, merged
 from lab.audit.shared_fixes import FixCheck
 from lab.audit.version_rules import version_findings
@@ -63,7 +64,8 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
     groups = [Group(tuple(topics), judged) for judged, topics in alike.values()]
     groups.sort(key=lambda group: group.judged.rank)
     omissions = [*dict.fromkeys((*inventory.omissions, *judge.client_omissions, *unjudged))]
-    findings = [*map(fix_check.checked, with_compose_excuses(findings, configuration)), *omission_findings(omissions)]
+    findings = with_footprints(findings, configuration)
+    findings = [*map(fix_check.checked, findings), *omission_findings(omissions)]
     if not inventory.has_stand_in and not inventory.has_only_clients:
         findings += version_findings([group.judged.subject for group in groups])
     system, version = Path(plan.cluster.system).name, product_of(plan).version(plan)
@@ -73,7 +75,7 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
     lacks_nodes = any(group.judged.subject.unbuilt.lacks_nodes for group in groups)
     without_effect = () if lacks_nodes else configuration.without_effect  # it would quote the lowered values
     return Audit(
-        merged(findings),
+        tuple(with_intentions(merged(findings))),
         () if inventory.has_stand_in else tuple(groups),
         (": ".join(filter(None, (f"{system} {version}".strip(), size))), *inventory.overview),
         system,

@@ -1,4 +1,4 @@
-"""Marks the findings that follow from running a cluster with one compose file, so that the screen folds them. Pure."""
+"""Marks the findings that follow from running a cluster with one compose file, so that the screen says that once."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -7,27 +7,27 @@ from typing import Final
 from checkers.outlook import Purpose
 from lab.audit.rules.replication import single_copy
 from lab.audit.rules.service import QUORUM_RULES
-from lab.findings.finding import ONE_HOST_CAUSE, Finding
+from lab.findings.finding import ONE_HOST_CAUSE, Finding, Footprint
 from lab.settings.deployment import Spread
 from lab.systems.reading.configuration import Configuration
 from lab.systems.reading.unwrapping import Form
 
-_OF_ONE_NODE: Final = (single_copy.id, QUORUM_RULES[Purpose.FAILOVER].id)
-_ONE_MACHINE: Final = "Compose runs all on one machine, and if you intend that"
-_ONE_NODE: Final = "the compose file has one node, and if you intend that"
+_FRAGILE_FAILOVER: Final = QUORUM_RULES[Purpose.FAILOVER].id
 
 
-def with_compose_excuses(findings: Iterable[Finding], configuration: Configuration) -> list[Finding]:
-    """Return the findings, with those as general that every compose file with so many brokers has."""
+def with_footprints(findings: Iterable[Finding], configuration: Configuration) -> list[Finding]:
+    """Return the findings, with those as general that only more machines would cure."""
     if not _is_on_one_machine(configuration):
         return [*findings]
     counts = [nodes.count and nodes.count.value for nodes in configuration.deployment.with_role()]
+    footprint = Footprint.ONE_NODE if counts == [1] else Footprint.ONE_HOST
 
     def marked(finding: Finding) -> Finding:
-        if finding.cause == ONE_HOST_CAUSE:
-            return replace(finding, is_general=True, excuse=_ONE_MACHINE)
-        if counts == [1] and not finding.ids.isdisjoint(_OF_ONE_NODE):
-            return replace(finding, is_general=True, excuse=_ONE_NODE)
+        if _FRAGILE_FAILOVER in finding.ids and not finding.fixes:  # no setting cures it
+            brief = f"Also, {finding.problem}"
+            return replace(finding, is_general=True, footprint=footprint, cause=ONE_HOST_CAUSE, brief=brief)
+        if finding.cause == ONE_HOST_CAUSE or (footprint is Footprint.ONE_NODE and single_copy.id in finding.ids):
+            return replace(finding, is_general=True, footprint=footprint)
         return finding
 
     return [*map(marked, findings)]

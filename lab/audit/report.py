@@ -12,6 +12,7 @@ from lab.audit.result import Audit, Audits, Group
 from lab.audit.screen import summary
 from lab.audit.screen.entries import Entry, Fold, Selection, cache_sign, is_plain_cache, selection_of
 from lab.audit.screen.entry_text import NOT_JUDGED, Style, entry_lines
+from lab.audit.screen.folded_errors import folded_error_lines
 from lab.audit.screen.forecast_text import all_outcome_lines, harmful_outcome_lines, is_harmful
 from lab.audit.screen.source_lines import SourceLines
 from lab.audit.screen.wrapping import wrapped
@@ -23,7 +24,6 @@ from lab.systems.reading.inventory import TopicId
 GROUPS_SHOWN: Final = 12
 OPENING_FINDINGS: Final = 8
 REASON_WIDTH: Final = 160
-FOLDED_ERRORS: Final = "Errors that may not matter here, but fail the audit (--all has their fixes):"
 _MARKED: Final = str.maketrans({mark: f"\\{mark}" for mark in "\\`*_{}[]<>|#&~@"})
 
 
@@ -61,18 +61,16 @@ def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = Fa
 
 
 def entry_paragraphs(entries: Sequence[Entry], style: Style) -> list[list[str]]:
-    """Return the lines of each entry, then those of the folded errors, and last those of all that was not judged."""
-    paragraphs: list[list[str]] = []
-    of_folded: list[str] = []
-    of_omissions: list[str] = []
-    for entry in entries:
-        if entry.is_omission:
-            of_omissions += entry_lines(entry, style)
-        elif entry.fold is Fold.NONE:
-            paragraphs.append([*entry_lines(entry, style)])
-        else:
-            of_folded += entry_lines(entry, style)
-    return [*paragraphs, [FOLDED_ERRORS, *of_folded] if of_folded else [], of_omissions]
+    """Return the lines of each entry, then those of the folded errors, and last those of all that was not judged.
+    Folded errors come first if they describe the deployment."""
+    findings = [entry for entry in entries if not entry.is_omission]
+    full = [[*entry_lines(entry, style)] for entry in findings if entry.fold is Fold.NONE]
+    folded = [entry for entry in findings if entry.fold is not Fold.NONE]
+    of_folded = folded_error_lines(folded, style.noun)
+    of_omissions = [line for entry in entries if entry.is_omission for line in entry_lines(entry, style)]
+    if any(entry.describes_deployment for entry in folded):
+        return [of_folded, *full, of_omissions]
+    return [*full, of_folded, of_omissions]
 
 
 def audit_markdown(audit: Audit, *, shows_all: bool = False) -> str:

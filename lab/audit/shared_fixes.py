@@ -42,7 +42,7 @@ class FixCheck:
         self._kinds: dict[Hashable, _Kind] = {}
         self._kind_of: dict[str, Hashable] = {}
         self._harms: dict[_Settings, dict[Hashable, str]] = {}
-        self._changes: dict[tuple[Hashable, str], str] = {}
+        self._changes: dict[tuple[Hashable, str], tuple[str, str]] = {}
 
     def add(self, names: Sequence[str], judged: Judged) -> None:
         """Take note of topics with equal settings."""
@@ -59,22 +59,24 @@ class FixCheck:
         key = (self._kind_of[finding.topics[0]], finding.change)
         if key not in self._changes:
             self._changes[key] = self._change(finding, own=key[0])
-        return replace(finding, change=self._changes[key])
+        change, caution = self._changes[key]
+        return replace(finding, change=f"{change}; {caution}" if caution else change, caution=caution)
 
-    def _change(self, finding: Finding, own: Hashable) -> str:
+    def _change(self, finding: Finding, own: Hashable) -> tuple[str, str]:
+        """Return the fix, and the caution if it is given for single topics."""
         subject = self._kinds[own].judged.subject
         shared = [fix for fix in finding.fixes if _scope_of(subject, fix.setting) is Scope.SERVER]
         if not shared:
-            return finding.change
+            return finding.change, ""
         harms = {key: harm for key, harm in self._harms_of(shared).items() if key != own}
         if not harms:
-            return finding.change
+            return finding.change, ""
         names = [name for key in harms for name in self._kinds[key].names]
         harmed = f"{many(len(names), self._noun)} ({places_text(names, 1)})"
         harm = f"{harmed} would then {listed([*dict.fromkeys(harms.values())], 'or')}"
         if for_topics := _for_topics(finding.fixes, subject):
-            return f"{for_topics}; not on the servers, since {harm}"
-        return f"{finding.change}; but {harm}, so change those first"
+            return for_topics, f"do not set it on the servers, since {harm}"
+        return f"{finding.change}; but {harm}, so change those first", ""
 
     def _harms_of(self, fixes: Iterable[Fix]) -> Mapping[Hashable, str]:
         """Return what these settings do to each kind of topic that they harm."""

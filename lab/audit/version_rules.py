@@ -13,6 +13,7 @@ from lab.events.subject import Subject
 from lab.findings.finding import Basis, Counted, Finding, Severity
 from lab.findings.rule import Match, Rule
 from lab.systems.interface.known_losses import Promise
+from lab.systems.interface.versions import version_numbers
 from lab.systems.registry import product_of
 
 BREAKS_PROMISE: Final = Severity.DOUBT
@@ -47,6 +48,7 @@ def known_defect(subject: Subject) -> Iterator[Match]:
             suffix=name,
             places=placed.places if version else (),
             basis=Basis.STATED if exposure.remedies else Basis.VENDOR_DEFAULT,  # else no owner can avoid it
+            is_general=_was_seen_only_later(subject, name),
             severity=_severity(exposure),
             cost=loss.what.rstrip("."),
             change=_change(subject, exposure),
@@ -102,6 +104,16 @@ def open_defects(subject: Subject) -> dict[str, Exposure]:
         if exposure.is_open_defect:
             defects.setdefault(exposure.loss.finding_id, exposure)
     return defects
+
+
+def _was_seen_only_later(subject: Subject, name: str) -> bool:
+    """Return whether nothing shows that a defect is as old as the cluster's series of releases, such as 2.3."""
+    series = version_numbers(product_of(subject.plan).version(subject.plan))[:2]
+    losses = [exposure.loss for exposure in exposures_of(subject, {}) if exposure.loss.finding_id == name]
+    known = [
+        version_numbers(version)[:2] for loss in losses for version in (*loss.seen_in, loss.affects.first) if version
+    ]
+    return bool(series and known) and series < min(known)
 
 
 def _severity(exposure: Exposure) -> Severity:

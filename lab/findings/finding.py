@@ -12,6 +12,8 @@ from lab.settings.formats.text_files import Place
 
 ONE_HOST_CAUSE: Final = "one host"
 """The `Finding.cause` of nodes that are known to share a host, whatever their roles and rules."""
+SCHEDULER_CAUSE: Final = "scheduler"
+"""That of pods which nothing keeps apart."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +81,13 @@ class Basis(StrEnum):
     ASSUMED_TOPIC = "assumed-topic"  # no file describes a topic, so the lab judges one with the defaults
 
 
+class Footprint(Enum):
+    """A deployment that its owner can see to have no redundancy."""
+
+    ONE_NODE = auto()
+    ONE_HOST = auto()
+
+
 class Severity(IntEnum):
     """What the problem puts at risk, the worst first."""
 
@@ -142,7 +151,10 @@ class Finding:
     about: str = ""  # as of its rule
     cause: str = ""  # findings with the same one have one entry on the screen
     is_general: bool = False  # every cluster has it that keeps the vendor's defaults, or that is deployed in this way
-    excuse: str = ""  # for a general error: the clause that says when it does not matter
+    is_chosen: bool = False  # it only repeats what the owner has evidently decided
+    footprint: Footprint | None = None  # the deployment from which it follows
+    brief: str = ""  # for a general error: a sentence without its full stop, which stands for it when it is folded
+    caution: str = ""  # the end of `change`, which says why a more obvious fix is wrong
     marks_key: bool = False  # the screen marks the whole setting in its line, and not only the value
     effects: tuple[str, ...] = ()  # the parts of `cost`, if it has several
     fixes: tuple[Fix, ...] = ()  # the part of `change` that settings can make

@@ -47,6 +47,7 @@ class Match:
     service_without_fault: Service = Service.CONTINUES
     is_undecided: bool = False
     is_general: bool = False  # it says nothing about one cluster, whatever its basis is
+    brief: str = ""  # as of a `Finding`
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -64,6 +65,7 @@ class Rule(Generic[T]):
     replaces: str = ""  # the id of the common rule that would report the same problem
     cause: str = ""  # for a match that names none: findings with the same one have one entry on the screen
     is_general: bool = False  # a match that rests on a vendor's default says nothing about one cluster, and is folded
+    is_chosen: bool = False  # a match at a stated value only repeats it, and is folded unless it is an error
     marks_key: bool = False  # as of a `Finding`
     counted: Counted = Counted.IF_NEW
     harmed_by: tuple[frozenset[Failure], ...] = ()  # for its matches that lose messages
@@ -110,6 +112,8 @@ class Rule(Generic[T]):
             marks_key=self.marks_key,
             cause=match.cause or self.cause,
             is_general=match.is_general or (self.is_general and match.basis is Basis.VENDOR_DEFAULT),
+            is_chosen=self.is_chosen and match.basis is Basis.STATED,
+            brief=match.brief,
             fixes=match.fixes,
             event=match.event,
             command=match.command,

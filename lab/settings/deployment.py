@@ -163,6 +163,7 @@ class NodeSet:
     profiles: tuple[str, ...] | None = None  # of Compose
     missed_volumes: Volumes | None = None
     idle_selectors: tuple[Fact[str], ...] | None = None  # of spread constraints, each with the pods' own label
+    idle_budget: Fact[str] | None = None  # likewise, of a disruption budget that is named after them
 
     @property
     def waits_for_each_pod(self) -> bool:

@@ -186,7 +186,8 @@ class Offer:
             yield f"{form.names[0]} is for {form.service}, which the lab does not read. Dump the running cluster."
         elif form.service:
             tool = " in Terraform" if ".tf" in form.names[0] else ""
-            yield f"{form.names[0]} defines {form.service}{tool}, a managed service. Dump the running cluster."
+            yield f"{form.names[0]} defines {form.service}{tool}, a managed service."
+            yield "The settings in that file are not judged. Dump the running cluster."
             yield "The lab then runs its settings; the provider's storage and failover are not reproduced."
             yield from filter(None, [readers()[form.system].signs.managed_note])
         elif form.form is UnreadForm.COMPOSE:

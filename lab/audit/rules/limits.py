@@ -39,6 +39,7 @@ AGE_LIMIT = Rule[Case](
     about="limits",
     cause="age limit",
     is_general=True,
+    is_chosen=True,
     counted=Counted.BY_MEASURE,
     harmed_by=_BY_CONSUMER,
     check=hazard_check(

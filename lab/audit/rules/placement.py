@@ -25,7 +25,7 @@ from lab.events.placement import (
     replica_zones,
 )
 from lab.events.subject import Subject
-from lab.findings.finding import ONE_HOST_CAUSE, Counted, Severity
+from lab.findings.finding import ONE_HOST_CAUSE, SCHEDULER_CAUSE, Counted, Severity
 from lab.findings.forecast import WITH_DISK, Failure
 from lab.findings.rule import Match, Rule
 from lab.findings.setup_mistakes import MistakeKind
@@ -79,10 +79,11 @@ def shared_zone(case: Case) -> Iterator[Match]:
 
 @Rule[Case](
     id="idle-selector",
-    finds="a spread constraint whose selector matches none of its own pods",
+    finds="a spread constraint or a disruption budget whose selector matches none of its own pods",
     severity=Severity.RISK,
     cost="the constraint does not keep the nodes apart",
     about="placement",
+    cause="idle selector",
     counted=Counted.NEVER,
 )
 def idle_selector(case: Case) -> Iterator[Match]:
@@ -90,6 +91,10 @@ def idle_selector(case: Case) -> Iterator[Match]:
         for label in nodes.idle_selectors or ():
             match = at_places(f"a spread constraint of {nodes.name} selects none of its pods", [label.place])
             yield replace(match, change=f"select their label, {label.value}")
+        if wanted := nodes.idle_budget:
+            match = at_places(f"the disruption budget of {nodes.name} selects none of its pods", [wanted.place])
+            cost = "a drain of several hosts may evict them all at once"
+            yield replace(match, cost=cost, change=f"select their label, {wanted.value}")
 
 
 @Rule[Case](
@@ -167,9 +172,10 @@ def _not_kept_apart(subject: Subject, quorum: Quorum, nodes: NodeSet, domain: st
     if spread.value is Spread.PREFERRED and not spread.default_of:
         problem += ", since keeping them apart is only preferred"
     change = to_spread(nodes, spread, domain)
-    is_general = bool(spread.default_of) or spread.value is Spread.PREFERRED  # no rule, or a soft one by choice
+    is_soft = spread.value is Spread.PREFERRED  # most charts have that, and it works while there are enough hosts
+    is_general = is_soft or (domain == ZONE and bool(spread.default_of))  # many clusters have only one zone
     match = replace(at_fact(problem, spread), severity=Severity.RISK, change=change)
-    yield replace(match, cause="scheduler", is_general=is_general)
+    yield replace(match, cause=SCHEDULER_CAUSE, is_general=is_general)
 
 
 def _most_on_one_host(subject: Subject, quorum: Quorum) -> int:

@@ -65,6 +65,8 @@ def failover_loses(case: Case) -> Iterator[Match]:
     if claims.replicas > 1 and with_lost_disk and with_lost_disk[0].is_single_failure:
         problem, remedy = "the next leader may lack acknowledged messages", _remedy_for_copies(case)
         match = _at_first_setting(subject, problem, remedy) if remedy else _bounded_at_best(subject, problem)
+        if match.condition and subject.configuration.inventory.is_assumed(TopicId(subject.topic)):
+            match = _at_policy(subject, match)
         is_rare = claims.copies > 1 or claims.all_in_sync  # no event provokes that loss
         yield match if is_rare else replace(match, event=_telling_event(case))
 
@@ -115,6 +117,7 @@ def unsynced(case: Case) -> Iterator[Match]:
             cost = f"a power cut of that one node may lose {forecast.extent}"
             change = match.change or "add replicas with separate power supplies"
             match = replace(match, cost=cost, change=change, cause="" if match.basis is Basis.STATED else ONE_COPY)
+            match = replace(match, brief=f"A power cut may lose {forecast.extent}")
         yield replace(as_assumed(match, subject, setting), amount=forecast.extent, event=forecast.event)
 
 
@@ -178,6 +181,19 @@ def _at_first_setting(subject: Subject, problem: str, remedy: Mapping[str, str])
 def _at_cause(subject: Subject, problem: str, setting: str, remedy: Mapping[str, str]) -> Match:
     problem += f" ({subject.shown(setting)})" if setting and not subject.is_assumed(setting) else ""
     return as_assumed(at_setting(subject, problem, setting, remedy), subject, setting)
+
+
+def _at_policy(subject: Subject, match: Match) -> Match:
+    """Return a match about a setting that a policy cannot give, for the topics that only this policy describes."""
+    if subject.values.declared.scope_of(match.setting) is not Scope.TOPIC:
+        return match
+    noun, policy = subject.configuration.inventory.noun, subject.topic.strip("()")
+    return replace(
+        match,
+        problem=f"the {policy} mirrors {noun}s, and a mirror that takes over may lack acknowledged messages",
+        places=tuple(replace(place, key="") for place in match.places),
+        change=f"the applications must declare each {noun} anew, with {match.change}; no policy can set that",
+    )
 
 
 def _bounded_at_best(subject: Subject, problem: str) -> Match:

@@ -124,7 +124,7 @@ FORCED_BOOT = _rule(
     MistakeKind.FORCED_BOOT,
     "RabbitMQ with `force_boot` at each start",
     Severity.RISK,
-    "remove it, and start the nodes together, as podManagementPolicy: Parallel does",
+    "remove it; nodes that start together, as with podManagementPolicy: Parallel, return from a full stop without it",
     "placement",
 )
 DELAYED_EXCHANGE = _rule(

@@ -1,18 +1,19 @@
 """Decides what the screen shows of a cluster's findings: one entry for each cause, and a count of the general ones.
 
-No level and no exit code depends on this. An error always has an entry, which is one line if it is folded.
+No level and no exit code depends on this. An error always has an entry, which is a sentence if it is folded.
 All that was not judged has one, too.
 """
 
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import IntEnum
 from typing import Final
 
 from lab.audit.result import Audit
 from lab.audit.rules.limits import EVICTION
+from lab.audit.rules.placement import shared_host
 from lab.findings.finding import Basis, Counted, Finding, Severity
 from lab.settings.declared import Scope
 from lab.systems.registry import readers
@@ -29,7 +30,8 @@ class Fold(IntEnum):
     NONE = 0
     ASSUMED = 1  # it rests on a client or a topic that no file shows
     GENERAL = 2  # every cluster with the vendor's defaults or of its form has it, or it is only a note
-    CACHE = 3  # it is about messages, and the server is a cache
+    CHOSEN = 3  # it is a warning that repeats a decision of the owner
+    CACHE = 4  # it is about messages, and the server is a cache
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +67,11 @@ class Entry:
     def is_omission(self) -> bool:
         """Whether it names something that was not judged."""
         return self.first.counted is Counted.AS_OMISSION
+
+    @property
+    def describes_deployment(self) -> bool:
+        """Whether it is folded, and follows from a deployment on one machine."""
+        return self.fold is not Fold.NONE and any(finding.footprint for finding in self.findings)
 
     @property
     def level(self) -> str:
@@ -104,6 +111,8 @@ def selection_of(audit: Audit, *, shows_all: bool = False) -> Selection:
         else:
             by_cause.setdefault(finding.cause or number, []).append((fold, finding))
     entries = sorted(map(_entry, by_cause.values()), key=lambda entry: (entry.level != "error", entry.fold))
+    if not of_cache:
+        entries = _with_only_error_unfolded(entries)
     shown, surplus = _limited(entries, SHOWN_OF_A_RULE)
     return Selection(shown, folded, of_cache, surplus, [finding for finding in audit.findings if finding.is_accepted])
 
@@ -122,6 +131,10 @@ def fold_of(finding: Finding, *, is_cache: bool = False) -> Fold:
         return Fold.CACHE
     if finding.basis in (Basis.ASSUMED_CLIENT, Basis.ASSUMED_TOPIC):
         return Fold.ASSUMED
+    if is_cache and finding.rule == shared_host.id and not finding.is_error:
+        return Fold.GENERAL
+    if finding.is_chosen and finding.level == "warning":
+        return Fold.CHOSEN
     return Fold.GENERAL if finding.is_general or finding.severity is Severity.FACT else Fold.NONE
 
 
@@ -160,6 +173,14 @@ def _entry(with_folds: Sequence[tuple[Fold, Finding]]) -> Entry:
     ordered = sorted(with_folds, key=lambda pair: (not pair[1].is_error, pair[0] is not Fold.NONE))
     is_shown = any(fold is Fold.NONE for fold, _ in ordered)
     return Entry(tuple(finding for _, finding in ordered), Fold.NONE if is_shown else ordered[0][0])
+
+
+def _with_only_error_unfolded(entries: list[Entry]) -> list[Entry]:
+    """A default that alone fails the audit is what this cluster has left to decide, so it is shown in full."""
+    errors = [entry for entry in entries if entry.level == "error"]
+    if len(errors) != 1 or errors[0].fold is not Fold.GENERAL or errors[0].describes_deployment:
+        return entries
+    return [replace(entry, fold=Fold.NONE) if entry is errors[0] else entry for entry in entries]
 
 
 def _limited(entries: Iterable[Entry], limit: int) -> tuple[list[Entry], list[Finding]]:

@@ -8,11 +8,11 @@ from typing import Final
 
 from checkers.text.escaping import printable
 from checkers.text.formatting import many
-from lab.audit.screen.entries import Entry, Fold
+from lab.audit.screen.entries import Entry
 from lab.audit.screen.quoting import fitted
 from lab.audit.screen.source_lines import SourceLines
 from lab.audit.screen.wrapping import WIDTH, wrapped
-from lab.findings.finding import Basis, Finding, Severity
+from lab.findings.finding import SCHEDULER_CAUSE, Finding, Severity
 from lab.settings.formats.text_files import Place, places_text
 
 NOT_JUDGED: Final = "not judged"
@@ -35,9 +35,17 @@ class Style:
 
 def entry_lines(entry: Entry, style: Style) -> Iterator[str]:
     """Yield an entry for a terminal."""
-    if entry.is_omission:
-        return _omission_lines(entry, style)
-    return _full_lines(entry, style) if entry.fold is Fold.NONE else _folded_error_lines(entry, style)
+    return _omission_lines(entry, style) if entry.is_omission else _full_lines(entry, style)
+
+
+def statement(finding: Finding) -> str:
+    """Return the problem of a finding with its condition."""
+    return ", ".join(filter(None, (finding.problem, finding.condition)))
+
+
+def first_place(finding: Finding) -> str:
+    """Return the first place of a finding as text."""
+    return str(next(iter(_places(finding)), finding.where))
 
 
 def _full_lines(entry: Entry, style: Style) -> Iterator[str]:
@@ -50,7 +58,8 @@ def _full_lines(entry: Entry, style: Style) -> Iterator[str]:
         yield from _remark("effect", effect)
     if finding.severity is not Severity.FACT:
         is_rendered = bool(places) and style.sources.is_rendered(places[0]) and not finding.condition
-        yield from _remark("fix, in the chart's values or template" if is_rendered else "fix", finding.change)
+        yield from _remark("fix, in the chart's values or template" if is_rendered else "fix", _fix(finding))
+        yield from _remark("caution", finding.caution)
     if finding.command:
         yield printable(f"  = see it: {finding.command}")
     yield from _further_lines(entry, style)
@@ -75,25 +84,14 @@ def _further_remark(alike: Sequence[Finding], entry: Entry, style: Style) -> lis
     label = f"also, for {many(len(topics), style.noun)} ({places_text(topics, 1)})" if has_other_topics else "also"
     if finding.kind != first.kind:
         return _remark(label, finding.sentence.removesuffix("."))
+    if has_other_topics and (finding.sentence, bool(finding.caution)) == (first.sentence, bool(first.caution)):
+        others = many(len(topics), f"other {style.noun}")
+        return _remark(f"fix for {others} ({places_text(topics, 1)})", _fix(finding))
     where = places_text((other.where for other in alike), OTHER_PLACES)
-    parts = [f"{_statement(finding)} ({where})" if not has_other_topics else _statement(finding)]
+    parts = [f"{statement(finding)} ({where})" if not has_other_topics else statement(finding)]
     parts += [finding.cost] if finding.cost != first.cost and finding.problem == first.problem else []
     parts += [f"fix: {finding.change}"] if finding.change != first.change else []
     return _remark(label, "; ".join(parts))
-
-
-def _folded_error_lines(entry: Entry, style: Style) -> Iterator[str]:
-    """Yield an error that may not apply as one item of a list, with its assumption and the option that excuses it."""
-    finding, places = entry.first, _places(entry.first)
-    if entry.fold is Fold.ASSUMED:
-        missing = style.noun if finding.basis is Basis.ASSUMED_TOPIC else "client"
-        text = f"{_statement(finding)}; this assumes default {missing}s, so if yours are safer"
-    else:
-        text = f"{_statement(finding)} ({places[0] if places else finding.where}); {finding.excuse or finding.cost}"
-    *lines, last = wrapped(f"{text}:", "  - ", hanging=0)
-    option = printable(f"--accept {entry.ids}")  # it is not broken, so that it can be copied
-    yield from lines
-    yield from [f"{last} {option}"] if len(last) + len(option) < WIDTH else [last, f"    {option}"]
 
 
 def _omission_lines(entry: Entry, style: Style) -> Iterator[str]:
@@ -113,11 +111,11 @@ def _omission_lines(entry: Entry, style: Style) -> Iterator[str]:
 
 
 def _heading(label: str, entry: Entry) -> list[str]:
-    return wrapped(f"{label}[{entry.ids}]: {_statement(entry.first)}")
+    return wrapped(f"{label}[{entry.ids}]: {statement(entry.first)}")
 
 
-def _statement(finding: Finding) -> str:
-    return ", ".join(filter(None, (finding.problem, finding.condition)))
+def _fix(finding: Finding) -> str:
+    return finding.change.removesuffix(f"; {finding.caution}") if finding.caution else finding.change
 
 
 def _remark(label: str, text: str) -> list[str]:
@@ -170,4 +168,6 @@ def _topic_lines(entry: Entry, style: Style) -> list[str]:
 
 
 def _topics_of(findings: Sequence[Finding]) -> list[str]:
-    return [*dict.fromkeys(topic for finding in findings for topic in finding.topics)]
+    """Return the topics that findings name. Where the scheduler puts a pod is no matter of single topics."""
+    of_topics = (finding for finding in findings if finding.cause != SCHEDULER_CAUSE)
+    return [*dict.fromkeys(topic for finding in of_topics for topic in finding.topics)]

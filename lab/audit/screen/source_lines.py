@@ -3,6 +3,7 @@
 import bisect
 import contextlib
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -80,6 +81,11 @@ class SourceLines:
         is_code = place.path.suffix in SOURCE_CODE
         quotes = {number: quote_of(file.lines, number - 1, keys, sentence, is_code=is_code) for number in numbers}
         return {number: quote for number, quote in quotes.items() if quote} if quotes[place.line] else {}
+
+    def lines_up_to(self, place: Place, count: int) -> Sequence[str]:
+        """Return at most so many lines, of which that of a place is the last. They are not masked."""
+        file = self._file_with(place)
+        return file.lines[max(0, place.line - count) : place.line] if file else ()
 
     @cached_property
     def _piped(self) -> TextFile | None:

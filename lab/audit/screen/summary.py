@@ -7,6 +7,7 @@ from typing import Final
 from checkers.text.formatting import listed, many
 from lab.audit.result import Audit
 from lab.audit.screen.entries import Selection, cache_sign, ids_of
+from lab.audit.version_rules import known_defect
 from lab.errors import ExitCode
 from lab.findings.finding import Finding, Severity
 from lab.settings.formats.text_files import places_text
@@ -59,12 +60,11 @@ def hidden_sentences(selection: Selection) -> Iterator[str]:
     """Yield what the entries leave out, apart from the findings of a cache."""
     for kind, count in Counter(finding.kind for finding in selection.surplus).items():
         yield f"{count:,} more of {kind}: --all shows them."
-    warnings = [finding for finding in selection.folded if finding.level == "warning"]
-    of_placement = dict.fromkeys(finding.kind for finding in warnings if finding.about == "placement")
-    others = dict.fromkeys(finding.kind for finding in warnings if finding.about != "placement")
+    kinds: dict[str, dict[str, None]] = {}
+    for finding in (finding for finding in selection.folded if finding.level == "warning"):
+        kinds.setdefault(_folded_as(finding), {})[finding.kind] = None
     notes = sum(finding.level == "note" for finding in selection.folded)
-    parts = [f"that nodes may be placed together ({', '.join(of_placement)})"] if of_placement else []
-    parts += [f"what defaults or assumed clients imply ({', '.join(others)})"] if others else []
+    parts = [f"{phrase} ({', '.join(ids)})" for phrase, ids in kinds.items()]
     parts += [many(notes, "note")] if notes else []
     if parts:
         yield f"Folded, and shown by --all: {listed(parts)}."
@@ -96,6 +96,19 @@ def may_fail_at_one_point(findings: Sequence[Finding]) -> bool:
     """Return whether a finding withholds the all-clear, even if it is folded or accepted. Nodes that may share a host
     or a zone do, since that is then one point."""
     return any(finding.severity <= Severity.DOUBT or finding.about == "placement" for finding in findings)
+
+
+def _folded_as(warning: Finding) -> str:
+    """Return the phrase under which the screen lists the id of a folded warning."""
+    if warning.is_chosen:
+        return "risks that your files choose"
+    if warning.rule == known_defect.id:
+        return "known defects"
+    return (
+        "that nodes may be placed together"
+        if warning.about == "placement"
+        else "what defaults or assumed clients imply"
+    )
 
 
 def _topic_count(audit: Audit) -> list[str]:

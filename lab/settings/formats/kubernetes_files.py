@@ -8,7 +8,7 @@ from typing import Final
 
 from lab.settings.deployment import Fact, NodeSet, Spread, Storage
 from lab.settings.formats.containers import CONFIGURATION, HOST_NAME, ORDINAL, Container, Mount, Workload
-from lab.settings.formats.disruption_budgets import budget_of
+from lab.settings.formats.disruption_budgets import with_budget
 from lab.settings.formats.kubernetes_resources import CONFIG_MAP, SECRET, Resource, Resources, count_at
 from lab.settings.formats.placed_texts import Placed
 from lab.settings.formats.pod_facts import (
@@ -64,7 +64,7 @@ def _workload(resource: Resource, resources: Resources) -> Workload:
         nodes = replace(nodes, scaling_deletes=Fact(True, when_scaled.placed.place))
     is_single = resource.spec.text("replicas") in ("", "1")  # its rules can only be about other workloads
     labels = template.table("metadata", "labels")
-    nodes = replace(nodes, budget=budget_of(resources, resource, labels))
+    nodes = with_budget(nodes, resources, resource, labels)
     return Workload(
         nodes=with_pod_facts(nodes, pod, [labels], resource.spec.text("replicas")),
         labels=labels,

@@ -82,7 +82,7 @@ def with_sources(cluster: Unwrapped) -> Unwrapped:
     """Return a cluster whose sources include each file that has given it a line, a number of nodes or a budget."""
     places = [place for file in (*cluster.servers, *cluster.topics) for place in (file.place(), *file.places)]
     places += [nodes.count.place for nodes in cluster.deployment.nodes if nodes.count]
-    places += [nodes.budget.place for nodes in cluster.deployment.nodes if nodes.budget]
+    places += [fact.place for nodes in cluster.deployment.nodes if (fact := nodes.budget or nodes.idle_budget)]
     return replace(cluster, sources=[*dict.fromkeys([*cluster.sources, *(place.name for place in places)])])
 
 

@@ -85,7 +85,7 @@ def resources(group: str, unrelated: str, minor: str = NOTHING) -> Mention:
     return Mention(
         rf"""apiversion["']?: *["']?{group}/""",
         Extent.RESOURCE,
-        "a resource is not read: it names another cluster, or the lab does not know its kind or its final text",
+        "this resource is not read; check its kind, and that its cluster is among the files",
         requires=rf"\A(?![\s\S]*{kind}(?:{unrelated})\b)",
         deciding=rf"\A(?![\s\S]*{kind}(?:{minor})\b)",
     )

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from lab.settings.deployment import Claim, Deployment, Fact, NodeSet, OperatorTerms, Spread, Storage
-from lab.settings.formats.disruption_budgets import budget_of
+from lab.settings.formats.disruption_budgets import with_budget
 from lab.settings.formats.kubernetes_files import storage_of
 from lab.settings.formats.kubernetes_resources import CONFIG_MAP, SECRET, Resource, Resources, count_at
 from lab.settings.formats.placed_texts import Placed, defaults, json_file, native_file
@@ -88,7 +88,6 @@ def _cluster(resource: Resource, objects: Sequence[Resource], resources: Resourc
         storage=_storage(spec, scheduled),
         operator_terms=TERMS,
         claims=tuple(_shared_claims(pod)),
-        budget=budget_of(resources, resource, labels),
         zones=Fact(Spread.PREFERRED, spec.place, OPERATOR),
         volume_size=_volume_size(spec, override),
         has_stable_names=Fact(True, spec.place, OPERATOR),
@@ -96,6 +95,7 @@ def _cluster(resource: Resource, objects: Sequence[Resource], resources: Resourc
         readiness=Fact("a port opens", spec.place, OPERATOR),
         start_scripts=tuple(one.place for one in mounts if re.search(r"\.conf(ig)?$|conf\.d", one.text("mountPath"))),
     )
+    nodes = with_budget(nodes, resources, resource, labels)
     return Unwrapped(
         Form.MANIFEST,
         resource.name,

@@ -12,7 +12,7 @@ from typing import Final
 
 from lab.plans.topology import CONTROLLER_PORT, NAMESRV_PORT
 from lab.settings.deployment import Deployment, Fact, NodeSet, OperatorTerms, Storage
-from lab.settings.formats.disruption_budgets import budget_of
+from lab.settings.formats.disruption_budgets import with_budget
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.kubernetes_resources import CONFIG_MAP, Resource, Resources, count_at
 from lab.settings.formats.placed_texts import Placed, defaults, native_file, text_of
@@ -128,7 +128,7 @@ def _nodes(nodes: NodeSet, resource: Resource, resources: Resources) -> NodeSet:
     spec, app = resource.spec, APP_LABELS[resource.kind]
     mode, labels = spec.text("storageMode"), {"app": app, f"{app}_cr": resource.name}
     terms = OperatorTerms("storageMode: StorageClass, with volumeClaimTemplates", "spec")
-    nodes = replace(nodes, budget=budget_of(resources, resource, labels), operator_terms=terms)
+    nodes = with_budget(replace(nodes, operator_terms=terms), resources, resource, labels)
     storage = Fact(STORAGE.get(mode, host_storage(spec)), mode.placed.place, "" if mode else OPERATOR)
     is_stable, readiness = Fact(True, spec.place, OPERATOR), Fact("", spec.place, OPERATOR)
     return with_pod_facts(

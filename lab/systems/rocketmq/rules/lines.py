@@ -22,4 +22,5 @@ def doubtful_line(cluster: Cluster) -> Iterator[Match]:
     for doubt in cluster.doubts:
         match = Match(doubt.problem, stored_place(doubt.where))
         cost = "the line is ignored and the default is in force, which puts no message at risk"
-        yield replace(match, cost=cost, basis=Basis.VENDOR_DEFAULT) if doubt.is_harmless else match
+        brief = f"A line is ignored, which puts no message at risk: {doubt.problem}"
+        yield replace(match, cost=cost, basis=Basis.VENDOR_DEFAULT, brief=brief) if doubt.is_harmless else match

@@ -103,12 +103,14 @@ def async_flush(cluster: Cluster) -> Iterator[Match]:
         if master.values["flushDiskType"] == "ASYNC_FLUSH":
             has_copy = any(master.appointed or other.role == SLAVE for other in others)
             lacks_slave = not has_copy and master.role == "SYNC_MASTER" and copies_before_send_ok(master) > 1
+            answers = "answers a send" if lacks_slave else "answers SEND_OK"  # else the answer is SLAVE_NOT_AVAILABLE
             yield Match(
-                f"{master.group} answers SEND_OK before the message is on disk",
+                f"{master.group} {answers} before the message is on disk",
                 master.place("flushDiskType"),
                 amount=" from the master, and for good if its slaves lose power, too" if has_copy else "",
-                condition="once it has the slave that it waits for" if lacks_slave else "",
                 subject=master.group,
+                is_general=True,
+                brief="With ASYNC_FLUSH, the vendor's default, a power cut may lose the last messages",
             )
 
 

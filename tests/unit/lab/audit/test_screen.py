@@ -137,8 +137,8 @@ def test_a_finding_has_its_line_with_the_value_marked(tmp_path):
 
 def test_defaults_and_assumed_clients_are_folded_and_stated_values_are_not(tmp_path):
     folder = written(tmp_path / "conf", {"k.yaml": POOL})
-    general = {"unsynced", "early-acknowledgement", "new-group-skips", "shared-zone", "shared-host"}
-    assert not entries_in(folder)
+    general = {"unsynced", "early-acknowledgement", "new-group-skips", "shared-zone"}
+    assert [*entries_in(folder)] == ["shared-host"]
     assert all(f"warning[{kind}]" in screen(folder, "--all") for kind in general)
     assert general <= {finding["id"] for finding in audited(folder)[1]["findings"]}
     written(folder, {"consumer.properties": "bootstrap.servers=a:9092\ngroup.id=g\nauto.offset.reset=latest\n"})
@@ -178,9 +178,9 @@ def test_an_assumed_error_keeps_its_assumption_and_the_option_that_excuses_it(tm
 def test_a_cache_is_named_and_its_errors_still_count(tmp_path, name, options, is_cache):
     folder = written(tmp_path, {"compose.yml": REDIS.replace("NAME", name).replace("OPTIONS", options)})
     audit, text = audit_of_folder(folder), flat(screen(folder))
-    assert (bool(cache_sign(audit)), "one node only" not in text, audit.exit_code) == (is_cache, is_cache, 1)
+    assert (bool(cache_sign(audit)), "all messages are lost" not in text, audit.exit_code) == (is_cache, is_cache, 1)
     assert all(finding.kind in text for finding in audit.findings if finding.is_error)
-    assert "one node only" in screen(folder, "--set", "receive=brpop")
+    assert "all messages are lost" in flat(screen(folder, "--set", "receive=brpop"))
 
 
 def test_what_is_not_judged_is_never_folded(tmp_path):

@@ -22,14 +22,20 @@ def topic(name, replicas=3, config="{}"):
 
 
 def test_topics_with_other_figures_get_their_own_sentence(tmp_path):
-    hours = {"a": 1, "b": 6, "c": 1}
-    topics = (topic(name, config=f"{{retention.ms: {count * 3_600_000}}}") for name, count in hours.items())
+    minutes = {"a": 2, "b": 4, "c": 2}
+    topics = (topic(name, config=f"{{retention.ms: {count * 60_000}}}") for name, count in minutes.items())
     folder = written(tmp_path, {"k.yaml": POOL + "".join(topics)})
     assert [part.first.topics for part in entries_in(folder)["age-limit"].parts] == [("a", "c"), ("b",)]
     text = flat(screen(folder))
-    assert "2 topics: a, c = effect: consumers may be away for at most 60 min" in text
-    assert "for 1 topic (b): topic.retention.ms=21600000 deletes messages after 6 h" in text
+    assert "2 topics: a, c = effect: consumers may be away for at most 2 min" in text
+    assert "for 1 topic (b): topic.retention.ms=240000 deletes messages after 4 min" in text
     assert audit_markdown(audit_of(folder)).count("| age-limit ") == 2
+
+
+def test_a_chosen_retention_is_folded_and_stays_in_the_forecast(tmp_path):
+    folder = written(tmp_path, {"k.yaml": POOL + topic("a", config="{retention.ms: 3600000}")})
+    assert "age-limit" not in entries_in(folder)
+    assert all(words in flat(screen(folder)) for words in ("(by age-limit): consumer-away", "choose (age-limit)"))
 
 
 @pytest.mark.parametrize(("replicas", "is_per_topic"), [(1, True), (2, True), (3, False)])
@@ -101,10 +107,10 @@ def test_a_soft_rule_of_placement_is_folded_and_named(tmp_path):
     assert "shared-zone" in screen(folder)
 
 
-@pytest.mark.parametrize(("role", "has_condition"), [("SYNC_MASTER", True), ("ASYNC_MASTER", False)])
-def test_a_master_that_never_answers_send_ok_flushes_late_only_with_a_slave(tmp_path, role, has_condition):
+@pytest.mark.parametrize(("role", "sends_ok"), [("SYNC_MASTER", False), ("ASYNC_MASTER", True)])
+def test_a_master_that_never_answers_send_ok_is_not_said_to(tmp_path, role, sends_ok):
     audit = audit_of(written(tmp_path, {"m.conf": f"brokerName=a\nbrokerRole={role}\n"}), version="4.9.7")
-    assert [bool(finding.condition) for finding in audit.findings if finding.kind == "async-flush"] == [has_condition]
+    assert ["SEND_OK" in one.problem for one in audit.findings if one.kind == "async-flush"] == [sends_ok]
 
 
 @pytest.mark.parametrize(("version", "was_seen"), [("2.10.22", True), ("2.10.5", False)])
@@ -139,3 +145,61 @@ def test_the_errors_of_a_cache_are_counted_as_errors(tmp_path):
     folder = written(tmp_path, {"compose.yml": REDIS.replace("NAME", "redis").replace("OPTIONS", EVICTS)})
     errors = {finding.kind for finding in audit_of(folder).findings if finding.is_error}
     assert f"{len(errors)} errors (only if this cache holds messages)" in flat(screen(folder))
+
+
+@pytest.mark.parametrize(("role", "fold"), [("SYNC_MASTER", Fold.NONE), ("ASYNC_MASTER", Fold.GENERAL)])
+def test_a_default_is_shown_in_full_if_it_is_the_only_error(tmp_path, role, fold):
+    folder = edited(tmp_path / "conf", "rocketmq", ("broker-a-0.conf", "SYNC_MASTER", role))
+    entry = entries_in(folder)["async-flush"]
+    assert (entry.level, entry.fold) == ("error", fold)
+    assert ("--accept async-flush" in screen(folder)) is (fold is Fold.GENERAL)
+
+
+def test_one_host_is_described_once_with_an_option_that_excuses_all_its_errors(tmp_path):
+    variables = "KAFKA_ZOOKEEPER_CONNECT: 'zk:2181', KAFKA_DEFAULT_REPLICATION_FACTOR: 3, KAFKA_MIN_INSYNC_REPLICAS: 2"
+    services = "".join(
+        f"  k{number}: {{image: 'confluentinc/cp-kafka:7.5.0', volumes: ['k{number}:/var/lib/kafka/data'], "
+        f"environment: {{KAFKA_BROKER_ID: {number}, {variables}}}}}\n"
+        for number in range(3)
+    )
+    zookeeper = "  zk: {image: 'zookeeper:3.8', volumes: ['z:/data', 'l:/datalog']}\n"
+    folder = written(tmp_path, {"compose.yml": f"services:\n{services}{zookeeper}"})
+    (entry,) = entries_in(folder).values()
+    assert (entry.describes_deployment, entry.ids) == (True, "shared-host,fragile-failover")
+    assert all(words in flat(screen(folder)) for words in ("may be lost", "only ZooKeeper", f"--accept {entry.ids}"))
+    assert [audited(folder, *options)[0] for options in ([], ["--accept", entry.ids])] == [1, 0]
+
+
+@pytest.mark.parametrize(("version", "is_shown"), [("2.10.5", True), ("2.9.3", True), ("2.3.3", False)])
+def test_a_defect_that_was_seen_only_in_later_series_is_folded(tmp_path, version, is_shown):
+    folder = written(tmp_path, {"k.yaml": NATS.replace("2.12.1", version)})
+    assert ("known-defect-nats-kills" in entries_in(folder)) is is_shown
+    assert "known-defect-nats-kills" in screen(folder)
+
+
+@pytest.mark.parametrize(
+    ("above", "is_shown"),
+    [
+        ("// f is fire-and-forget.", False),
+        ("// f is not fire-and-forget.", True),
+        ("// g is fire-and-forget.\nfunc g() {}", True),
+        ("", True),
+    ],
+)
+def test_a_producer_that_is_documented_to_lose_messages_is_folded(tmp_path, above, is_shown):
+    package = "github.com/rabbitmq/amqp091-go"
+    call = "ch.PublishWithContext(c, e, k, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent})"
+    program = f'package app\nimport amqp "{package}"\n{above}\nfunc f() {{\n\t{call}\n}}\n'
+    files = {"k.yaml": OPERATED_RABBIT, "go.mod": f"module app\nrequire {package} v1.10.0\n", "app.go": program}
+    folder = written(tmp_path, files)
+    assert ("no-acknowledgement" in entries_in(folder)) is is_shown
+    assert "(by no-acknowledgement)" in flat(screen(folder))
+
+
+@pytest.mark.parametrize(
+    ("name", "label", "is_idle"), [("mq-pdb", "other", True), ("mq-pdb", "mq", False), ("mq-exporter", "other", False)]
+)
+def test_a_budget_that_is_named_after_the_nodes_must_select_them(tmp_path, name, label, is_idle):
+    budget = f"---\napiVersion: policy/v1\nkind: PodDisruptionBudget\nmetadata: {{name: {name}}}\n"
+    budget += f"spec: {{maxUnavailable: 1, selector: {{matchLabels: {{app.kubernetes.io/name: {label}}}}}}}\n"
+    assert ("idle-selector" in entries_in(written(tmp_path, {"mq.yaml": OPERATED_RABBIT + budget}))) is is_idle
