@@ -190,6 +190,19 @@ def test_a_member_with_a_new_store_begins_anew(tmp_path: Path) -> None:
     assert files.queues == {"lab@0": {"min": 0, "max": 1}}
 
 
+@pytest.mark.parametrize(("at", "damage"), [(0, bytes(HEAD.size)), (24, b"\xff" * 8)], ids=["zeros", "wrong offset"])
+def test_a_piece_ends_before_an_entry_that_only_the_index_has(tmp_path: Path, at: int, damage: bytes) -> None:
+    ledger = DLedgerLog(tmp_path).put(1, 1, 1)
+    damaged = ledger.places[1]
+    with (ledger.root / "data" / f"{0:020}").open("r+b") as file:
+        file.seek(damaged + at)
+        file.write(damage)
+    files = LedgerFiles(tmp_path, "n1")
+    end = files.end(ledger.end)
+    before, rest = files.read_log(0, end), files.read_log(damaged, end)
+    assert (end, len(before.data), before.next_offset, rest.data) == (ledger.end, damaged, damaged, b"")
+
+
 def test_a_store_that_is_not_there_yet_is_empty(tmp_path: Path) -> None:
     files = LedgerFiles(tmp_path, "n1")
     assert (files.end(0), files.vote(), files.queues, files.read_log(0, 10)) == (0, None, {}, None)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import struct
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -166,14 +167,19 @@ class LedgerFiles:
         return False
 
     def read_log(self, offset: int, end: int) -> LogPiece | None:
-        """Return complete entries of one file from ``offset`` on; None if no file contains this offset."""
+        """Return complete entries of one file from ``offset`` on; None if no file contains this offset.
+
+        The piece ends before a damaged entry, such as the zeros that a write to a full disk leaves. A piece that begins
+        there is empty, which the dump reports as a log that could not be read.
+        """
         data = read_piece(self._root / "data", offset, end, _size)
         if data is None:
             return None
         length, following = 0, offset
-        for entry in ledger_entries(data, offset):
-            length = entry.start + (_FRONT.size if entry.filler else entry.size)
-            following = entry.offset + entry.size
+        with suppress(RecordError):
+            for entry in ledger_entries(data, offset):
+                length = entry.start + (_FRONT.size if entry.filler else entry.size)
+                following = entry.offset + entry.size
         return LogPiece(data[:length], following, end)
 
     def _rows(self, progress: _Progress) -> Iterator[_Row]:
