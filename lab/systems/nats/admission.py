@@ -28,23 +28,27 @@ LOGIN_ENTRY: Final = "cluster.authorization"
 """Its value is USER:PASSWORD, if the block has both."""
 OPTIONS: Final = r"nats-server\b.*\s--?(n|name|server_name|routes)\b"
 NAME_OPTIONS: Final = r"nats-server\b(?:.|\\\n)*\s--?(n|name|server_name|cluster_name)\b"
+_OPTION_OF: Final = {"server_name": "--name", "cluster.name": "--cluster_name"}
 _NAMED_BY_OPTIONS: Final = (
     "Options give the server_name or cluster.name that a file lacks, or JetStream does not start."
 )
 
 
 def note_missing_names(reading: Reading, servers: Sequence[Part]) -> None:
-    """Note the servers that exit at once, since JetStream in a cluster needs their name. Only the command line of a
-    container is known; beside a native file, an option is assumed to give the name."""
+    """Note the servers that exit at once, since JetStream in a cluster needs their name and its own. Only the command
+    line of a container is known; beside a native file, an option is assumed to give the name."""
     named_by_file = exact_files(reading, servers, NAME_OPTIONS)
     for server in servers:
         listener = server.entries.get("cluster.listen") or server.entries.get("cluster.port")
         if listener is None or server.file not in named_by_file:
             continue
-        if server.file.origin and not server.value("server_name"):
-            problem = "JetStream in a cluster needs server_name, or the option --name"
-            note_refused(reading, RefusedLine(place_of(listener), problem))
-        elif not server.file.origin and not (server.value("server_name") and server.value("cluster.name")):
+        missing = [key for key in _OPTION_OF if not server.value(key)]
+        if "gateway" in server.entries and "cluster.name" in missing:  # the cluster takes the gateway's name
+            missing.remove("cluster.name")
+        if missing and server.file.origin:
+            needed = " and ".join(f"{key} (or the option {_OPTION_OF[key]})" for key in missing)
+            note_refused(reading, RefusedLine(place_of(listener), f"JetStream in a cluster needs {needed}"))
+        elif missing:
             reading.assumed += [] if _NAMED_BY_OPTIONS in reading.assumed else [_NAMED_BY_OPTIONS]
 
 

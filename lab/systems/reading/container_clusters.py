@@ -198,6 +198,7 @@ def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -
         assumed=[text for server in servers for text in server.assumed],
         conditions=[*dict.fromkeys([*conditions, *_doubts(brokers)])],
         left_out=[text for server in servers for text in server.left_out],
+        omissions=[omission for server in servers for omission in server.omissions],
         containers={name: one for server in servers for name, one in server.started_by.items()},
         setup_mistakes=[*container_mistakes(servers)],
     )

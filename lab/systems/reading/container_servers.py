@@ -6,6 +6,7 @@ from collections.abc import Callable, Container, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from lab.findings.omission import Omission
 from lab.findings.setup_mistakes import SetupMistake
 from lab.settings.deployment import BROKER, Claim, Fact, Ready, Storage, Volumes
 from lab.settings.formats import containers
@@ -56,6 +57,8 @@ class Server:
     common_secret: Placed | None = None  # must be the same on all of them
     store_name: str = ""  # servers with different ones can share the folder of their stores
     mistakes: list[SetupMistake] = field(default_factory=list)  # they count if it has other nodes beside it
+    omissions: list[Omission] = field(default_factory=list)
+    ignored_role: Place | None = None  # of a variable that would make it a follower, and that its image ignores
     second_replica: "Server | None" = None
 
     @property

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from checkers.text.formatting import many
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.plans.node_values import ID
 from lab.settings.deployment import BROKER
@@ -23,7 +24,7 @@ from lab.systems.reading.identities import (
     of_each_node,
     repeated_ids,
 )
-from lab.systems.valkey.accounts import DEFAULT_USER, USER_RULES, Account, Login
+from lab.systems.valkey.accounts import ACL_FILE, DEFAULT_USER, READ_ACL_FILE, USER_RULES, Account, Login
 from lab.systems.valkey.loopback import LOOPBACK, loopback_mistakes
 from lab.systems.valkey.modes import WITHOUT_SENTINELS
 from lab.systems.valkey.needed_commands import denied_commands, renamed_commands
@@ -45,6 +46,7 @@ OPTIONS: Final = (
 OTHER_NAME: Final = "monitor under another name"
 """The entry of a Sentinel that has the master's address, but not its name."""
 _OF_DEFAULT_USER: Final = (USER_RULES + DEFAULT_USER, "requirepass")
+_WITHOUT_DEFAULT_USER: Final = {READ_ACL_FILE, "requirepass"}
 
 
 def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part]) -> Iterator[SetupMistake]:
@@ -79,6 +81,24 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Seq
     yield from _closed_sentinels(nodes)
     yield from denied_commands(nodes)
     yield from renamed_commands(nodes)
+
+
+def unjudged_accounts(reading: Reading, nodes: Sequence[Part]) -> Iterator[Omission]:
+    """Yield one omission for each reason why the ACL files of a cluster do not tell whom its nodes admit."""
+    if reading.tables["cluster"].get("replicas", 1) == 1:
+        return
+    missing = [node for node in nodes if node.value(ACL_FILE)]
+    contested = [
+        node for node in nodes if node.entries.keys() & {READ_ACL_FILE, *_OF_DEFAULT_USER} == _WITHOUT_DEFAULT_USER
+    ]
+    for affected, reason, step in (
+        (missing, "their ACL file is not read", "add it to the files"),
+        (contested, "releases differ in whether requirepass counts beside an ACL file", "add `user default` to it"),
+    ):
+        if affected:
+            what = f"whether the nodes admit each other is not judged, since {reason}"
+            place = places_of(affected, ACL_FILE, READ_ACL_FILE)[0]
+            yield Omission(Omitted.FILE, place, what, Weight.MINOR, step, digest=digest_of(what))
 
 
 def _master_first(servers: Sequence[Part]) -> list[Part | None]:
@@ -219,15 +239,13 @@ def _wrong_passwords(nodes: StatedNodes) -> Iterator[SetupMistake]:
     indexes = range(len(servers))
     if refused := [index for index in indexes[1:] if cannot_copy(index, 0)]:
         problem = f"masterauth of {many(len(refused), 'replica')} is not the master's {required}"
-        places = places_of([servers[index] for index in refused], "masterauth", "primaryauth")
+        places = places_of([servers[index] for index in refused], "masterauth")
         yield mistake(damage_without_replicas(nodes, refused, Damage.NO_CLUSTER), problem, places)
     elif sentinels and (
         later := [one for one in indexes if any(cannot_copy(one, new) for new in indexes[1:] if new != one)]
     ):
         problem = f"masterauth of {many(len(later), 'server')} is not the {required} of a replica"
-        yield mistake(
-            Damage.NO_RETURN, problem, places_of([servers[one] for one in later], "masterauth", "primaryauth")
-        )
+        yield mistake(Damage.NO_RETURN, problem, places_of([servers[one] for one in later], "masterauth"))
     refusing = [
         [index for index in indexes if _refuses_sentinel(nodes, servers[index], login)] for login in of_sentinels
     ]

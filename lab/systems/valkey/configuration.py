@@ -35,7 +35,8 @@ from lab.systems.reading.inventory import Description, Guess, NodeValue, Refused
 from lab.systems.reading.refused_lines import note_refused
 from lab.systems.servers import server_folder
 from lab.systems.valkey.accounts import ACL_FILE, READ_ACL_FILE, USER, USER_RULES
-from lab.systems.valkey.admission import OTHER_NAME, admission_mistakes
+from lab.systems.valkey.admission import OTHER_NAME, admission_mistakes, unjudged_accounts
+from lab.systems.valkey.loopback import unjudged_loopback
 from lab.systems.valkey.modes import WITH_SENTINELS, WITHOUT_SENTINELS
 from lab.systems.valkey.needed_commands import RENAME, SENTINEL_RENAME, SERVER_RENAME
 from lab.systems.valkey.settings import (
@@ -162,6 +163,9 @@ def _read(reading: Reading) -> None:
         if _option(line) == "monitor"
     }
     reading.apply_topic(masters, TopicId(master) if masters and master else None, apply, "master", descriptions)
+    sentinels = [_sentinel(file, lines[file], master) for file in watching]
+    reading.inventory.omissions += unjudged_accounts(reading, [*servers, *sentinels])
+    reading.inventory.omissions += unjudged_loopback(reading, servers, sentinels)
 
 
 def _lines(reading: Reading, file: TextFile, seen: list[TextFile], problems: list[str]) -> Iterator[Line]:
@@ -227,6 +231,8 @@ def _server(file: TextFile, lines: Sequence[Line]) -> Part:
             name, value = USER_RULES + words[0], shlex.join(words[1:])
         elif name == ACL_FILE and words[1:] == [READ_ACL_FILE]:
             name = READ_ACL_FILE
+        elif name in ("primaryauth", "primaryuser"):  # the last line of either spelling counts
+            name = name.replace("primary", "master")
         if name in REPEATED and name in entries and value:
             value = f"{entries[name].value} {value}".strip()
         entries[name] = Entry(key, value, line_file, number)

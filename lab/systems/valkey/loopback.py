@@ -6,15 +6,18 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.text.formatting import many
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
+from lab.settings.deployment import BROKER
 from lab.settings.formats.entries import Part
 from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.identities import exact_files, is_literal, of_each_node
+from lab.systems.valkey.modes import WITHOUT_SENTINELS
 from lab.systems.valkey.settings import SENTINEL
 from lab.systems.valkey.stated_nodes import StatedNodes, damage_without_sentinels, places_of
 
 LOOPBACK: Final = re.compile(r"-?(127\.[\d.]+|::1|localhost)")
-OPTIONS: Final = r"--(port|tls-port|bind|replicaof|slaveof)\b|(?i:sentinel\s+monitor)"
+OPTIONS: Final = r"--(port|tls-port|bind|replicaof|slaveof)\b|(?i:sentinel\s+monitor)|\bsed\b.*127\W+0\W"
 CHANGE: Final = "name the master by an address that all hosts reach"
 _MONITORED: Final = re.compile(r"""(?i)monitor\s+\S+\s+["']?([^\s"']+)""")
 
@@ -33,10 +36,48 @@ def loopback_mistakes(
     apart = [
         part for part in known if part.file.has_own_loopback or (_listener(part) and listeners[_listener(part)] > 1)
     ]
+    if _is_sample(sentinels) and _shows_several_hosts(reading, servers):
+        apart = known * len(nodes.sentinels)
     if watching := [part for part in apart if _monitors_loopback(part)]:
         problem = f"the Sentinels run on several hosts, and {many(len(watching), 'monitors', 'monitor')} the loopback"
         damage, places = damage_without_sentinels(nodes, len(watching)), places_of(watching, "quorum")
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, CHANGE, SENTINEL)
+
+
+def unjudged_loopback(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part]) -> Iterator[Omission]:
+    """Yield an omission if the one file of all Sentinels monitors the loopback, and nothing shows whether the nodes
+    share a host."""
+    has_failover = reading.mode != WITHOUT_SENTINELS and reading.tables["cluster"].get("replicas", 1) > 1
+    if not (has_failover and _is_sample(sentinels) and _monitors_loopback(sentinels[0])):
+        return
+    hosts = [server.value("replicaof").partition(" ")[0] for server in servers]
+    hosts += [address.value.rpartition(":")[0] for address in reading.inventory.addresses.get(BROKER, ())[1:]]
+    is_exact = sentinels[0].file in exact_files(reading, sentinels, OPTIONS)
+    if not any(map(LOOPBACK.fullmatch, hosts)) and not (is_exact and _shows_several_hosts(reading, servers)):
+        what = "the only file of the Sentinels monitors the loopback, so on several hosts they would not fail over"
+        step, weight = f"{CHANGE}, or add the files of all nodes", Weight.DECIDING if is_exact else Weight.MINOR
+        yield Omission(Omitted.NODE, places_of(sentinels, "quorum")[0], what, weight, step, digest=digest_of(what))
+
+
+def _is_sample(sentinels: Sequence[Part]) -> bool:
+    """Return whether one native file stands for all Sentinels."""
+    return len(sentinels) == 1 and sentinels[0].file.origin is None
+
+
+def _shows_several_hosts(reading: Reading, servers: Sequence[Part]) -> bool:
+    """Return whether two servers have the same port, which they cannot have on one host: by their own files, by the
+    address of their master, or by the replicas that a Sentinel has listed."""
+    listeners = Counter(_listener(server, "6379") for server in servers)
+    if any(listener and count > 1 for listener, count in listeners.items()):
+        return True
+    for server in servers:
+        host, _, port = server.value("replicaof").partition(" ")
+        if port == server.value("port", "6379") and not LOOPBACK.fullmatch(host):
+            return True
+    addresses = {address.value for address in reading.inventory.addresses.get(BROKER, ())}
+    ports = Counter(address.rpartition(":")[2] for address in addresses)
+    remote = (address.rpartition(":") for address in addresses)
+    return any(ports[port] > 1 and not LOOPBACK.fullmatch(host) for host, _, port in remote)
 
 
 def _misses_master(server: Part) -> bool:
@@ -49,9 +90,9 @@ def _misses_master(server: Part) -> bool:
     return server.file.has_own_loopback or (listens_there and port == server.value("port", "6379"))
 
 
-def _listener(sentinel: Part) -> tuple[str, ...]:
-    """Return what no two Sentinels on one host can have in common; empty if it is unknown."""
-    listener = (sentinel.value("port", "26379"), sentinel.value("tls-port"), sentinel.value("bind"))
+def _listener(node: Part, usual_port: str = "26379") -> tuple[str, ...]:
+    """Return what no two nodes on one host can have in common; empty if it is unknown."""
+    listener = (node.value("port", usual_port), node.value("tls-port"), node.value("bind"))
     return listener if all(map(is_literal, listener)) else ()
 
 

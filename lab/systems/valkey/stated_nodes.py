@@ -58,7 +58,7 @@ def stated_login(part: Part | None, passwords: Sequence[str], users: Sequence[st
 
 def replica_login(server: Part | None) -> Login | None:
     """Return what a server presents to its master."""
-    return stated_login(server, ("masterauth", "primaryauth"), ("masteruser", "primaryuser"))
+    return stated_login(server, ("masterauth",), ("masteruser",))
 
 
 def sentinel_login(sentinel: Part | None) -> Login | None:

@@ -36,7 +36,10 @@ def _read(server: Server) -> None:
         lines.append(Placed(f"include {json.dumps(posixpath.basename(path))}", server.place))
     if server_name := option_of(options, "n", "name", "server_name"):  # it overrules the file
         lines.append(server_name.with_text(f"server_name: {json.dumps(server_name.text)}"))
-    server.has_unread_settings = "bitnami" in start.container.image or bool(path and _routes(options))
+    listener = option_of(options, "cluster", "cluster_listen")
+    if listener or isinstance(table.get("cluster"), dict):
+        lines += _of_cluster_options(options)
+    server.has_unread_settings = "bitnami" in start.container.image or bool(path and listener and "@" in listener.text)
     origin = files[path][0].place if files.get(path) else server.place
     server.add_file(posixpath.join(posixpath.dirname(path), "command-line.conf"), lines, origin)
     for name, own in files.items():
@@ -75,8 +78,17 @@ def _of_options(server: Server, options: Sequence[Placed]) -> Iterator[Placed]:
     yield switch.with_text(f"jetstream: {'disabled' if switch.text == 'false' else 'enabled'}")
     if store := option_of(options, "sd", "store_dir"):
         yield store.with_text(f"store_dir: {json.dumps(store.text)}")
+
+
+def _of_cluster_options(options: Sequence[Placed]) -> Iterator[Placed]:
+    """Yield the lines for the options that overrule single keys of the block cluster. A second block would replace the
+    file's, so the keys have dots, as the reader's own names do."""
     if listener := option_of(options, "cluster", "cluster_listen"):
-        yield listener.with_text(f"cluster {{ port: 6222, routes: {json.dumps(_routes(options))} }}")
+        yield listener.with_text("cluster.port: 6222")
+    if name := option_of(options, "cluster_name"):
+        yield name.with_text(f"cluster.name: {json.dumps(name.text)}")
+    if routes := option_of(options, "routes"):
+        yield routes.with_text(f"cluster.routes: {json.dumps(_routes(options))}")
 
 
 def _routes(options: Sequence[Placed]) -> list[str]:
