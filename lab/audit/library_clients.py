@@ -76,9 +76,8 @@ def with_libraries(subject: Subject, clients: Sequence[Client]) -> LibrarySubjec
             if option.fix and option.side == client.side:
                 remedies[subject.name_of(setting)] = Fix(setting, "", (), option.fix, is_in_code=client.is_in_code)
         for value in (value for value in client.values if value.fix):
-            is_in_code = (
-                client.is_in_code or value.evidence is Evidence.CALL or value.setting not in subject.values.declared
-            )
+            is_at_call = value.evidence is Evidence.CALL or value.is_of_own_client
+            is_in_code = client.is_in_code or is_at_call or value.setting not in subject.values.declared
             places = tuple(Location(place.path, place.line or None, "") for place in value.places) if is_in_code else ()
             remedies[subject.name_of(value.setting)] = Fix(value.setting, "", places, value.fix, is_in_code=is_in_code)
     shape = subject.shape

@@ -64,7 +64,7 @@ RULES: Final = (
     ),
     _rule(
         Omitted.SOURCE,
-        "the source code of a client, without the extra `source` or in a language without rules",
+        "the code of a client: without the extra `source`, in a language without rules, or with an unknown library",
         "the defaults of its library are judged, and not its calls",
         "test the application with `lab try`",
     ),

@@ -57,13 +57,13 @@ def _of_package_json(file: TextFile) -> Iterator[Dependency]:
         raise FormatError(file.name, "it is no valid JSON") from None
     lines = _first_lines(file)
     for name, wanted in _table(package, "dependencies").items():
-        yield Dependency(name, _pinned(str(wanted)), file.place(lines.get(_usual_name(name), 0)))
+        yield Dependency(name, _pinned(str(wanted)), file.place(lines.get(usual_name(name), 0)))
 
 
 def _of_requirements(file: TextFile) -> Iterator[Dependency]:
     for number, line in enumerate(file.lines, 1):
         if found := _REQUIREMENT.match(line):
-            yield Dependency(_usual_name(found[1]), _pinned(found[3]), file.place(number), found[2] or "")
+            yield Dependency(usual_name(found[1]), _pinned(found[3]), file.place(number), found[2] or "")
 
 
 def _of_python_project(file: TextFile) -> Iterator[Dependency]:
@@ -79,7 +79,7 @@ def _of_python_project(file: TextFile) -> Iterator[Dependency]:
         extras = ",".join(re.findall(r"[\w-]+", str(details.get("extras", ""))))
         texts.append(f"{name}[{extras}] {details.get('version', '')}")
     for found in filter(None, map(_REQUIREMENT.match, texts)):
-        name = _usual_name(found[1])
+        name = usual_name(found[1])
         yield Dependency(name, _pinned(found[3]), file.place(lines.get(name, 0)), found[2] or "")
 
 
@@ -118,7 +118,8 @@ def _just_below(version: tuple[int, ...]) -> tuple[int, ...]:
     return (*version[:-1], version[-1] - 1, 99)[:3] if version else ()
 
 
-def _usual_name(name: str) -> str:
+def usual_name(name: str) -> str:
+    """Return the name of a package as Python's index spells it."""
     return re.sub(r"[-_.]+", "-", name).lower()
 
 
@@ -127,7 +128,7 @@ def _first_lines(file: TextFile) -> dict[str, int]:
     lines: dict[str, int] = {}
     for number, line in enumerate(file.lines, 1):
         for name in re.findall(r"""(?:^\s*|["'])([@\w][\w./-]*)(?=["']?\s*[:=\[<>~!]|["'])""", line):
-            lines.setdefault(_usual_name(name), number)
+            lines.setdefault(usual_name(name), number)
     return lines
 
 

@@ -27,6 +27,7 @@ def add_library_clients(reading: Reading) -> None:
     ]
     for use in uses:
         described = {client.side for client, its in use_of.items() if its is use}
+        clients += _own_clients(use, [client for client, its in use_of.items() if its is use])
         if use.shown_sides or not described:
             clients += [_client_in_code(use, side) for side in use.sides if side not in described]
     inventory.clients = clients
@@ -92,6 +93,19 @@ def _client_in_code(use: LibraryUse, side: Side) -> Client:
     name = f"{use.library.name} in {use.folders[0] or '.'}"
     client = Client(side.value, name, part, use.library.name, library=use.library, is_in_code=True)
     return _with_values(client, use.values[side])
+
+
+def _own_clients(use: LibraryUse, described: Sequence[Client]) -> Iterator[Client]:
+    """Yield the clients that the code makes without a setting that the application's files give to the others."""
+    for side in use.sides:
+        stated = {name for client in described if client.side == side for name in _stated_names(client)}
+        if values := tuple(value for value in use.values[side] if value.is_of_own_client and value.setting in stated):
+            yield _with_values(_client_in_code(use, side), values)
+
+
+def _stated_names(client: Client) -> Iterator[str]:
+    yield from (name for name, entry in client.part.entries.items() if entry.line)
+    yield from (value.setting for value in client.values if value.evidence is Evidence.FILE)
 
 
 def _other_defaults(reading: Reading) -> Iterator[str]:

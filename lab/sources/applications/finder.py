@@ -13,7 +13,8 @@ from lab.settings.formats.dependencies import Ecosystem
 from lab.settings.formats.text_files import Place
 from lab.sources.applications.calls import PARSED_LANGUAGES, CallFinder, has_parser
 from lab.sources.applications.modules import Application, Module, Unreadable, applications_in
-from lab.sources.applications.source_files import SourceFile, source_with
+from lab.sources.applications.source_files import SourceFile, is_in_other_language, source_with
+from lab.sources.applications.unjudged import locked_libraries, unknown_imports, unknown_packages
 from lab.sources.applications.uses import ApplicationCode
 from lab.sources.found import Found, clusters_concerned
 from lab.sources.layout import environment_of_folder
@@ -49,6 +50,7 @@ class Applications:
             for use, files in self._uses(system):
                 found.uses.append(use)
                 found.omissions[use] = [*self._unjudged_code(use, files)]
+            found.omissions[None] += dict.fromkeys(self._unknown_clients(system, found.uses))
         return self._of_system[system]
 
     def _uses(self, system: str) -> Iterator[tuple[LibraryUse, list[SourceFile]]]:
@@ -101,7 +103,7 @@ class Applications:
         """Return the programs of a module that have a word for any system."""
         if module not in self._loaded:
             of_all = {word for system in readers() for word in _words_of(system, module.ecosystem)}
-            words = [word.encode() for word in _without_longer(of_all)]
+            words = [word.encode() for word in _without_longer({*of_all, *_common_words()})]
             self._loaded[module] = []
             for name in module.sources:
                 with contextlib.suppress(OSError):  # the defaults of its library still count
@@ -115,17 +117,42 @@ class Applications:
                 what, digest = f"the libraries in this file are not read, since {reason}", digest_of(file.text)
                 yield Omission(Omitted.FILE, file.place(), what, Weight.MINOR, "correct it", digest=digest)
 
+    def _unknown_clients(self, system: str, uses: Sequence[LibraryUse]) -> Iterator[Omission]:
+        """Yield the clients that none of the uses covers, each by the best evidence that its application has."""
+        clients, libraries = readers()[system].signs.clients, libraries_of(system)
+        words = ("amqp", *readers()[system].signs.words)
+        covered = {(use.library.ecosystem, folder) for use in uses for folder in use.folders}
+        used = [library.packages for use in uses for library in use.library.with_bases]
+        for modules in self._applications[0]:
+            named = [*unknown_packages(modules, clients, libraries)]
+            if not named and all((module.ecosystem, module.folder) not in covered for module in modules):
+                files = (file for module in modules for file in self._sources(module))
+                named = [*unknown_imports(files, clients, words)] or [
+                    *locked_libraries(modules, clients, libraries, used)
+                ][:1]
+            yield from named
+        yield from unknown_imports(self._other_sources, clients, words)
+
+    @cached_property
+    def _other_sources(self) -> list[SourceFile]:
+        """The programs in languages without known libraries that have a word for any system."""
+        words = [word.encode() for word in _common_words()]
+        files: list[SourceFile] = []
+        for name in filter(is_in_other_language, self._listing.names if self._listing.source.is_dir() else ()):
+            with contextlib.suppress(OSError):
+                files += filter(None, [source_with(words, self._listing.source, name)])
+        return files
+
     def _unjudged_code(self, use: LibraryUse, files: Sequence[SourceFile]) -> Iterator[Omission]:
         """Yield one omission for each reason why the calls in some of these files are not judged."""
-        if not any(member.rules for member in use.library.with_bases):
-            return
+        has_rules = any(member.rules for member in use.library.with_bases)
         firsts: dict[tuple[str, str], SourceFile] = {}
         for file in files:
             if file.language not in PARSED_LANGUAGES:
                 firsts.setdefault((f"the lab has no rules for {file.language.capitalize()}", ""), file)
-            elif self._calls is None:
+            elif has_rules and self._calls is None:
                 firsts.setdefault(("the parser is not installed", INSTALL), file)
-            elif file in self._calls.beyond_limit:
+            elif self._calls is not None and file in self._calls.beyond_limit:
                 firsts.setdefault(("there is too much of it", "audit the folder of each application"), file)
         for (reason, step), file in firsts.items():
             what = f"the source code that uses {use.library.name} is not judged, since {reason}"
@@ -138,6 +165,11 @@ def _words_of(system: str, ecosystem: Ecosystem) -> list[str]:
     libraries = [library for library in libraries_of(system) if library.ecosystem is ecosystem]
     named = (text.lower() for library in libraries for text in (*library.cues, library.name))
     return _without_longer({*readers()[system].signs.words, *named}) if libraries else []
+
+
+def _common_words() -> list[str]:
+    """Return the words by which a program in any language may name a system."""
+    return ["amqp", *(word for reader in readers().values() for word in reader.signs.words)]
 
 
 def _without_longer(words: Collection[str]) -> list[str]:

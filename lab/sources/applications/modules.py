@@ -1,19 +1,25 @@
 """Sorts the build files and the source code of a folder into applications."""
 
+import contextlib
 import functools
 import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Final
 
 from lab.errors import PlanError
 from lab.settings.formats import gradle_files
-from lab.settings.formats.dependencies import Build, Ecosystem
+from lab.settings.formats.dependencies import Build, Dependency, Ecosystem
 from lab.settings.formats.entries import FormatError
+from lab.settings.formats.lock_files import LOCK_MAX, ecosystem_of_lock, locked_packages
 from lab.settings.formats.maven_files import Pom, maven_builds, pom_of
 from lab.settings.formats.package_files import is_package_file, package_build
-from lab.settings.formats.text_files import TextFile, text_file
+from lab.settings.formats.text_files import TextFile, decoded_file, text_file
 from lab.sources.applications.source_files import ecosystem_of_source, is_skipped_folder
+
+_WITH_WORKSPACES: Final = (Ecosystem.NPM, Ecosystem.PYPI)
+"""One of their lock files may serve the modules in all folders below it."""
 
 
 @dataclass(slots=True, eq=False)
@@ -24,6 +30,7 @@ class Module:
     folder: str
     builds: list[Build] = field(default_factory=list)
     sources: list[str] = field(default_factory=list)  # the names of its programs
+    locked: Sequence[Dependency] = ()  # the packages in the nearest lock files at or above its folder
 
 
 Application = Sequence[Module]
@@ -55,6 +62,14 @@ def applications_in(top: Path, names: Sequence[str]) -> tuple[list[Application],
         folder, _, base = name.rpartition("/")
         if ecosystem := ecosystem_of_source(base):
             module_of(ecosystem, folder).sources.append(name)
+    locks = _locks(top, names)
+    for ecosystem, folder in locks:
+        modules.setdefault((ecosystem, folder), Module(ecosystem, folder))
+    for module in modules.values():
+        above = module.folder
+        while above and (module.ecosystem, above) not in locks and module.ecosystem in _WITH_WORKSPACES:
+            above = posixpath.dirname(above)
+        module.locked = locks.get((module.ecosystem, above), ())
     by_file = {build.file.name: module for module in modules.values() for build in module.builds}
     needed = {by_file.get(name) for module in modules.values() for build in module.builds for name in build.needs}
     return [_with_needed(module, by_file) for module in modules.values() if module not in needed], unreadable
@@ -79,6 +94,18 @@ def _builds(top: Path, names: Sequence[str], unreadable: Unreadable) -> Iterator
             unreadable[file] = str(error)
     yield from maven_builds(poms)
     yield from gradle_files.gradle_builds(of_gradle)
+
+
+def _locks(top: Path, names: Sequence[str]) -> dict[tuple[Ecosystem, str], list[Dependency]]:
+    """Return the packages of the lock files, by ecosystem and folder."""
+    locks: dict[tuple[Ecosystem, str], list[Dependency]] = {}
+    for name in names:
+        folder, _, base = name.rpartition("/")
+        if (ecosystem := ecosystem_of_lock(base)) and (top / name).is_file():
+            with contextlib.suppress(OSError), (top / name).open("rb") as stream:  # the build file's versions remain
+                file = decoded_file(stream.read(LOCK_MAX), name, top / name)
+                locks.setdefault((ecosystem, folder), []).extend(locked_packages(file))
+    return locks
 
 
 def _loaded(path: Path, name: str) -> TextFile | None:

@@ -31,6 +31,8 @@ LANGUAGES: Final = {
     **dict.fromkeys(("ts", "mts", "cts"), (Ecosystem.NPM, TYPESCRIPT)),
 }
 """By the extension of a file."""
+OTHER_LANGUAGES: Final = {"cs": "C#", "rs": "Rust", "php": "PHP", "ex": "Elixir"}
+"""Likewise, those whose libraries the lab does not know."""
 
 _SKIPPED_FOLDER: Final = re.compile(
     r"(?i)(?:^|/)(?:\.[^/]*|_?vendor(?:ed)?|third[-_]?party|bower_components|venv|target|build|dist|out|coverage"
@@ -63,7 +65,8 @@ class SourceFile:
     @property
     def language(self) -> str:
         """Its language, as ast-grep calls it."""
-        return LANGUAGES[self.name.rpartition(".")[2]][1]
+        extension = self.name.rpartition(".")[2]
+        return OTHER_LANGUAGES.get(extension) or LANGUAGES[extension][1]
 
     @functools.cached_property
     def text(self) -> str:
@@ -86,6 +89,13 @@ def ecosystem_of_source(base: str) -> Ecosystem | None:
     """Return the ecosystem of a program by the name of its file; None for tests, generated code and other files."""
     known = LANGUAGES.get(base.rpartition(".")[2])
     return known[0] if known and not _SKIPPED_FILE.fullmatch(base) else None
+
+
+def is_in_other_language(name: str) -> bool:
+    """Return whether a path is that of deployed code in one of the `OTHER_LANGUAGES`."""
+    folder, _, base = name.rpartition("/")
+    is_known = base.rpartition(".")[2] in OTHER_LANGUAGES
+    return is_known and not _SKIPPED_FILE.fullmatch(base) and not is_skipped_folder(folder)
 
 
 def source_with(words: Iterable[bytes], top: Path, name: str) -> SourceFile | None:

@@ -9,9 +9,10 @@ from lab.settings.formats.dependencies import Dependency
 from lab.settings.formats.text_files import Place
 from lab.sources.applications.calls import CallFinder
 from lab.sources.applications.modules import Application
+from lab.sources.applications.own_clients import places_with_default
 from lab.sources.applications.source_files import SourceFile, first_place
 from lab.systems.reading.client_values import ClientValue, Evidence, LibraryUse
-from lab.systems.reading.libraries import Library, Option, Side, Version, version_by
+from lab.systems.reading.libraries import Library, Option, Side, SourceRule, Version, version_by
 from lab.systems.reading.signs import Declaration
 
 
@@ -37,8 +38,11 @@ class ApplicationCode:
         places = {library: place for library in own if (place := self._place_of(library))}
         bases = {library.base for library in places}
         for library, place in places.items():
-            if library not in bases and library.fits(self._has) and (use := self._use_of(library, place)):
+            if library not in bases and self._fits(library) and (use := self._use_of(library, place)):
                 yield replace(use, declared_topic=self._declared_topic(declarations))
+
+    def _fits(self, library: Library) -> bool:
+        return library.fits is None or library.fits(self._has)
 
     def _declared_topic(self, declarations: Sequence[Declaration]) -> ClientValue | None:
         for pattern, setting, value in declarations:
@@ -57,6 +61,14 @@ class ApplicationCode:
         dependencies = (one for build in self._builds for one in build.dependencies)
         fitting = [one for one in dependencies if re.fullmatch(library.packages, one.package)]
         return min(fitting, key=lambda one: not one.version, default=None)
+
+    def _locked(self, library: Library) -> Dependency | None:
+        """Return the oldest version in the lock files. These do not hold for a list of requirements."""
+        declared = self._declared(library)
+        if declared and declared.place.name.endswith(".txt"):
+            return None
+        fitting = (one for one in self._modules[0].locked if re.fullmatch(library.packages, one.package))
+        return min(fitting, key=lambda one: one.version, default=None)
 
     def _place_of(self, library: Library) -> Place | None:
         """Return the line that shows a library: in a build file, or else in the source code."""
@@ -77,7 +89,7 @@ class ApplicationCode:
             for one in managed
             if re.fullmatch(library.packages, one.package) or one.package == library.version_property
         ]
-        for dependency in (self._declared(library), *chosen):
+        for dependency in (self._locked(library), self._declared(library), *chosen):
             if dependency is not None and dependency.version:
                 return _Release(dependency.version, f"{library.name} {_text(dependency.version)}", dependency.place)
         boot = next((build.boot for build in self._builds if build.boot and build.boot.version), None)
@@ -89,16 +101,14 @@ class ApplicationCode:
     def _use_of(self, library: Library, place: Place) -> LibraryUse | None:
         """Return None if nothing shows that the application sends or receives with a library that it has."""
         files, release = self.files_with(library), self._release(library)
-        patterns = [(Side.PRODUCER, member.produces) for member in library.with_bases]
-        patterns += [(Side.CONSUMER, member.consumes) for member in library.with_bases]
-        shown = frozenset(side for side, pattern in patterns if first_place(pattern, files))
+        shown = frozenset(side for side in Side for pattern in library.patterns_of(side) if first_place(pattern, files))
         if not shown and (library.is_general or not self._declared(library)):
             return None
         base_version = self._release(library.base).version if library.base else ()
         options = library.options_at(release.version, base_version)
         values: dict[Side, dict[str, ClientValue]] = {side: {} for side in Side}
         for setting, (option, default) in options.items():
-            if value := self._value_of(option, default, release.title, place):
+            if value := self._value_of(library, option, default, release.title, place):
                 values[option.side][setting] = value
         for side, of_call in self._calls_in(files, library, release.title):
             usual_fix = options[of_call.setting][0].fix if of_call.setting in options else ""
@@ -108,14 +118,36 @@ class ApplicationCode:
         by_side = {side: tuple(its.values()) for side, its in values.items()}
         return LibraryUse(library, release.title, place, folders, shown, by_side)
 
-    def _value_of(self, option: Option, default: str | None, title: str, place: Place) -> ClientValue | None:
-        """Return the value of the first sign that the code has, or else the default."""
-        for pattern, text in option.signs.items():
-            if sign := first_place(pattern, self._files):
-                return ClientValue(option.setting, text or "", Evidence.SIGN, (sign,), title, option.fix)
+    def _value_of(
+        self, library: Library, option: Option, default: str | None, title: str, place: Place
+    ) -> ClientValue | None:
+        """Return the value of a sign, unless the code has none or also makes a client that keeps the default."""
+        sign = self._sign_of(option, title)
         if default is None:
-            return None
-        return ClientValue(option.setting, default, Evidence.DEFAULT, (place,), title, option.fix, option.meaning)
+            return sign
+        makers = places_with_default(library, option, self.files_with(library), self._files)
+        if sign and not makers:
+            return sign
+        value = ClientValue(option.setting, default, Evidence.DEFAULT, (place,), title, option.fix, option.meaning)
+        if not makers:
+            return value
+        of_base = library.with_bases[-1].options_at().get(option.setting)  # a framework's settings do not reach it
+        fix = of_base[0].fix if of_base and option.own_clients == of_base[0].own_clients else option.fix
+        return replace(value, places=makers, fix=fix, is_of_own_client=True)
+
+    def _sign_of(self, option: Option, title: str) -> ClientValue | None:
+        """Return the value of the first sign, or of a weaker one in a file that has none of those before it."""
+        found: dict[str, Place] = {}
+        files = self._files
+        for pattern, text in option.signs.items():
+            if sign := first_place(pattern, files):
+                found.setdefault(text or "", sign)
+                if not option.weakest:
+                    break
+                files = [file for file in files if not first_place(pattern, [file])]
+        for text in (text for text in (*option.weakest, *found) if text in found):
+            return ClientValue(option.setting, text, Evidence.SIGN, (found[text],), title, option.fix)
+        return None
 
     def _calls_in(
         self, files: Sequence[SourceFile], library: Library, title: str
@@ -123,7 +155,8 @@ class ApplicationCode:
         """Yield one value for each setting that rules find. Where they find several values, the first rule counts."""
         rules = [rule for member in library.with_bases for rule in member.rules]
         places = self._calls.places(rules, files) if self._calls else {}
-        matching = [rule for rule in rules if places.get(rule.name) and not first_place(rule.unless, self._files)]
+        places = {rule.name: self._unexcused(rule, places.get(rule.name, []), files) for rule in rules}
+        matching = [rule for rule in rules if places[rule.name]]
         for setting in dict.fromkeys(rule.setting for rule in matching):
             first, *_ = of_setting = [rule for rule in matching if rule.setting == setting]
             alike = [rule for rule in of_setting if rule.value == first.value]
@@ -131,6 +164,14 @@ class ApplicationCode:
             evidence = Evidence.DEFAULT if first.shows_default else Evidence.CALL
             meaning = " or ".join(dict.fromkeys(rule.meaning for rule in alike if rule.meaning))
             yield first.side, ClientValue(setting, first.value, evidence, lines, title, first.fix, meaning)
+
+    def _unexcused(self, rule: SourceRule, places: list[Place], files: Sequence[SourceFile]) -> list[Place]:
+        """Return the places of a rule that its pattern ``unless`` does not reach."""
+        if not places or not first_place(rule.unless, self._files):
+            return places
+        makers = (file for file in files if first_place(rule.own_client, [file]))
+        apart = {file.name for file in makers if not first_place(rule.unless, [file])}
+        return [place for place in places if place.name in apart]
 
 
 def _text(version: Version) -> str:

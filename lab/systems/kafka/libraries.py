@@ -5,7 +5,8 @@ from typing import Final
 from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.kafka import source_rules as rules
 from lab.systems.kafka.settings import JAVA
-from lab.systems.reading.libraries import ATTEMPTS, Library, Option, Side, Since
+from lab.systems.reading.libraries import ATTEMPTS, Library, Option, OwnClient, Side, Since
+from lab.systems.reading.mentions import NOTHING
 
 _ACKS, _IDEMPOTENCE, _RETRIES = "acks", "enable.idempotence", "retries"
 _START, _EARLY_STORE = "auto.offset.reset", "enable.auto.offset.store"
@@ -17,20 +18,41 @@ _EARLIEST: Final = rf"(?i)auto[._]offset[._]reset(?:_config)?{_IS}[\w.]*(?:earli
 _IDEMPOTENT: Final = rf"(?i)enable[._]idempotence(?:_config)?{_IS}true"
 
 
-def _acks(default: str | Since | None, fix: str, sign: str = _ALL) -> Option:
-    return Option(Side.PRODUCER, _ACKS, default, fix, signs={sign: "all"})
+_SHARED: Final = (
+    r"\.putAll\(|\.load\(|\bbuild\w*Properties\(|HashMap<[\w, ]*>\([^)]|Properties\([^)]|::put\b"
+    r"|(?:Properties|Object>)\s+\w+\s*=\s*(?!new\b)\w|[(,{]\s*\*\*\w|\.\.\.\w|\.update\("
+)
+"""Code that takes options from elsewhere, in Java, Python and JavaScript."""
+_JAVA_PRODUCER: Final = r'\bKEY_SERIALIZER_CLASS_CONFIG|"key\.serializer"'
+_JAVA_CONSUMER: Final = r'\bKEY_DESERIALIZER_CLASS_CONFIG|"key\.deserializer"'
+_SARAMA_CONFIG: Final = r"\bsarama\.NewConfig\(|\bsarama\.New\w+\(.*,\s*nil\)"
+_PYTHON_PRODUCER: Final = r"\bKafkaProducer\("
+_LITERAL_MAP: Final = r"""bootstrap\.servers["']\s*:"""
 
 
-def _idempotence(default: str | Since | None, fix: str, sign: str = _IDEMPOTENT) -> Option:
-    return Option(Side.PRODUCER, _IDEMPOTENCE, default, fix, signs={sign: "true"})
+def _own(made_by: str, key: str, unsafe: str) -> tuple[OwnClient, ...]:
+    """Return the client that a pattern makes, unless its file gives a key another value than an ``unsafe`` one."""
+    return (OwnClient(made_by, rf"(?i)(?:{key})\b(?!\W*+[\w.]*(?:{unsafe})\b)|{_SHARED}"),)
 
 
-def _retries(default: str | Since, sign_of_none: str) -> Option:
-    return Option(Side.PRODUCER, _RETRIES, default, signs={sign_of_none: "0"})
+def _acks(default: str | Since | None, fix: str, made_by: str = NOTHING, sign: str = _ALL) -> Option:
+    own = _own(made_by, r"\backs(?:_config)?|RequiredAcks", "[01]|WaitForLocal|NoResponse")
+    return Option(Side.PRODUCER, _ACKS, default, fix, signs={sign: "all"}, own_clients=own)
 
 
-def _start(default: str, fix: str, sign: str = _EARLIEST) -> Option:
-    return Option(Side.CONSUMER, _START, default, fix, signs={sign: "earliest"})
+def _idempotence(default: str | Since | None, fix: str, made_by: str = NOTHING, sign: str = _IDEMPOTENT) -> Option:
+    own = _own(made_by, r"idempoten(?:t|ce)(?:_config)?", "false")
+    return Option(Side.PRODUCER, _IDEMPOTENCE, default, fix, signs={sign: "true"}, own_clients=own)
+
+
+def _retries(default: str | Since, made_by: str, sign_of_none: str) -> Option:
+    own = _own(made_by, r"retries|Retry\.Max|MaxAttempts", r"[1-9]\d*")
+    return Option(Side.PRODUCER, _RETRIES, default, signs={sign_of_none: "0"}, own_clients=own)
+
+
+def _start(default: str, fix: str, made_by: str = NOTHING, sign: str = _EARLIEST) -> Option:
+    own = _own(made_by, r"offset[._]reset(?:_config)?|Offsets\.Initial|fromBeginning", "latest|OffsetNewest|false")
+    return Option(Side.CONSUMER, _START, default, fix, signs={sign: "earliest"}, own_clients=own)
 
 
 def _commits_late(fix: str = "") -> Option:
@@ -48,9 +70,9 @@ KAFKA_CLIENTS: Final = Library(
     produces=r"\bKafkaProducer\b|\bProducerConfig\b",
     consumes=r"\bKafkaConsumer\b|\bConsumerConfig\b",
     options=(
-        _acks(Since({(): "1", (3,): "all"}), "acks=all"),
-        _idempotence(_OLD_IDEMPOTENCE, "enable.idempotence=true"),
-        _start("latest", "auto.offset.reset=earliest"),
+        _acks(Since({(): "1", (3,): "all"}), "acks=all", _JAVA_PRODUCER),
+        _idempotence(_OLD_IDEMPOTENCE, "enable.idempotence=true", _JAVA_PRODUCER),
+        _start("latest", "auto.offset.reset=earliest", _JAVA_CONSUMER),
     ),
     rules=(rules.JAVA_ACKS_0, rules.JAVA_ACKS_1, rules.JAVA_SEND_IGNORED),
     source="kafka-clients, ProducerConfig.java and ConsumerConfig.java",
@@ -73,9 +95,9 @@ SPRING_KAFKA: Final = Library(
     produces=r"KafkaTemplate\b|\bKafkaOperations\b",
     consumes=r"@KafkaListener\b|KafkaMessageListenerContainer|ConcurrentMessageListenerContainer",
     options=(
-        _acks(None, "spring.kafka.producer.acks=all"),
-        _idempotence(None, "spring.kafka.producer.properties.enable.idempotence=true"),
-        _start("latest", "spring.kafka.consumer.auto-offset-reset=earliest"),
+        _acks(None, "spring.kafka.producer.acks=all", _JAVA_PRODUCER),
+        _idempotence(None, "spring.kafka.producer.properties.enable.idempotence=true", _JAVA_PRODUCER),
+        _start("latest", "spring.kafka.consumer.auto-offset-reset=earliest", _JAVA_CONSUMER),
         Option(
             Side.CONSUMER,
             ATTEMPTS,
@@ -119,14 +141,20 @@ SARAMA: Final = Library(
     produces=r"\.New(?:Sync|Async)Producer",
     consumes=r"\.NewConsumerGroup",
     options=(
-        _acks("1", "config.Producer.RequiredAcks = sarama.WaitForAll", r"\bWaitForAll\b|RequiredAcks\s*=\s*-1"),
+        _acks(
+            "1",
+            "config.Producer.RequiredAcks = sarama.WaitForAll",
+            _SARAMA_CONFIG,
+            r"\bWaitForAll\b|RequiredAcks\s*=\s*-1",
+        ),
         _idempotence(
             "false",
             "config.Producer.Idempotent = true, with WaitForAll and config.Net.MaxOpenRequests = 1",
+            _SARAMA_CONFIG,
             r"\.Idempotent\s*=\s*true",
         ),
-        _retries("3", r"Producer\.Retry\.Max\s*=\s*0\b"),
-        _start("latest", "config.Consumer.Offsets.Initial = sarama.OffsetOldest", r"\bOffsetOldest\b"),
+        _retries("3", _SARAMA_CONFIG, r"Producer\.Retry\.Max\s*=\s*0\b"),
+        _start("latest", "config.Consumer.Offsets.Initial = sarama.OffsetOldest", _SARAMA_CONFIG, r"\bOffsetOldest\b"),
         _commits_late(),
     ),
     rules=(rules.SARAMA_NO_RESPONSE, rules.SARAMA_WAIT_FOR_LOCAL),
@@ -148,9 +176,11 @@ KAFKA_GO: Final = Library(
             "0",
             "RequiredAcks: kafka.RequireAll",
             signs={r"\bRequireAll\b|RequiredAcks\s*[:=]\s*-1|\bkafka\.NewWriter\(": "all", r"\bRequireOne\b": "1"},
+            weakest=("1",),
+            own_clients=(OwnClient(r"\bkafka\.Writer\{|\bnew\(kafka\.Writer\)", "RequiredAcks"),),
         ),
         Option(Side.PRODUCER, _IDEMPOTENCE, "false", "kafka-go has no idempotence, so let consumers drop duplicates"),
-        _retries("9", r"MaxAttempts\s*[:=]\s*1\b"),
+        _retries("9", r"\bkafka\.Writer(?:Config)?\{", r"MaxAttempts\s*[:=]\s*1\b"),
         Option(
             Side.CONSUMER,
             _START,
@@ -164,6 +194,7 @@ KAFKA_GO: Final = Library(
             "true",
             "FetchMessage, and CommitMessages after the handling",
             signs={r"\.FetchMessage\b": "false"},
+            own_clients=(OwnClient(r"\.ReadMessage\("),),
             meaning="ReadMessage commits before it returns",
         ),
     ),
@@ -191,6 +222,7 @@ FRANZ_GO: Final = Library(
             "all",
             "kgo.RequiredAcks(kgo.AllISRAcks())",
             signs={r"kgo\.AllISRAcks\(": "all", r"kgo\.NoAck\(": "0", r"kgo\.LeaderAck\(": "1"},
+            weakest=("0", "1"),
         ),
         Option(
             Side.PRODUCER,
@@ -216,9 +248,11 @@ KAFKAJS: Final = Library(
     consumes=r"\.consumer\(",
     options=(
         Option(Side.PRODUCER, _ACKS, "all", "acks: -1 in each send"),
-        _idempotence("false", "kafka.producer({ idempotent: true })", r"\bidempotent\s*:\s*true"),
-        _retries("5", r"\bretries\s*:\s*0\b"),
-        _start("latest", "fromBeginning: true in subscribe", r"\bfromBeginning\s*:\s*true"),
+        _idempotence(
+            "false", "kafka.producer({ idempotent: true })", r"\.producer\(\s*[){]", r"\bidempotent\s*:\s*true"
+        ),
+        _retries("5", r"\bnew Kafka\(\s*\{", r"\bretries\s*:\s*0\b"),
+        _start("latest", "fromBeginning: true in subscribe", r"\.subscribe\(\s*\{", r"\bfromBeginning\s*:\s*true"),
         _commits_late(),
     ),
     rules=(rules.KAFKAJS_ACKS_0, rules.KAFKAJS_ACKS_1),
@@ -234,10 +268,17 @@ KAFKA_PYTHON: Final = Library(
     produces=r"\bKafkaProducer\(",
     consumes=r"\bKafkaConsumer\(",
     options=(
-        _acks(Since({(): "1", (3,): "all"}), 'KafkaProducer(acks="all")', f"{_ALL}|enable_idempotence{_IS}true"),
-        _idempotence(Since({(): "false", (3,): None}), "KafkaProducer(enable_idempotence=True), from 2.2 on"),
-        _retries(Since({(): "0", (2, 2): _UNLIMITED}), r"\bretries\s*=\s*0\b"),
-        _start("latest", 'KafkaConsumer(auto_offset_reset="earliest")'),
+        _acks(
+            Since({(): "1", (3,): "all"}),
+            'KafkaProducer(acks="all")',
+            _PYTHON_PRODUCER,
+            f"{_ALL}|enable_idempotence{_IS}true",
+        ),
+        _idempotence(
+            Since({(): "false", (3,): None}), "KafkaProducer(enable_idempotence=True), from 2.2 on", _PYTHON_PRODUCER
+        ),
+        _retries(Since({(): "0", (2, 2): _UNLIMITED}), _PYTHON_PRODUCER, r"\bretries\s*=\s*0\b"),
+        _start("latest", 'KafkaConsumer(auto_offset_reset="earliest")', r"\bKafkaConsumer\("),
         _commits_late(),
     ),
     rules=(rules.PYTHON_ACKS_0, rules.PYTHON_ACKS_1),
@@ -247,15 +288,16 @@ KAFKA_PYTHON: Final = Library(
 
 _OF_LIBRDKAFKA: Final = (
     Option(Side.PRODUCER, _ACKS, "all", "acks=all", signs={rf"\backs{_IS}0\b": "0", rf"\backs{_IS}1\b": "1"}),
-    _idempotence("false", "enable.idempotence=true"),
-    _retries(_UNLIMITED, rf"\bretries{_IS}0\b"),
-    _start("latest", "auto.offset.reset=earliest"),
+    _idempotence("false", "enable.idempotence=true", _LITERAL_MAP),
+    _retries(_UNLIMITED, _LITERAL_MAP, rf"\bretries{_IS}0\b"),
+    _start("latest", "auto.offset.reset=earliest", _LITERAL_MAP),
     Option(
         Side.CONSUMER,
         _EARLY_STORE,
         "true",
         "enable.auto.offset.store=false, and store each offset after the handling",
         signs={rf"(?i)enable\.auto\.(?:offset\.store|commit){_IS}false": "false"},
+        own_clients=_own(_LITERAL_MAP, r"enable\.auto\.(?:offset\.store|commit)", "true"),
     ),
 )
 

@@ -69,6 +69,7 @@ SIGNS: Final = Signs(
     identity=r"^[ \t]*(?:controller\.quorum\.(?:voters|bootstrap\.servers)|zookeeper\.connect)\s*[=:]\s*(\S+)",
     options=r"--override\s+\w+\.|kafka_(?:cfg_)?(?:min_insync|default_replication|log_flush|unclean|offsets_topic)",
     mentions=_MENTIONS,
+    clients=r"kafka|sarama|^(?:racecar|waterdrop|faust(?:-streaming)?|quixstreams)$",
     hints=(
         "acks",
         "bootstrap",

@@ -81,6 +81,7 @@ def _ignored_send(name: str, query: Query, receiver: str, fix: str, unless: str)
         receiver=receiver,
         fix=fix,
         unless=unless,
+        own_client=r"\bnew KafkaProducer\b",
         meaning=_IGNORED,
     )
 

@@ -3,12 +3,13 @@
 from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
-from lab.systems.reading.libraries import Library, Option, Side, SourceRule
+from lab.systems.reading.libraries import Library, Option, OwnClient, Side, SourceRule
 from lab.systems.reading.source_queries import GO, Query, call, node, part
 
 AWAITS_ACK: Final = "client.awaits_ack"
 """Whether producers publish through JetStream. Only the audit knows this setting."""
 _CORE: Final = "Conn.Publish of Core NATS"
+_CONNECTS: Final = r"\bnats\.Connect\("
 _THROUGH_JETSTREAM: Final = r"(?i:\b(?:js\w*|\w*jetstream\w*)(?:\(\))?)\.Publish|\.Publish\w*\((?:ctx|context\.)"
 
 
@@ -30,6 +31,7 @@ CORE_PUBLISH: Final = SourceRule(
     },
     cue=r"\.Publish",
     unless=_THROUGH_JETSTREAM,
+    own_client=_CONNECTS,
     meaning=_CORE,
 )
 NO_ACKNOWLEDGEMENT: Final = SourceRule(
@@ -65,6 +67,7 @@ NATS_GO: Final = Library(
             "false",
             "JetStream's Publish, and check its error",
             signs={_THROUGH_JETSTREAM: None},
+            own_clients=(OwnClient(_CONNECTS, "(?i)jetstream"),),
             meaning=_CORE,
         ),
     ),

@@ -43,6 +43,7 @@ SIGNS: Final = Signs(
     keys=r"jetstream\s*[:=]?\s*\{|store_dir\b|nats-route://|max_file_store|\n  jetstream:\n",
     identity=r"\bcluster\s*[:=]?\s*\{[^{}]{0,500}?\bname\s*[:= ]\s*\"?([\w.-]+)",
     mentions=_MENTIONS,
+    clients=r"(?<![a-z])j?nats(?![a-z])|jetstream",
     hints=("sync_interval", "store_dir"),
     archive=r"nats(?:-server-v|:)(2\.\d+(?:\.\d+)?)",
     copies=r"topic\.num_replicas",

@@ -6,15 +6,19 @@ from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.rabbitmq import source_rules as rules
 from lab.systems.rabbitmq.source_rules import AUTO_ACK, CONFIRMS
 from lab.systems.reading import celery_brokers as celery
-from lab.systems.reading.libraries import ATTEMPTS, Library, Option, Side
+from lab.systems.reading.libraries import ATTEMPTS, Library, Option, OwnClient, Side
+from lab.systems.reading.mentions import NOTHING
 
 
-def _no_confirms(fix: str, sign: str) -> Option:
-    return Option(Side.PRODUCER, CONFIRMS, "false", fix, signs={sign: None})
+def _no_confirms(fix: str, made_by: str, sign: str, shared: str = NOTHING) -> Option:
+    return Option(Side.PRODUCER, CONFIRMS, "false", fix, signs={sign: None}, own_clients=(OwnClient(made_by, shared),))
 
 
-def _transient(fix: str, sign: str) -> Option:
-    return Option(Side.PRODUCER, "client.delivery_mode", "1", fix, signs={sign: None})
+def _transient(fix: str, made_by: str, sign: str) -> Option:
+    """``made_by`` finds a message whose properties stand in the same file."""
+    unread = r"(?i)(?:delivery_?mode|persistent)\b(?!\W*+[\w.]*(?:1|false|transient|not_persistent)\b)|\.\.\.\w|\*\*\w"
+    own = (OwnClient(made_by, unread),)
+    return Option(Side.PRODUCER, "client.delivery_mode", "1", fix, signs={sign: None}, own_clients=own)
 
 
 def _acknowledges_late(fix: str) -> Option:
@@ -22,6 +26,7 @@ def _acknowledges_late(fix: str) -> Option:
 
 
 _PERSISTENT_IN_PYTHON: Final = r"(?i)delivery_mode\W{1,6}(?:2|[\w.]*(?<!not_)persistent)"
+_PIKA_MESSAGE: Final = r"\bBasicProperties\(|\.basic_publish\((?![\s\S]{0,400}prop)"
 
 AMQP_CLIENT: Final = Library(
     name="amqp-client",
@@ -31,8 +36,14 @@ AMQP_CLIENT: Final = Library(
     produces=r"\.basicPublish\(",
     consumes=r"\.basic(?:Consume|Get)\(",
     options=(
-        _no_confirms("channel.confirmSelect(), and waitForConfirmsOrDie", r"\.(?:confirm|tx)Select\("),
-        _transient("MessageProperties.PERSISTENT_BASIC", r"\bPERSISTENT|[dD]eliveryMode\(2"),
+        _no_confirms(
+            "channel.confirmSelect(), and waitForConfirmsOrDie", r"\.createChannel\(", r"\.(?:confirm|tx)Select\("
+        ),
+        _transient(
+            "MessageProperties.PERSISTENT_BASIC",
+            r"\.basicPublish\([^;]{0,300},\s*null\s*,",
+            r"\bPERSISTENT|[dD]eliveryMode\(2",
+        ),
         _acknowledges_late("autoAck false, and basicAck after the handling"),
     ),
     rules=(rules.JAVA_AUTO_ACK,),
@@ -78,8 +89,8 @@ AMQP091_GO: Final = Library(
     produces=r"\w\.Publishing\b",
     consumes=r"\.Consume(?:WithContext)?\(",
     options=(
-        _no_confirms("channel.Confirm(false), and wait for each confirmation", rules.CONFIRMS_IN_GO),
-        _transient("DeliveryMode: amqp.Persistent", r"DeliveryMode\s*[:=]\s*(?:2|\w+\.Persistent)"),
+        _no_confirms("channel.Confirm(false), and wait for each confirmation", r"\.Channel\(\)", rules.CONFIRMS_IN_GO),
+        _transient("DeliveryMode: amqp.Persistent", r"\.Publishing\{", r"DeliveryMode\s*[:=]\s*(?:2|\w+\.Persistent)"),
         _acknowledges_late("autoAck false, and delivery.Ack after the handling"),
     ),
     rules=(rules.GO_AUTO_ACK, rules.GO_NO_CONFIRMS),
@@ -94,8 +105,8 @@ PIKA: Final = Library(
     produces=r"\.basic_publish\(",
     consumes=r"\.(?:basic_consume|basic_get|consume)\(",
     options=(
-        _no_confirms("channel.confirm_delivery()", rules.CONFIRMS_IN_PIKA),
-        _transient("pika.BasicProperties(delivery_mode=2)", _PERSISTENT_IN_PYTHON),
+        _no_confirms("channel.confirm_delivery()", r"\.channel\(", rules.CONFIRMS_IN_PIKA),
+        _transient("pika.BasicProperties(delivery_mode=2)", _PIKA_MESSAGE, _PERSISTENT_IN_PYTHON),
         _acknowledges_late("auto_ack=False, and basic_ack after the handling"),
     ),
     rules=(rules.PYTHON_AUTO_ACK, rules.PIKA_NO_CONFIRMS),
@@ -113,7 +124,7 @@ AIO_PIKA: Final = Library(
         Option(
             Side.PRODUCER, CONFIRMS, "true", "publisher_confirms=True", signs={r"publisher_confirms=False": "false"}
         ),
-        _transient("Message(…, delivery_mode=DeliveryMode.PERSISTENT)", _PERSISTENT_IN_PYTHON),
+        _transient("Message(…, delivery_mode=DeliveryMode.PERSISTENT)", r"\bMessage\(", _PERSISTENT_IN_PYTHON),
         _acknowledges_late("no_ack=False, and acknowledge after the handling"),
     ),
     rules=(rules.PYTHON_AUTO_ACK,),
@@ -128,13 +139,19 @@ CELERY: Final = Library(
     produces=celery.CELERY_PRODUCES,
     consumes=celery.CELERY_CONSUMES,
     options=(
-        _no_confirms('broker_transport_options={"confirm_publish": True}', r"confirm_publish\W{1,6}True"),
+        _no_confirms(
+            'broker_transport_options={"confirm_publish": True}',
+            celery.OWN_APP,
+            r"confirm_publish\W{1,6}True",
+            celery.SHARED_SETTINGS,
+        ),
         Option(
             Side.CONSUMER,
             AUTO_ACK,
             "true",
             celery.TO_ACK_LATE,
             signs={celery.ACKS_LATE: None},
+            own_clients=celery.EARLY_TASKS,
             meaning=celery.ACKS_EARLY,
         ),
     ),
@@ -150,8 +167,12 @@ AMQPLIB: Final = Library(
     produces=r"\.(?:publish|sendToQueue)\(",
     consumes=r"\.consume\(",
     options=(
-        _no_confirms("createConfirmChannel(), and waitForConfirms", rules.CONFIRMS_IN_AMQPLIB),
-        _transient("{ persistent: true } in each publish", r"\b(?:persistent|deliveryMode)\s*:\s*(?:true|2)"),
+        _no_confirms("createConfirmChannel(), and waitForConfirms", r"\.createChannel\(", rules.CONFIRMS_IN_AMQPLIB),
+        _transient(
+            "{ persistent: true } in each publish",
+            r"\.createChannel\(|\.createConfirmChannel\(",
+            r"\b(?:persistent|deliveryMode)\s*:\s*(?:true|2)",
+        ),
         _acknowledges_late("noAck: false, and channel.ack after the handling"),
     ),
     rules=(rules.AMQPLIB_AUTO_ACK,),

@@ -65,6 +65,7 @@ SIGNS: Final = Signs(
     identity=r"^[ \t]*cluster_formation\.(?:classic_config\.nodes\.\w+|dns\.hostname)\s*=\s*(\S+)",
     options=r"server_(?:additional_erl|start)_args.*-(?:rabbit|kernel|ra) |rabbitmqctl.* (?:set_policy|join_cluster)",
     mentions=_MENTIONS,
+    clients=r"rabbit|amqp|aiormq|^(?:bunny|sneakers|kicks|hutch|march_hare|rascal|lapin|easynetq)$",
     hints=("/api/queues/", "/api/policies/"),
     client_keys=_CLIENT_KEYS,
     judged_commands=scripted_definitions,

@@ -3,12 +3,23 @@
 from collections.abc import Callable
 from typing import Final
 
+from lab.systems.reading.libraries import OwnClient
+
 CELERY_CUES: Final = ("from celery", "import celery")
 CELERY_PRODUCES: Final = r"\bCelery\(|\.(?:delay|apply_async|send_task)\("
 CELERY_CONSUMES: Final = r"\bCelery\(|@(?:\w+\.task|shared_task)\b"
 ACKS_LATE: Final = r"(?i)acks_late\W{1,6}True"
 TO_ACK_LATE: Final = "task_acks_late=True"
 ACKS_EARLY: Final = "task_acks_late=False"
+OWN_APP: Final = r"\bCelery\("
+SHARED_SETTINGS: Final = r"config_from_|config_source|\.update\(\s*(?:\*\*|[\w.]+\))|transport_options"
+EARLY_TASKS: Final = (
+    OwnClient(
+        r"@\w+\.task\b|@shared_task\b", r"\bbase\s*=", r"(?i)task_acks_late|celery_acks_late|task_cls|\.Task\s*="
+    ),
+    OwnClient(r"\bCelery\([\s\S]*?@\w+\.task\b", rf"{SHARED_SETTINGS}|\bbase\s*=|task_cls"),
+)
+"""The option of one task does not reach the others, nor that of one app the tasks of another."""
 
 
 def celery_transport(has: Callable[[str], bool]) -> str:

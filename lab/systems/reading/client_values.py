@@ -1,7 +1,7 @@
 """What the audit knows about a user's client beyond the settings of its files: its library and its source code."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from lab.settings.formats.entries import Entry
@@ -29,6 +29,8 @@ class ClientValue:
     library: str = ""  # with its version
     fix: str = ""  # as of an `Option`
     meaning: str = ""  # likewise
+    is_of_own_client: bool = field(default=False, compare=False)
+    """Whether its places make clients that no file of settings and no sign reaches."""
 
 
 def stated_value(setting: str, text: str, entry: Entry, fix: str = "", meaning: str = "") -> ClientValue:

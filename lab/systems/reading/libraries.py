@@ -43,6 +43,14 @@ class Since(NamedTuple):
         return self.values[max(reached)] if reached else None
 
 
+class OwnClient(NamedTuple):
+    """Source code that makes a client with options of its own, which a sign in another file does not reach."""
+
+    pattern: str
+    unless_in_file: str = NOTHING  # gives the option a value that the lab cannot read, or takes options from elsewhere
+    unless: str = NOTHING  # gives it to all clients of the application
+
+
 @dataclass(frozen=True, slots=True)
 class Option:
     """What a library does about one of the lab's settings."""
@@ -54,7 +62,9 @@ class Option:
     _: KW_ONLY
     signs: Mapping[str, str | None] = field(default_factory=dict)
     """By a pattern of source code, the value that an application with such code is assumed to have in place of the
-    default. The first that is found counts. A sign is no proof, so results list its value as assumed."""
+    default. The first that a file has counts for it. A sign is no proof, so results list its value as assumed."""
+    weakest: tuple[str, ...] = ()  # values of signs that count before those of other files, the weakest first
+    own_clients: tuple[OwnClient, ...] = ()  # each keeps the default unless its own file has a sign
     meaning: str = ""  # stands for the default in sentences, if the lab's setting only resembles it
 
     def default_at(self, version: Version) -> str | None:
@@ -77,6 +87,7 @@ class SourceRule:
     fix: str = ""  # if that of the setting's `Option` does not fit
     unless: str = NOTHING  # a pattern of source code, with which the whole application may be safe after all
     unless_in_file: str = NOTHING  # one that excuses only the code of its own file
+    own_client: str = NOTHING  # a file with this pattern is excused only by an `unless` of its own
     meaning: str = ""  # as of an `Option`
     shows_default: bool = False  # the code only leaves the library's default in force
 
@@ -102,13 +113,17 @@ class Library:
     load_client: str = ""  # the client of the lab whose other defaults it shares, if not the usual one
     follows_server: bool = False  # without a build file, it is taken to have the version of the servers
     is_general: bool = False  # most of its users send no messages, so only source code shows a producer or a consumer
-    fits: Callable[[Callable[[str], bool]], bool] = lambda has: True
+    fits: Callable[[Callable[[str], bool]], bool] | None = None
     """For a library of several systems: given a search in an application, returns whether that one uses this system."""
 
     @property
     def with_bases(self) -> list["Library"]:
         """The library, and those below it."""
         return [self, *(self.base.with_bases if self.base else ())]
+
+    def patterns_of(self, side: Side) -> list[str]:
+        """Return the patterns of source code that shows a side, for the library and those below it."""
+        return [member.produces if side is Side.PRODUCER else member.consumes for member in self.with_bases]
 
     def base_version(self, version: Version) -> Version:
         """Return the version of the `base` that a version of the framework brings."""

@@ -45,6 +45,7 @@ class Signs:
     scripted_topics: Callable[[TextFile], Iterable[TextFile]] = lambda script: ()  # those that its commands create
     judged_commands: Callable[[Sequence[TextFile], Sequence[TextFile]], Iterable[TextFile]] = lambda files, topics: ()
     """Returns what the reader itself makes of the commands in these files, beside these files of topics."""
+    clients: str = NOTHING  # found in the name of each package that sends or receives, whether the lab knows it or not
     declarations: tuple[Declaration, ...] = ()  # the first that is found counts
     archive: str = NOTHING  # the name of a release's archive, folder or image; its group is the version
     managed: Mapping[str, str] = field(default_factory=dict)  # by service, its resources in Terraform or CloudFormation

@@ -3,7 +3,7 @@
 from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
-from lab.systems.reading.libraries import ATTEMPTS, CHECKS_RESULT, RESENDS, Library, Option, Side, SourceRule
+from lab.systems.reading.libraries import ATTEMPTS, CHECKS_RESULT, RESENDS, Library, Option, OwnClient, Side, SourceRule
 from lab.systems.reading.source_queries import DISCARDED, GO, JAVA, argument, call, java_call, node
 
 START: Final = "client.consumeFromWhere"
@@ -15,6 +15,8 @@ BROADCASTS: Final = "a broadcasting consumer"
 TO_CLUSTER: Final = "MessageModel.CLUSTERING, or handle each failure in the listener"
 _DISCARDS: Final = "the SendStatus is discarded"
 _NO_CALLBACK: Final = {"not": {"any": [{"regex": "(?i)callback"}, {"has": {"field": "arguments", "regex": "->"}}]}}
+_NEW_CONSUMER: Final = OwnClient(r"\bnew DefaultMQPushConsumer\(", "setConsumeFromWhere")
+_LISTENER: Final = OwnClient(r"@RocketMQMessageListener\b", r"prepareStart|\bextends\b", "RocketMQListenerContainer")
 
 STATUS_IGNORED: Final = SourceRule(
     "rocketmq-status-ignored",
@@ -94,9 +96,17 @@ ROCKETMQ_CLIENT: Final = Library(
             RESENDS,
             "2",
             signs={r"setRetryTimesWhenSendFailed\(0\)": "0"},
+            own_clients=(OwnClient(r"\bnew DefaultMQProducer\(", r"setRetryTimesWhenSendFailed\(\D"),),
             meaning="retryTimesWhenSendFailed=2",
         ),
-        Option(Side.CONSUMER, START, LAST, f"consumer.setConsumeFromWhere({FIRST})", signs={FIRST: FIRST}),
+        Option(
+            Side.CONSUMER,
+            START,
+            LAST,
+            f"consumer.setConsumeFromWhere({FIRST})",
+            signs={FIRST: FIRST},
+            own_clients=(_NEW_CONSUMER,),
+        ),
     ),
     rules=(STATUS_IGNORED, SENDS_ONE_WAY, STARTS_AT_END, BROADCASTING, SHORT_TIMEOUT),
     source="RocketMQ, DefaultMQProducer.java and DefaultMQPushConsumer.java",
@@ -124,6 +134,7 @@ ROCKETMQ_SPRING: Final = Library(
             LAST,
             f"setConsumeFromWhere({FIRST}) in prepareStart of a RocketMQPushConsumerLifecycleListener",
             signs={FIRST: FIRST},
+            own_clients=(_NEW_CONSUMER, _LISTENER),
         ),
     ),
     source="rocketmq-spring, RocketMQTemplate.java and RocketMQProperties.java",
@@ -149,13 +160,21 @@ CLIENT_GO: Final = Library(
     consumes=r"\.New(?:Push|Pull)Consumer\(",
     options=(
         Option(Side.PRODUCER, CHECKS_RESULT, None, "SendSync, and check that the Status is primitive.SendOK"),
-        Option(Side.PRODUCER, RESENDS, "3", signs={r"\.WithRetry\(0\)": "0"}, meaning="RetryTimes=3"),
+        Option(
+            Side.PRODUCER,
+            RESENDS,
+            "3",
+            signs={r"\.WithRetry\(0\)": "0"},
+            own_clients=(OwnClient(r"\.NewProducer\(", r"WithRetry\(\D|\w\.\.\."),),
+            meaning="RetryTimes=3",
+        ),
         Option(
             Side.CONSUMER,
             START,
             LAST,
             "consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset)",
             signs={r"\bConsumeFromFirstOffset\b": FIRST},
+            own_clients=(OwnClient(r"\.NewPushConsumer\(", r"WithConsumeFromWhere|\w\.\.\."),),
         ),
     ),
     rules=(SENDS_ONE_WAY, STARTS_AT_END),

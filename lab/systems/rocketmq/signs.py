@@ -82,6 +82,7 @@ SIGNS: Final = Signs(
     member=_member,
     options=r"mqadmin\s+updatebrokerconfig",
     mentions=_MENTIONS,
+    clients=r"rocketmq|ons-client",
     hints=("mqadmin", "brokername", "brokerrole", "flushdisktype", "insync", "mqbroker", "updatetopic", "deletetopic"),
     client_keys="sendtype",
     archive=r"rocketmq(?:-all-|-|:)([45]\.\d+\.\d+)",

@@ -4,10 +4,11 @@ from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.reading import celery_brokers as celery
-from lab.systems.reading.libraries import RESENDS, Library, Option, Side, SourceRule
+from lab.systems.reading.libraries import RESENDS, Library, Option, OwnClient, Side, SourceRule
 from lab.systems.reading.source_queries import call, in_scripts
 from lab.systems.valkey.settings import BRPOP, RECEIVE
 
+_NEW_CLIENT: Final = r"\bnew (?:IO)?(?:Redis|Valkey)\("
 _NO_WAIT: Final = Option(Side.PRODUCER, "wait", "0")
 _RESENDS_OF_IOREDIS: Final = Option(
     Side.PRODUCER,
@@ -15,6 +16,7 @@ _RESENDS_OF_IOREDIS: Final = Option(
     "20",
     "autoResendUnfulfilledCommands: false",
     signs={r"autoResendUnfulfilledCommands\s*:\s*false": "0"},
+    own_clients=(OwnClient(_NEW_CLIENT + r"\s*[){'\"]", r"autoResend|\.\.\.\w"),),
     meaning="autoResendUnfulfilledCommands: true",
 )
 
@@ -36,7 +38,14 @@ IOREDIS: Final = Library(
     produces=r"\.xadd\(",
     consumes=r"\.(?:xreadgroup|b[lr]pop|blmove|brpoplpush)\(",
     options=(
-        Option(Side.PRODUCER, "wait", "0", "redis.wait(1, TIMEOUT) after each send", signs={r"\.wait\(": None}),
+        Option(
+            Side.PRODUCER,
+            "wait",
+            "0",
+            "redis.wait(1, TIMEOUT) after each send",
+            signs={r"\.wait\(": None},
+            own_clients=(OwnClient(_NEW_CLIENT),),
+        ),
         _RESENDS_OF_IOREDIS,
     ),
     rules=(POPS,),
@@ -70,6 +79,7 @@ CELERY: Final = Library(
             BRPOP,
             celery.TO_ACK_LATE,
             signs={celery.ACKS_LATE: None},
+            own_clients=celery.EARLY_TASKS,
             meaning=celery.ACKS_EARLY,
         ),
     ),

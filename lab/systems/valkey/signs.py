@@ -40,6 +40,7 @@ SIGNS: Final = Signs(
     identity=r"^[ \t]*(?:sentinel\s+monitor\s+\S+|replicaof|slaveof)\s+(\S+\s+\d+)",
     options=r"--(?:appendonly|appendfsync|replicaof|slaveof|min-(?:replicas|slaves)|maxmemory)|-cli.* config set ",
     mentions=_MENTIONS,
+    clients=r"^(?:rq|django-rq|arq|huey|resque|bull|bee-queue|@nestjs/bull)$|/asynq$|redis-?streams?",
     hints=("appendonly", "appendfsync"),
     archive=r"(redis[-:]\d\.\d+\.\d+)(?=\.tar\.gz|/|-alpine|\s)|valkey[-:](\d+\.\d+\.\d+)(?!\.tgz)",
     managed={
