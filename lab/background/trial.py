@@ -33,6 +33,7 @@ from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Live, Plain, Show
+from lab.systems.registry import product_of
 
 HANDLE_MIN_S: Final = 90.0
 """Consumers get at least so long to go on. Common libraries take over a dead one's messages after up to a minute."""
@@ -46,6 +47,14 @@ def with_topic(plan: Plan, topic: str) -> Plan:
     """Return the plan with the program's topic as its own: each topic may have its own leader, and faults must hit that
     of the program's topic."""
     return replace(plan, load=replace(plan.load, topic=topic))
+
+
+def with_probe_topic(plan: Plan) -> Plan:
+    """Return the plan for programs that create their topic. The lab's own must not take their messages."""
+    routing = product_of(plan).routing_settings
+    of_topic = {key: value for key, value in plan.topic.items() if key not in routing}
+    of_options = {key: value for key, value in plan.broker.items() if key.removeprefix("topic.") not in routing}
+    return replace(with_topic(plan, PROBE_TOPIC), topic=of_topic, broker=of_options)
 
 
 def checked_trial(tables: Mapping[str, Any], source: Source, application: Application) -> tuple[CheckedPlan, Plan]:
@@ -90,7 +99,7 @@ def try_program(
             except TopicRefusedError as refusal:
                 show.line(f"the program creates {application.topic} itself, and the lab had done so ({refusal})")
                 show.line("starting again as with --no-create-topic")
-    with Cluster(with_topic(checked.plan, PROBE_TOPIC), [], out) as cluster:
+    with Cluster(with_probe_topic(checked.plan), [], out) as cluster:
         return _trial(cluster, written or checked.plan, application, show)
 
 

@@ -14,6 +14,7 @@ from lab.events import Target
 from lab.events.faults import Step, duration
 from lab.events.program_steps import default_steps
 from lab.plan_checks.options import RunOptions, apply_options
+from lab.plan_checks.remedied import with_changes
 from lab.plans.duration import Duration
 from lab.plans.mistakes import Source
 from lab.plans.plan import MIN_TIME_LIMIT
@@ -48,7 +49,8 @@ def _tables_of_files(path: Path, options: RunOptions, topic: str) -> tuple[dict[
     )
     time_limit = options.time_limit or RELEASE_TIME_LIMIT
     of_faults = RunOptions(nemesis=options.nemesis, time_limit=time_limit, seed=options.seed)
-    return apply_options(configuration.tables, of_faults), source_of(configuration)
+    tables = with_changes(configuration.tables, configuration.inventory.for_programs)
+    return apply_options(tables, of_faults), source_of(configuration)
 
 
 def _with_default_faults(

@@ -177,6 +177,8 @@ class PlanChecking(Protocol):
     can_be_simulated: bool = False
     topic_punctuation: str = "%|_-"
     """What the name of a topic may have beside letters and digits."""
+    routing_settings: tuple[str, ...] = ()
+    """The keys of [topic] that say which messages a topic gets, so that two topics cannot share them."""
 
     def with_needs(self, plan: Plan) -> Plan:
         """Return the plan with the nodes, topics and settings that its load needs. This executes nothing."""

@@ -19,6 +19,7 @@ from lab.cluster.privileges.sudo_user import lab_command
 from lab.errors import PlanError, SetupError
 from lab.events import Event, NotApplicableError
 from lab.events.program_steps import FOR_PROGRAMS, program_steps
+from lab.plan_checks.remedied import with_changes
 from lab.plans.planfile import write_short_plan
 from lab.show import Silent
 
@@ -32,7 +33,7 @@ class ProgramRuns:
 
     def __init__(self, candidate: CandidateRuns, application: Application, folder: Path, gate: Gate) -> None:
         self._variant, self._folder, self._gate = candidate.users, folder, gate
-        self._application = application
+        self._application, self._settings = application, candidate.configuration.inventory.for_programs
         self._target = replace(candidate.users.target, no_consumers="" if application.handled else NO_CONSUMER)
         self.name = candidate.name
         self.events = [event for event in candidate.events if event.name in FOR_PROGRAMS and self._applies(event)]
@@ -100,7 +101,8 @@ class ProgramRuns:
     def _trial(self, event: Event, seed: int) -> tuple[Trial, str]:
         """Return the result of one run, and the command that repeats it. Raises PlanError and SetupError."""
         tables, source = self._variant.tables_for_programs(event.name, program_steps(event, self._target))
-        checked, written = checked_trial(with_proxy(tables | {"seed": seed}), source, self._application)
+        tables = with_proxy(with_changes(tables, self._settings) | {"seed": seed})
+        checked, written = checked_trial(tables, source, self._application)
         file = self._folder / f"{event.name}.toml"
         try:
             self._folder.mkdir(parents=True, exist_ok=True)

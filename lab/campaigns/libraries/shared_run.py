@@ -19,7 +19,7 @@ from lab.background.loss_explanation import FaultTimes
 from lab.background.message_keys import MessagesByKey
 from lab.background.program import Program, Supervision
 from lab.background.standstill import end_of, longest_silence_s
-from lab.background.trial import PROBE_TOPIC, Application, checked_trial, with_topic
+from lab.background.trial import Application, checked_trial, with_probe_topic
 from lab.background.trial_faults import LATE_ANSWER_NS, FaultedPrograms
 from lab.campaigns.libraries.catalogue import Case
 from lab.campaigns.libraries.results import Circumstances, Result, counts_of, unmeasured
@@ -61,7 +61,7 @@ def measured_together(
     first, source = cases[0], read_source(cases[0].library.plan_file)
     checked, plan = checked_trial(source.tables, source, Application((), "", first.topic))
     if first.library.creates_topic:
-        cluster = Cluster(with_topic(checked.plan, PROBE_TOPIC), [], out)
+        cluster = Cluster(with_probe_topic(checked.plan), [], out)
     else:
         cluster = Cluster(checked, [first.topic], out)
     with cluster:

@@ -19,7 +19,7 @@ from lab.systems.nats.replica_states import outages_of
 from lab.systems.nats.settings import CONSUMER_COUNT, CONSUMER_FIELDS, DECLARED, FILTER_GAP
 from lab.systems.nats.signs import SIGNS
 from lab.systems.nats.start_checks import line_problem
-from lab.systems.nats.subjects import Coverage, Missed, coverage_of
+from lab.systems.nats.subjects import Coverage, Missed, coverage_of, subjects_for_programs
 from lab.systems.nats.units import size_in_bytes
 from lab.systems.reading.file_reading import (
     ADDRESSES,
@@ -399,6 +399,9 @@ def _read_streams(reading: Reading, streams: Sequence[Part], consumers: Sequence
     tried = next((topic for topic in topics if topic.name == chosen), None)
     if not consumers:
         reading.guess(Guess.CLIENT, "the lab's own")
+    subjects = subjects_for_programs(tried.name, by_name[tried.name]) if tried else []
+    if subjects and not reading.is_overruled("topic.subjects"):
+        reading.inventory.for_programs["topic.subjects"] = json.dumps(subjects)
     reading.apply_topic(topics, tried, apply, "stream", descriptions)
 
 

@@ -10,6 +10,7 @@ class Nats(ShippedProduct):
     """A dot would make several tokens of a stream's name."""
 
     topic_punctuation = "%|_-:"
+    routing_settings = ("subjects",)
     refusal_lines = RefusalLines(at_start=("Remote server has a duplicate name", r"rid:\d+ - authentication error"))
 
 

@@ -46,6 +46,15 @@ def coverage_of(stream: Part, consumers: Sequence[Part], candidates: Sequence[Pa
     return Coverage(Missed.PART if all(matching) else Missed.SUBJECT, frozenset(filters))
 
 
+def subjects_for_programs(name: str, streams: Sequence[Part]) -> list[str]:
+    """Return the subjects of a stream's files, and its name, to which the lab publishes, unless they match that.
+    Nothing if they have no further subject that the lab can read."""
+    subjects = next(filter(None, (_listed(stream, "subjects") for stream in streams)), [])
+    subjects = [subject for subject in subjects if is_literal(subject)]
+    matches_name = any(_overlap(subject.split("."), [name]) for subject in subjects)
+    return [] if subjects in ([], [name]) else subjects + [name] * (not matches_name)
+
+
 def _is_known(subject: str) -> bool:
     """The subjects of NATS' own features begin with a dollar, as $KV.jobs does."""
     return is_literal(subject.removeprefix("$KV.").removeprefix("$JS.").removeprefix("$O."))

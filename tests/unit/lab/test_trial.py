@@ -2,6 +2,7 @@
 is simulated."""
 
 import io
+import json
 from collections import Counter
 from contextlib import nullcontext
 from pathlib import Path
@@ -21,8 +22,11 @@ from lab.background.trial_risks import fault_risks
 from lab.commands.cli import main
 from lab.generator.faults import FaultPlan
 from lab.plan_checks.checked_plan import check_plan
+from lab.plan_checks.remedied import with_changes
+from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.planfile import build_plan
 from lab.show import Plain
+from lab.sources.reading import configuration_of
 from nodes import proxy
 from tests.servers import server_or_skip
 
@@ -469,6 +473,20 @@ def test_a_folder_gives_the_cluster(monkeypatch):
     result = CliRunner().invoke(main, ["try", str(folder), *options, "--", "true"])
     found = [(checked.plan.broker["appendfsync"], written.fault[0].until) for checked, *_, written in calls]
     assert found == [("everysec", "failover")], result.output
+
+
+@pytest.mark.parametrize(
+    ("subjects", "given"), [(["orders.>"], ["orders.>", "ORDERS"]), (["*"], ["*"]), (["ORDERS"], None), ([], None)]
+)
+def test_a_stream_keeps_the_subjects_of_its_file_for_programs_and_the_labs_probe_does_not(tmp_path, subjects, given):
+    (tmp_path / "nats.conf").write_text("jetstream { store_dir: /data }")
+    (tmp_path / "orders.json").write_text(json.dumps({"name": "ORDERS", "subjects": subjects, "num_replicas": 1}))
+    configuration = configuration_of(tmp_path, topic="ORDERS")
+    assert "subjects" not in configuration.tables["topic"]
+    plan, _ = plan_from_tables(with_changes(configuration.tables, configuration.inventory.for_programs))
+    assert json.loads(plan.broker.get("topic.subjects", "null")) == given
+    probe = trial.with_probe_topic(msgspec.structs.replace(plan, topic={**plan.topic, "subjects": '["a"]'}))
+    assert ("topic.subjects" in probe.broker, [*probe.topic]) == (False, ["num_replicas"])
 
 
 @pytest.mark.parametrize("fault", ["kill:consumer", "partition:isolate-consumer"])
