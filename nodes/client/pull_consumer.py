@@ -90,6 +90,7 @@ class PullConsumer:
             if ended.code in (LocalCode.CONNECT_FAILED, LocalCode.TIMEOUT):
                 self.client.note_unreachable(target.address)
             raise PullFailed(f"pull of {queue}", target.address, ended.code, ended.reason, Outcome.INFO) from None
+        self.client.queries.handle_not_master(answer, queue.broker_name, queue.topic)
         result, suggested_broker_id = read_pull_answer(queue, subscription, answer, target.address, target.broker_id)
         self._suggested_broker_ids[queue] = suggested_broker_id
         if result.epoch is not None:

@@ -126,6 +126,7 @@ class QueueReader:
                 client.loop.time() + config.pull_timeout_s,
                 config.pull_suspend_s + client.config.route_query_after_s,
             )
+            client.queries.handle_not_master(answer, queue.broker_name, queue.topic)
             result, suggested_broker_id = read_pull_answer(
                 queue, subscription, answer, broker.address, broker.broker_id
             )

@@ -194,6 +194,9 @@ class PullProcessor:
         core = self._core
         core.check_group_membership()
         begin, end = core.store.queue_bounds(pull.topic, pull.queue_id)
+        if core.serving.failed is not None and core.member is not None and pull.offset >= end:
+            # It gets no further message, so "none is new" would keep consumers from the new leader.
+            raise RequestError(ResponseCode.SERVICE_NOT_AVAILABLE, f"the store has failed: {core.serving.failed}")
         master = core.serving.role.is_master
         if pull.seen_epoch is not None:
             if pull.seen_epoch > core.epoch and not master:

@@ -124,6 +124,15 @@ def test_a_member_whose_disk_refused_an_order_reports_only_what_its_log_holds():
 
 
 @pytest.mark.slow
+def test_consumers_leave_a_leader_that_has_handed_over_and_whose_disk_has_then_failed():
+    faults = [{"kind": "disk:leader,how=full-no-fuse", "at": "1s", "for": "20s"}]
+    load = {"rate": 20, "clients": 4, "consumers": 1, "route_poll": "30s"}
+    tables = {"simulated": True, "seed": 1, "cluster": {"mode": "dledger"}, "time_limit": "23s", "load": load}
+    verdict = judge_simulated(build_plan(tables | {"fault": faults}, "test"))
+    assert verdict.record("progress-with-quorum").valid.word == "valid", verdict.why
+
+
+@pytest.mark.slow
 def test_a_slave_is_read_only_when_it_has_synced_and_indexed_what_it_has_written(monkeypatch):
     """Found with seed 619 of search-master-slave: the newest records seemed to be missing in the slave's queues."""
     monkeypatch.setattr("nodes.replication.master_slave.replica_client.WRITTEN_DELAY_S", 0.4)
