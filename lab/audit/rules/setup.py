@@ -115,7 +115,7 @@ RENAMED_COMMAND = _rule(
 )
 READ_ONLY_FILE = _rule(
     MistakeKind.READ_ONLY_FILE,
-    "a Sentinel that starts with a read-only file",
+    "a Sentinel that starts with a read-only file, or Kafka with a read-only store",
     Severity.OUTAGE,
     "copy the file to a writable folder at the start, and start with the copy",
     "quorum",

@@ -8,6 +8,7 @@ from typing import Final
 from checkers.text.formatting import many
 from lab.settings.formats.text_files import TextFile, unwrapped_file
 from lab.settings.resolved import Resolved
+from lab.systems.kafka.configuration.addresses import unreachable_brokers, unreachable_voters
 from lab.systems.kafka.configuration.ensemble import read_mode
 from lab.systems.kafka.configuration.ids import controllers_without_vote, repeated_node_ids
 from lab.systems.kafka.configuration.kinds import known_by, properties_of
@@ -114,6 +115,8 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
     _note_nodes(reading, servers)
     reading.inventory.unbuilt.mistakes += repeated_node_ids(reading, servers)
     reading.inventory.unbuilt.mistakes += controllers_without_vote(reading, servers)
+    reading.inventory.unbuilt.mistakes += unreachable_brokers(reading, servers)
+    reading.inventory.unbuilt.mistakes += unreachable_voters(reading, servers)
     _check_offsets_topic(reading)
     if len(racks := {server.value("broker.rack") for server in servers if "broker" in roles_of(server)} - {""}) > 1:
         reading.conditions.append(

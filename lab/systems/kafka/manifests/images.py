@@ -11,6 +11,7 @@ from lab.settings.formats.placed_texts import Placed, defaults, native_file
 from lab.settings.formats.text_files import TextFile
 from lab.systems.kafka.configuration.nodes import CONNECT, QUORUM_KEYS
 from lab.systems.kafka.configuration.servers import DEFAULT_STORE
+from lab.systems.kafka.manifests.isolation import complete_cluster
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED
 from lab.systems.reading.container_servers import Images, Server, property_of, version_in
 
@@ -31,6 +32,7 @@ BITNAMI_ALIASES: Final = re.compile(
     r"(BROKER|NODE)_ID|PROCESS_ROLES|CONTROLLER_QUORUM_VOTERS|DEFAULT_REPLICATION_FACTOR|LOG_DIRS"
     r"|LOG_FLUSH_INTERVAL_(MESSAGES|MS)|LOG_RETENTION_(BYTES|HOURS)|NUM_PARTITIONS|OFFSETS_TOPIC_REPLICATION_FACTOR"
     r"|TRANSACTION_STATE_LOG_(MIN_ISR|REPLICATION_FACTOR)|ZOOKEEPER_CONNECT"
+    r"|(ADVERTISED_)?LISTENERS|INTER_BROKER_LISTENER_NAME"
 )
 """The variables that Bitnami's image also takes without CFG_."""
 CLUSTER_IDS: Final = ("CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID")
@@ -213,5 +215,6 @@ IMAGES: Final[Images] = Images(
     program=r"kafka-server-start(\.sh)?",
     variables=r"KAFKA_(CFG_)?PROCESS_ROLES",
     read=_read,
+    complete=complete_cluster,
     probes={Ready.PORT: r"^tcp [12]?9092$"},
 )

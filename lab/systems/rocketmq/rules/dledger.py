@@ -1,10 +1,13 @@
 """Rules about DLedger groups: groups that are none to RocketMQ, and members that disagree. Pure."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
 from lab.findings.finding import Severity, Where, joined_places
+from lab.findings.forecast import Failure, Service
 from lab.findings.rule import Match, Rule
+from lab.plans.topology import majority
 from lab.systems.rocketmq.deployment.brokers import ELECTS, dledger_members
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
 from nodes.config.rocketmq_keys import OTHER_SPELLINGS
@@ -74,7 +77,7 @@ def dledger_groups_differ(cluster: Cluster) -> Iterator[Match]:
     for name, members in _known_members(cluster):
         if len(names := _values(members, "dLegerGroup")) > 1:
             problem = f"the members of {name} name {len(names)} groups: {', '.join(names)}"
-            yield Match(problem, _places(members, "dLegerGroup"))
+            yield _with_service(Match(problem, _places(members, "dLegerGroup")), cluster.groups[name])
 
 
 @Rule[Cluster](
@@ -102,10 +105,12 @@ def no_member(cluster: Cluster) -> Iterator[Match]:
         for broker in members:
             own_id, peers = broker.settings.get(_OWN_ID, ""), dledger_members(broker.settings)
             if not peers:
-                yield Match(f"a member of {name} does not start: it has no dLegerPeers", broker.place(_PEERS))
+                problem = f"a member of {name} does not start: it has no dLegerPeers"
+                yield _with_service(Match(problem, broker.place(_PEERS)), cluster.groups[name])
             elif own_id not in peers:
                 problem = f"a member of {name} does not start: its dLegerSelfId {own_id!r} is none of dLegerPeers"
-                yield Match(problem, broker.place(_OWN_ID), change=f"one of {', '.join(peers)}")
+                match = Match(problem, broker.place(_OWN_ID), change=f"one of {', '.join(peers)}")
+                yield _with_service(match, cluster.groups[name])
 
 
 @Rule[Cluster](
@@ -119,7 +124,8 @@ def same_member(cluster: Cluster) -> Iterator[Match]:
     for name, members in _members_with_ids(cluster):
         for own_id in filter(None, _values(members, _OWN_ID)):
             if len(same := [broker for broker in members if broker.settings.get(_OWN_ID) == own_id]) > 1:
-                yield Match(f"{len(same)} brokers of {name} are its member {own_id}", _places(same, _OWN_ID))
+                match = Match(f"{len(same)} brokers of {name} are its member {own_id}", _places(same, _OWN_ID))
+                yield _with_service(match, cluster.groups[name])
 
 
 @Rule[Cluster](id="even-members", finds="a DLedger group with an even number of members", severity=Severity.OUTAGE)
@@ -149,6 +155,31 @@ def members_missing(cluster: Cluster) -> Iterator[Match]:
         if (count := members[0].members) > 1 and len(members) != count:
             seen = f"{len(members)} {'was' if len(members) == 1 else 'were'} seen"
             yield Match(f"{name} has {count} members, and {seen}", members[0].place(_PEERS))
+
+
+def _with_service(match: Match, members: Sequence[Broker]) -> Match:
+    """Return a match with the service that the group keeps, with and without the failure of a working member."""
+    size = max(broker.members for broker in members)
+    spare = _working_members(members) + max(size - len(members), 0) - majority(size)
+    return replace(
+        match,
+        harmed_by=(frozenset({Failure.BROKER_DOWN}),),
+        service=Service.DEGRADED if spare > 0 else Service.STOPS,
+        service_without_fault=Service.DEGRADED if spare >= 0 else Service.STOPS,
+    )
+
+
+def _working_members(members: Sequence[Broker]) -> int:
+    """Return the most brokers that have one dLegerGroup and different ids of their dLegerPeers. One whose file does not
+    state these counts as working."""
+    ids_by_group: dict[str, set[str]] = {}
+    unknown = 0
+    for broker in members:
+        if not broker.settings_known or {_OWN_ID, _PEERS} & {*broker.placeholders}:
+            unknown += 1
+        elif (own_id := broker.settings.get(_OWN_ID, "")) in dledger_members(broker.settings):
+            ids_by_group.setdefault(broker.settings.get("dLegerGroup", ""), set()).add(own_id)
+    return unknown + max(map(len, ids_by_group.values()), default=0)
 
 
 def _known_members(cluster: Cluster) -> Iterator[tuple[str, list[Broker]]]:
