@@ -1,4 +1,4 @@
-"""Finds the servers of a user's files that cannot join the cluster: for their name, or for the password of routes."""
+"""Finds the servers of a user's files that cannot join the cluster: for their name, or for their routes."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -8,6 +8,7 @@ from checkers.text.formatting import many
 from lab.findings.setup_mistakes import MistakeKind, SetupMistake, damage_of_missing
 from lab.plans.node_values import ID
 from lab.settings.formats.entries import Part
+from lab.systems.nats.routes import route_mistakes
 from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.identities import (
     exact_files,
@@ -27,6 +28,7 @@ ROUTE_LOGIN: Final = "route-login"
 LOGIN_ENTRY: Final = "cluster.authorization"
 """Its value is USER:PASSWORD, if the block has both."""
 OPTIONS: Final = r"nats-server\b.*\s--?(n|name|server_name|routes)\b"
+ROUTE_OPTIONS: Final = r"\s--?(routes|cluster|cluster_listen)\b"
 NAME_OPTIONS: Final = r"nats-server\b(?:.|\\\n)*\s--?(n|name|server_name|cluster_name)\b"
 _OPTION_OF: Final = {"server_name": "--name", "cluster.name": "--cluster_name"}
 _NAMED_BY_OPTIONS: Final = (
@@ -66,6 +68,8 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part]) -> Iterator[Se
         yield SetupMistake(MistakeKind.SAME_IDENTITY, damage, problem, same.places, node_values={ID: id_numbers(names)})
     if len(exact) == len(servers) and (len(nodes) == count or len(servers) == 1):
         yield from _unreachable_servers([*nodes, *[nodes[-1]] * (count - len(nodes))])
+    if len(nodes) == count and len(exact_files(reading, servers, ROUTE_OPTIONS)) == len(servers):
+        yield from route_mistakes(nodes)
 
 
 def _unreachable_servers(nodes: Sequence[Part]) -> Iterator[SetupMistake]:

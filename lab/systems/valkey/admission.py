@@ -25,6 +25,7 @@ from lab.systems.reading.identities import (
     repeated_ids,
 )
 from lab.systems.valkey.accounts import ACL_FILE, DEFAULT_USER, READ_ACL_FILE, USER_RULES, Account, Login
+from lab.systems.valkey.addresses import address_mistakes
 from lab.systems.valkey.loopback import LOOPBACK, loopback_mistakes
 from lab.systems.valkey.modes import WITHOUT_SENTINELS
 from lab.systems.valkey.needed_commands import denied_commands, renamed_commands
@@ -76,6 +77,7 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Seq
     yield from _repeated_ids(nodes, ids_of(of_each_node(sentinels)[:watchers], exact, "myid"))
     yield from _other_master_names(nodes)
     yield from loopback_mistakes(reading, nodes, servers, sentinels)
+    yield from address_mistakes(reading, nodes, servers, sentinels)
     yield from _closed_servers(nodes)
     yield from _wrong_passwords(nodes)
     yield from _closed_sentinels(nodes)

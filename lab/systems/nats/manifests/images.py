@@ -4,9 +4,12 @@ import json
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
+from urllib.parse import unquote
 
 from lab.settings.deployment import Ready
+from lab.settings.formats.docker_run import SCRIPTS
 from lab.settings.formats.placed_texts import Placed, text_of
 from lab.systems.nats.compose.configuration import configuration, jetstream_block
 from lab.systems.nats.configuration import DEFAULT_STORE
@@ -24,6 +27,11 @@ def _read(server: Server) -> None:
     start = server.start
     extra = start.variables.get("NATS_EXTRA_ARGS", Placed("", server.place))
     options = [*IMAGES.arguments(start), *map(extra.with_text, extra.text.split())]
+    if start.workload.resource is None and start.workload.scope.lower().endswith(SCRIPTS):
+        server.count = None  # a script may run on several hosts
+        if not _describe_cluster_node(options):
+            server.roles = ()
+            return
     path, files = _path(server, options), dict[str, list[Placed]]()
 
     def text_at(included: str) -> str:
@@ -50,6 +58,20 @@ def _read(server: Server) -> None:
     server.stores = [store.text if store else [*stores, DEFAULT_STORE][0]]
     _link(server, options, table.get("cluster"))
     server.take_version((2,))
+
+
+def _describe_cluster_node(options: Sequence[Placed]) -> bool:
+    """Return whether the options alone describe a node of a JetStream cluster. Other `docker run` commands mostly start
+    a server for development, or depend on what the script computes."""
+    is_node = option_of(options, "js", "jetstream") and option_of(options, "cluster", "cluster_listen")
+    return bool(is_node) and not option_of(options, "c", "config") and "$" not in text_of(options)
+
+
+def _complete(cluster: Sequence[Server]) -> None:
+    """Note that the containers share no loopback, if each has a network of its own."""
+    if all(node.start.container.own_network and node.start.workload.resource is None for node in cluster):
+        for node in cluster:
+            node.files = [replace(file, has_own_loopback=True) for file in node.files]
 
 
 def _path(server: Server, options: Sequence[Placed]) -> str:
@@ -84,7 +106,11 @@ def _of_cluster_options(options: Sequence[Placed]) -> Iterator[Placed]:
     """Yield the lines for the options that overrule single keys of the block cluster. A second block would replace the
     file's, so the keys have dots, as the reader's own names do."""
     if listener := option_of(options, "cluster", "cluster_listen"):
-        yield listener.with_text("cluster.port: 6222")
+        login, _, address = listener.text.rpartition("//")[2].rpartition("@")
+        yield listener.with_text(f"cluster.listen: {json.dumps(address or '6222')}")
+        if login:
+            user, _, password = (json.dumps(unquote(part)) for part in login.partition(":"))
+            yield listener.with_text(f"cluster.authorization: {{user: {user}, password: {password}}}")
     if name := option_of(options, "cluster_name"):
         yield name.with_text(f"cluster.name: {json.dumps(name.text)}")
     if routes := option_of(options, "routes"):
@@ -113,6 +139,8 @@ IMAGES: Final[Images] = Images(
     names=r"(.*[-_])?nats(-server|-jetstream)?",
     program=r"nats-server",
     read=_read,
+    complete=_complete,
+    runs_in_scripts=True,
     probes={
         Ready.PORT: r"^tcp [468]222$|^http /?(varz)?$|js-(server|enabled)-only=(true|1)",
         Ready.CAUGHT_UP: r"^http /healthz$",

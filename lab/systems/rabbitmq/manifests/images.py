@@ -3,6 +3,7 @@
 import posixpath
 import re
 from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import replace
 from enum import Enum, auto
 from typing import Final
 
@@ -16,6 +17,7 @@ from lab.systems.reading.container_servers import Images, Server, by_link, prope
 
 MAJORS: Final = (3, 4, 5)
 FOLDERS: Final = ("/etc/rabbitmq", "/bitnami/rabbitmq/conf", "/opt/bitnami/rabbitmq/etc/rabbitmq")
+COOKIE_FILE: Final = "/var/lib/rabbitmq/.erlang.cookie"
 DEFINITION_KEYS: Final = ("load_definitions", "management.load_definitions", "definitions.local.path")
 ERLANG_OPTION: Final = re.compile(r"-(rabbit|kernel|ra)\s+(\w+)\s+(\S+)")
 SAME_KEYS: Final = ("net_ticktime", "cluster_partition_handling", "consumer_timeout", "heartbeat")
@@ -198,6 +200,15 @@ def _note_identity(server: Server) -> None:
     server.node_name = given if "@" in given.text else given.with_text(f"{given.text}@{server.start.value('HOSTNAME')}")
     server.store_name = "" if server.start.value("RABBITMQ_MNESIA_DIR") else server.node_name.text
     server.common_secret = variables.get("RABBITMQ_ERLANG_COOKIE") or variables.get("RABBITMQ_ERL_COOKIE")
+    has_cookie_option = any("setcookie" in value.text for value in variables.values())
+    if server.common_secret is None and not has_cookie_option and not _is_bitnami(server):
+        server.common_secret = _mounted_cookie(server)
+
+
+def _mounted_cookie(server: Server) -> Placed | None:
+    """Return the content of the cookie's file, at the place of the container, so that no output quotes its line."""
+    cookie = text_of(server.start.file(COOKIE_FILE) or ()).strip()
+    return Placed(cookie, replace(server.place, key=posixpath.basename(COOKIE_FILE))) if cookie else None
 
 
 def _forced_boot(server: Server) -> Iterator[SetupMistake]:

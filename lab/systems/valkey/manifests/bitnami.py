@@ -78,10 +78,13 @@ def sentinel_lines(server: Server) -> list[Placed]:
         return server.required_file(path)
     name = variable(server, "PRIMARY_SET").text or variable(server, "MASTER_SET", "mymaster").text
     down = variable(server, "SENTINEL_DOWN_AFTER_MILLISECONDS", "60000")
+    tls = variable(server, "SENTINEL_TLS_ENABLED")
     return [
         variable(server, "SENTINEL_QUORUM", "2").behind(f"sentinel monitor {name} {_master(server)} 6379 "),
         down.behind(f"sentinel down-after-milliseconds {name} "),
         variable(server, "SENTINEL_FAILOVER_TIMEOUT", "180000").behind(f"sentinel failover-timeout {name} "),
+        variable(server, "SENTINEL_RESOLVE_HOSTNAMES", "yes").behind("sentinel resolve-hostnames "),
+        *([tls.behind("tls-replication ")] if tls.text else []),
         *_login_line(server, "requirepass", "SENTINEL_PASSWORD"),
         *_login_line(server, f"sentinel auth-pass {name}", *MASTERS_PASSWORD),
         *_login_line(server, f"sentinel auth-user {name}", *MASTERS_USER),

@@ -9,7 +9,7 @@ from tests.unit.lab.audit.test_setup_mistakes import NATS_POD, audit_of_text, bi
 MOUNTED = "/opt/bitnami/redis/mounted-etc"
 USERS = "user default on >%s ~* &* +@all"
 WHOLE = "replicaof s0 6379\nrequirepass hunter22\nmasterauth %s"
-SENTINEL = "sentinel monitor mymaster s0 6379 2\nsentinel auth-pass mymaster %s"
+SENTINEL = "sentinel monitor mymaster s0 6379 2\nsentinel resolve-hostnames yes\nsentinel auth-pass mymaster %s"
 OF_ACL = "REDIS_ACLFILE: /etc/users.acl, "
 
 

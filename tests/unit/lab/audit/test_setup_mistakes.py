@@ -81,7 +81,8 @@ def rabbits(*settings):
 def watched(command, options):
     servers = [f"image: 'redis:7.4', command: redis-server {line}" for line in ("", *["--replicaof s0 6379"] * 2)]
     sentinel = f"image: 'redis:7.4', command: '{command}', volumes: ['./sentinel.conf:/s/sentinel.conf{options}']"
-    return f"--- sentinel.conf\nsentinel monitor jobs s0 6379 2\n{services(*servers, *[sentinel] * 3)}"
+    monitor = "sentinel monitor jobs s0 6379 2\nsentinel resolve-hostnames yes"
+    return f"--- sentinel.conf\n{monitor}\n{services(*servers, *[sentinel] * 3)}"
 
 
 def disabling(commands):
