@@ -72,6 +72,19 @@ class Server:
         return VENDORS.fullmatch(self.start.container.image) is not None
 
     @property
+    def workload_text(self) -> str:
+        """The text of the files that describe its container."""
+        names = {self.place.name, self.start.workload.scope, *self.start.workload.sources}
+        return "\n".join(file.text for file in self.user_files if file.name in names)
+
+    @property
+    def is_alone_on_loopback(self) -> bool:
+        """Whether it is a container of Docker that uses neither the host's network nor that of another container."""
+        if self.start.workload.resource is not None or not self.start.container.own_network:
+            return False
+        return re.search(r"(network_mode|--net|--network)\W+(service|container):", self.workload_text) is None
+
+    @property
     def storage(self) -> Fact[Storage] | None:
         """What holds the least durable of its stores. None if an unknown path may be in a durable volume."""
         container, kinds = self.start.container, []

@@ -69,7 +69,7 @@ def _describe_cluster_node(options: Sequence[Placed]) -> bool:
 
 def _complete(cluster: Sequence[Server]) -> None:
     """Note that the containers share no loopback, if each has a network of its own."""
-    if all(node.start.container.own_network and node.start.workload.resource is None for node in cluster):
+    if all(node.is_alone_on_loopback for node in cluster):
         for node in cluster:
             node.files = [replace(file, has_own_loopback=True) for file in node.files]
 

@@ -13,6 +13,7 @@ from lab.settings.formats.placed_texts import Placed, common_length, defaults, t
 from lab.settings.formats.shell_commands import split_words
 from lab.systems.interface.versions import version_numbers
 from lab.systems.reading.container_servers import Images, Server
+from lab.systems.valkey.addresses import HOST_NAME
 from lab.systems.valkey.manifests import bitnami
 from lab.systems.valkey.manifests.bitnami import variable
 from lab.systems.valkey.settings import KEEPS_SNAPSHOTS_SINCE, USUAL_SNAPSHOTS
@@ -100,7 +101,8 @@ def _complete(cluster: Sequence[Server]) -> None:
     """The replicas of a workload copy each other only if a setting, a Sentinel or a script makes them."""
     server, *others = cluster
     bitnami.note_ignored_roles(cluster)
-    if all(node.start.container.own_network and node.start.workload.resource is None for node in cluster):
+    _note_unknown_master(cluster)
+    if all(node.is_alone_on_loopback for node in cluster):
         for node in cluster:
             node.files = [replace(file, has_own_loopback=True) for file in node.files]
     is_plain = server.has_vendors_image and server.is_exact and not server.start.workload.init_containers
@@ -108,6 +110,28 @@ def _complete(cluster: Sequence[Server]) -> None:
     is_sharded = any(SHARDED.search(file.text) for file in server.files)
     if is_plain and not (others or has_role or is_sharded) and len(server.start.commands) <= 1:
         server.run_alone("none has replicaof, and no Sentinel watches them")
+
+
+def _note_unknown_master(cluster: Sequence[Server]) -> None:
+    """Note the Sentinels of a compose file that all monitor a bare name which nothing else in that file mentions. With
+    an external network or a name server of its own, the name may be that of something else."""
+    sentinels = [node for node in cluster if SENTINEL in node.roles]
+    hosts = {node.link.lower() for node in sentinels}
+    if len(hosts) != 1 or not all(node.is_exact and node.is_alone_on_loopback for node in sentinels):
+        return
+    host, text = hosts.pop(), sentinels[0].workload_text.lower()
+    if not HOST_NAME.fullmatch(host) or "." in host or re.search(r"\b(external|dns\w*|include|extends)\W*:", text):
+        return
+    names = {name.lower() for node in cluster for name in node.start.workload.names}
+    is_container_name = any(re.search(rf"[-_]{re.escape(name)}([-_]\d+)?$", host) for name in names)
+    definitions = re.sub(r"(monitor\s+\S+\s|(master|primary)_host\W)\W*[\w.-]+", "", text)
+    if host in names or is_container_name or re.search(rf"(?<![\w-]){re.escape(host)}(?![\w-])", definitions):
+        return
+    problem = "the Sentinels monitor a host name that no service of the compose file has"
+    places, change = tuple(node.place for node in sentinels), "monitor the name of the master's service"
+    sentinels[0].mistakes.append(
+        SetupMistake(MistakeKind.NOT_ADMITTED, Damage.NO_FAILOVER, problem, places, change, SENTINEL)
+    )
 
 
 def of_arguments(arguments: Sequence[Placed]) -> Iterator[Placed]:

@@ -56,6 +56,10 @@ CASES = {
         containers(routes=LOCAL_ROUTES),
         containers("127.0.0.1:PORT", LOCAL_ROUTES, "network_mode: host, "),
     ),
+    "nats routes in one network": (
+        containers("127.0.0.1:PORT", LOCAL_ROUTES),
+        containers("127.0.0.1:PORT", LOCAL_ROUTES, "network_mode: 'container:pause', "),
+    ),
     "nats listener": (containers("127.0.0.1:6222"), containers()),
     "nats native listener": (
         listening(*["127.0.0.1:6222"] * 3),
@@ -88,6 +92,10 @@ CASES = {
     "valkey host name by version": (
         watched(COPYING, "").replace(RESOLVING, ""),
         watched(COPYING, "").replace(RESOLVING, "").replace("redis:7.4", "redis:6.0"),
+    ),
+    "valkey unknown service": (
+        watched(COPYING, "").replace("jobs s0", "jobs main"),
+        watched(COPYING, "").replace("jobs s0", "jobs main") + "  main: {image: haproxy}\n",
     ),
     "rabbitmq cookie files": (cookies("hunter22b"), cookies("hunter22a")),
 }

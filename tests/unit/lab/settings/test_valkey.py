@@ -21,7 +21,7 @@ from tests.unit.lab.settings.each_setting import plans_with
 from tests.unit.lab.settings.without_servers import configured_node, plan_of, promised
 
 CLUSTER = {"system": "valkey", "version": "9.1.0", "replicas": 3}
-MONITOR = "sentinel monitor main db 6379 2\n"
+MONITOR = "sentinel monitor main 192.0.2.1 6379 2\n"
 RESERVED = ("protected-mode", "requirepass")
 VALUES = {  # a value, another one, and what the first promises
     "appendonly": ("no", "yes", {"to_sync": {"appendonly": "yes", "appendfsync": "always"}}),
@@ -67,7 +67,7 @@ def no_server(tmp_path, monkeypatch):
 def files_with(key, value):
     server, sentinel = "appendonly yes\n", MONITOR
     if key == "quorum":
-        sentinel = f"sentinel monitor main db 6379 {value}\n"
+        sentinel = f"sentinel monitor main 192.0.2.1 6379 {value}\n"
     sentinel += "sentinel down-after-milliseconds main 2000\n"
     if not is_of_sentinel(key):
         server += f"{key} {value}\n"
