@@ -3,6 +3,7 @@
 import os
 import sys
 import time
+from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -59,41 +60,42 @@ def main(
 
 def _repeat_events(chosen: tuple[str, ...], events: tuple[str, ...], path: Path, out: Path, jobs: int | None) -> int:
     """Repeat the events on those chosen clusters that the page has, write it after each, and return the exit code."""
-    kept, exit_code = path.with_suffix(".json"), 0
+    kept = path.with_suffix(".json")
     columns = _current_columns(kept)
-    for name in (name for name in chosen if name in columns):
-        click.echo(f"repeating {', '.join(events)} on {CLUSTERS[name].title} {CLUSTERS[name].version}", err=True)
-        try:
-            columns[name] = with_repeated_cells(columns[name], _assessed(name, out, jobs, events))
-        except LabError as error:
-            click.echo(f"  not repeated: {error}", err=True)
-            exit_code = ExitCode.SETUP_FAILED
-            continue
-        except KeyboardInterrupt:
-            click.echo("interrupted; the same command continues", err=True)
-            return ExitCode.UNKNOWN
+
+    def repeat(name: str) -> None:
+        columns[name] = with_repeated_cells(columns[name], _assessed(name, out, jobs, events))
         write_columns(kept, columns)
         path.write_text(page(columns, read_stalls(stalls_file(path))), "utf-8")
-    return exit_code
+
+    return _measure_each([name for name in chosen if name in columns], repeat)
 
 
 def _update_stalls(chosen: tuple[str, ...], again: bool, path: Path, out: Path) -> int:
     """Measure the chosen clusters that have no stalls yet, write the page after each, and return the exit code."""
     columns, stalls = _current_columns(path.with_suffix(".json")), read_stalls(stalls_file(path))
+
+    def measure(name: str) -> None:
+        stalls[name] = measure_stalls(name, out)
+        write_stalls(stalls_file(path), stalls)
+        path.write_text(page(columns, stalls), "utf-8")
+
+    return _measure_each([name for name in chosen if again or name not in stalls], measure)
+
+
+def _measure_each(names: list[str], measure: Callable[[str], None]) -> int:
+    """Call `measure` for each cluster, also after one has failed, and return the exit code. Ctrl-C ends the series."""
     exit_code = 0
-    for name in (name for name in chosen if again or name not in stalls):
+    for name in names:
         click.echo(f"measuring {CLUSTERS[name].title} {CLUSTERS[name].version}", err=True)
         try:
-            stalls[name] = measure_stalls(name, out)
+            measure(name)
         except LabError as error:
             click.echo(f"  not measured: {error}", err=True)
             exit_code = ExitCode.SETUP_FAILED
-            continue
         except KeyboardInterrupt:
             click.echo("interrupted; the same command without --again continues", err=True)
             return ExitCode.UNKNOWN
-        write_stalls(stalls_file(path), stalls)
-        path.write_text(page(columns, stalls), "utf-8")
     return exit_code
 
 
