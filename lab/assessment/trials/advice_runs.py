@@ -51,6 +51,7 @@ class AdviceRuns:
         self._tried = tried
         self._is_thorough = is_thorough
         self._claimed = claimed_steps(cells.users, tried)
+        self._unpromised = {event.name for event in tried if not event.is_promised(cells.users.claims)}
         self._trials: dict[str, EventCell] = {}  # by event: the cell that its search waits for
         self._rows: dict[str, Row] = {}  # of the user's cluster, once they have a verdict
         self._is_table_complete = False
@@ -72,8 +73,12 @@ class AdviceRuns:
 
     def expects_trial_of(self, event: Event) -> bool:
         """Return whether the user's run of an event will probably be followed by one with advice."""
-        is_open = event.name not in self.searches and not event.is_promised(self._users.claims)
+        is_open = event.name in self._unpromised and event.name not in self.searches
         return is_open and bool(self._claimed[goal_of(event)])
+
+    def waits_for(self, cell: EventCell) -> bool:
+        """Return whether the advice depends on the run of this cell, which tries a change."""
+        return self._trials.get(cell.event.name) is cell
 
     def expected_rows(self) -> list[tuple[Goal, Event]]:
         """Return the events that will probably be run with each step, while the advice is not final."""

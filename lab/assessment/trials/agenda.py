@@ -57,7 +57,8 @@ class AssessmentAgenda:
         self._reported: tuple[float, tuple[RowProgress, ...]] = (0.0, ())
 
     def cells(self) -> list[Cell]:
-        """See `Agenda`. One job keeps the order of the table. Otherwise the longest work begins first."""
+        """See `Agenda`. One job keeps the order of the table. Otherwise the longest work begins first, including
+        the runs that wait for it."""
         self._entries, self._needed = [], {}
         for candidate in self._candidates:
             candidate.advice.advance(self._runs)
@@ -66,7 +67,7 @@ class AssessmentAgenda:
         self._expected = [*self._expected_rows()] if self._on_progress is not None else []
         order = list(self._needed.values())
         if self._runs.jobs > 1:
-            order.sort(key=lambda each: (not each.cell.is_alone, -self._with_advice_s(each)))
+            order.sort(key=lambda each: (not each.cell.is_alone, -self._with_waiting_runs_s(each)))
         return [each.cell for each in order]
 
     def note_running(self, running: Sequence[Cell]) -> None:
@@ -131,6 +132,11 @@ class AssessmentAgenda:
         """Return the expected time of a run, and of that with the advice if one will probably follow."""
         candidate, _ = self._known[cell.cell.key]
         return cell.expected_s * (2 if candidate.expects_trial_after(cell) else 1)
+
+    def _with_waiting_runs_s(self, cell: EventCell) -> float:
+        """Return the same, but add to a trial of advice one of the parallel runs that then show its cost."""
+        candidate, _ = self._known[cell.cell.key]
+        return 2 * cell.expected_s if candidate.advice.waits_for(cell) else self._with_advice_s(cell)
 
     def _expected_rows(self) -> Iterator[EventCell]:
         listed = {(entry.progress.candidate, entry.progress.step, entry.progress.event) for entry in self._entries}

@@ -108,6 +108,14 @@ def test_the_longest_row_starts_first_and_the_advice_does_not_wait_for_it(runs):
     assert seen[0].left_s > seen[-1].left_s == 0
 
 
+def test_a_trial_of_advice_starts_before_rows_for_which_no_other_run_waits(runs):
+    runs.slots = 2
+    runs.outcome_of = lambda plan: in_sync_system(plan) if plan.name == "isolate-leader" else SURVIVED
+    assess(only="isolate-leader,pause-follower,slow-disk,late-requests", jobs=2)
+    started = [(plan.name, plan.broker["acks"]) for plan in runs.plans]
+    assert started.index(("isolate-leader", "all")) < started.index(("pause-follower", "1"))
+
+
 @pytest.mark.parametrize(
     ("jobs", "lost", "down_s"), [(2, (0, 0), 4.0), (2, (7, 0), 4.0), (2, (0, 7), 4.0), (1, (0,), 9.0)]
 )
