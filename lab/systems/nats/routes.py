@@ -1,7 +1,6 @@
 """Finds the servers of a user's files that no route connects: for lack of routes, or since these or the listeners name
 the loopback. Servers with ports of their own may share a host, and pass."""
 
-import re
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
@@ -9,9 +8,8 @@ from checkers.text.formatting import many
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake, damage_of_missing
 from lab.settings.formats.entries import Part
 from lab.settings.formats.text_files import Place
-from lab.systems.reading.identities import is_literal, place_of
+from lab.systems.reading.identities import is_literal, is_loopback, place_of
 
-LOOPBACK: Final = re.compile(r"127\.[\d.]+|\[?::1\]?|localhost")
 ROUTES: Final = "cluster.routes"
 _LISTENER_KEYS: Final = ("cluster.listen", "cluster.host", "cluster.net", "cluster.port")
 
@@ -25,7 +23,7 @@ class Address(NamedTuple):
     @property
     def is_loopback(self) -> bool:
         """Whether only its own host reaches it."""
-        return LOOPBACK.fullmatch(self.host) is not None
+        return is_loopback(self.host)
 
 
 def route_mistakes(nodes: Sequence[Part]) -> Iterator[SetupMistake]:

@@ -34,6 +34,11 @@ def is_literal(value: str) -> bool:
     return PLACEHOLDER.search(value) is None
 
 
+def is_loopback(host: str) -> bool:
+    """Return whether a host's name or address reaches only the machine that uses it."""
+    return re.fullmatch(r"127\.[\d.]+|\[?::1\]?|localhost", host) is not None
+
+
 def place_of(entry: Entry) -> Place:
     """Return where the user has written an entry."""
     return entry.file.place(entry.line)

@@ -11,8 +11,7 @@ from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.settings.deployment import BROKER
 from lab.settings.formats.entries import Part
 from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.identities import exact_files, ids_of, is_literal, of_each_node
-from lab.systems.valkey.loopback import LOOPBACK
+from lab.systems.reading.identities import exact_files, ids_of, is_literal, is_loopback, of_each_node
 from lab.systems.valkey.settings import SENTINEL
 from lab.systems.valkey.stated_nodes import StatedNodes, damage_without_sentinels, places_of
 
@@ -66,8 +65,8 @@ def _announced_replicas(nodes: StatedNodes, servers: Sequence[Part]) -> Iterator
         if (address := _announced(replica, "replica-", "6379")) is None:
             continue
         master_host, _, master_port = replica.value("replicaof").partition(" ")
-        is_remote = address[1] == master_port and not LOOPBACK.fullmatch(master_host)
-        if LOOPBACK.fullmatch(address[0]) and (replica.file.has_own_loopback or is_remote):
+        is_remote = address[1] == master_port and not is_loopback(master_host)
+        if is_loopback(address[0]) and (replica.file.has_own_loopback or is_remote):
             lost.append(replica)
         elif address in seen or address == (master_host, master_port):
             repeating.append(replica)
@@ -87,11 +86,11 @@ def _announced_sentinels(nodes: StatedNodes, sentinels: Sequence[Part]) -> Itera
     unreachable = [
         part
         for part, address in zip(sentinels, addresses, strict=True)
-        if address and (counts[address] > 1 or (part.file.has_own_loopback and LOOPBACK.fullmatch(address[0])))
+        if address and (counts[address] > 1 or (part.file.has_own_loopback and is_loopback(address[0])))
     ]
     if unreachable:
-        is_loopback = all(LOOPBACK.fullmatch(part.value("announce-ip")) for part in unreachable)
-        what = "the loopback" if is_loopback else "the same address"
+        are_local = all(is_loopback(part.value("announce-ip")) for part in unreachable)
+        what = "the loopback" if are_local else "the same address"
         problem = f"{many(len(unreachable), 'Sentinel announces', 'Sentinels announce')} {what} to the others"
         damage, places = damage_without_sentinels(nodes, len(unreachable) - 1), places_of(unreachable, "announce-ip")
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, _OWN_ADDRESS, SENTINEL)

@@ -20,13 +20,14 @@ from lab.systems.reading.identities import (
     id_text,
     ids_of,
     is_literal,
+    is_loopback,
     numbered,
     of_each_node,
     repeated_ids,
 )
 from lab.systems.valkey.accounts import ACL_FILE, DEFAULT_USER, READ_ACL_FILE, USER_RULES, Account, Login
 from lab.systems.valkey.addresses import address_mistakes
-from lab.systems.valkey.loopback import LOOPBACK, loopback_mistakes
+from lab.systems.valkey.loopback import loopback_mistakes
 from lab.systems.valkey.modes import WITHOUT_SENTINELS
 from lab.systems.valkey.needed_commands import denied_commands, renamed_commands
 from lab.systems.valkey.node_values import LOGIN, PROTECTED, REPLICA_LOGIN, SENTINEL_LOGIN
@@ -71,7 +72,7 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Seq
         known(of_each_node(sentinels), watchers),
         filled(_master_first(servers), cluster["replicas"]),
         max(watchers // 2 + 1, int(quorum) if re.fullmatch(r"\d{1,4}", quorum) else 0),
-        all(map(LOOPBACK.fullmatch, masters)),
+        all(map(is_loopback, masters)),
         reading.settings.version,
     )
     yield from _repeated_ids(nodes, ids_of(of_each_node(sentinels)[:watchers], exact, "myid"))
@@ -138,7 +139,7 @@ def _closing_setting(nodes: StatedNodes, part: Part | None) -> str:
     any bind ends the protected mode."""
     if part is None or nodes.is_on_loopback:
         return ""
-    if (addresses := part.value("bind").split()) and all(map(LOOPBACK.fullmatch, addresses)):
+    if (addresses := part.value("bind").split()) and all(is_loopback(each.removeprefix("-")) for each in addresses):
         return "bind"
     default = nodes.account(part)
     is_lifted = default is None or default.needs_password or (bool(addresses) and nodes.version < (7,))

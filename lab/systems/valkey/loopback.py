@@ -11,12 +11,11 @@ from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.settings.deployment import BROKER
 from lab.settings.formats.entries import Part
 from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.identities import exact_files, is_literal, of_each_node
+from lab.systems.reading.identities import exact_files, is_literal, is_loopback, of_each_node
 from lab.systems.valkey.modes import WITHOUT_SENTINELS
 from lab.systems.valkey.settings import SENTINEL
 from lab.systems.valkey.stated_nodes import StatedNodes, damage_without_sentinels, places_of
 
-LOOPBACK: Final = re.compile(r"-?(127\.[\d.]+|::1|localhost)")
 OPTIONS: Final = r"--(port|tls-port|bind|replicaof|slaveof)\b|(?i:sentinel\s+monitor)|\bsed\b.*127\W+0\W"
 CHANGE: Final = "name the master by an address that all hosts reach"
 _MONITORED: Final = re.compile(r"""(?i)monitor\s+\S+\s+["']?([^\s"']+)""")
@@ -53,7 +52,7 @@ def unjudged_loopback(reading: Reading, servers: Sequence[Part], sentinels: Sequ
     hosts = [server.value("replicaof").partition(" ")[0] for server in servers]
     hosts += [address.value.rpartition(":")[0] for address in reading.inventory.addresses.get(BROKER, ())[1:]]
     is_exact = sentinels[0].file in exact_files(reading, sentinels, OPTIONS)
-    if not any(map(LOOPBACK.fullmatch, hosts)) and not (is_exact and _shows_several_hosts(reading, servers)):
+    if not any(map(is_loopback, hosts)) and not (is_exact and _shows_several_hosts(reading, servers)):
         what = "the only file of the Sentinels monitors the loopback, so on several hosts they would not fail over"
         step, weight = f"{CHANGE}, or add the files of all nodes", Weight.DECIDING if is_exact else Weight.MINOR
         yield Omission(Omitted.NODE, places_of(sentinels, "quorum")[0], what, weight, step, digest=digest_of(what))
@@ -72,18 +71,18 @@ def _shows_several_hosts(reading: Reading, servers: Sequence[Part]) -> bool:
         return True
     for server in servers:
         host, _, port = server.value("replicaof").partition(" ")
-        if port == server.value("port", "6379") and not LOOPBACK.fullmatch(host):
+        if port == server.value("port", "6379") and not is_loopback(host):
             return True
     addresses = {address.value for address in reading.inventory.addresses.get(BROKER, ())}
     ports = Counter(address.rpartition(":")[2] for address in addresses)
     remote = (address.rpartition(":") for address in addresses)
-    return any(ports[port] > 1 and not LOOPBACK.fullmatch(host) for host, _, port in remote)
+    return any(ports[port] > 1 and not is_loopback(host) for host, _, port in remote)
 
 
 def _misses_master(server: Part) -> bool:
     """Return whether a replica finds itself or nobody at its master's address. Another port may be that of a tunnel."""
     host, _, port = server.value("replicaof").partition(" ")
-    if not LOOPBACK.fullmatch(host):
+    if not is_loopback(host):
         return False
     addresses = server.value("bind", host).split()
     listens_there = not {host, "127.0.0.1" if host == "localhost" else host, "0.0.0.0", "*"}.isdisjoint(addresses)
@@ -99,4 +98,4 @@ def _listener(node: Part, usual_port: str = "26379") -> tuple[str, ...]:
 def _monitors_loopback(sentinel: Part) -> bool:
     entry = sentinel.entries.get("quorum")
     address = _MONITORED.search(entry.file.lines[entry.line - 1]) if entry else None
-    return address is not None and LOOPBACK.fullmatch(address[1]) is not None
+    return address is not None and is_loopback(address[1])

@@ -12,10 +12,9 @@ from lab.systems.kafka.configuration.ids import KEYS, VOTERS
 from lab.systems.kafka.configuration.nodes import roles_of, uses_zookeeper
 from lab.systems.kafka.settings import BROKER, CONTROLLER
 from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.identities import exact_files, ids_of, is_literal, of_each_node, place_of
+from lab.systems.reading.identities import exact_files, ids_of, is_literal, is_loopback, of_each_node, place_of
 
 OPTIONS: Final = r"(?i)advertised[._]listeners|inter[._]broker|--override"
-LOOPBACK: Final = re.compile(r"127\.[\d.]+|\[::1\]|localhost")
 _ADDRESS: Final = r"(?!0\.0\.0\.0|\[::\])(?P<host>[a-z\d][\w.-]*|\[[\da-f:]+\]):(?P<port>[1-9]\d*)"
 """A host that begins with a capital may be a placeholder. An empty one or a wildcard names no machine."""
 
@@ -26,7 +25,7 @@ class _Address(NamedTuple):
 
     @property
     def is_loopback(self) -> bool:
-        return LOOPBACK.fullmatch(self.host) is not None
+        return is_loopback(self.host)
 
 
 def unreachable_brokers(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
