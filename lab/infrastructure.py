@@ -214,6 +214,10 @@ class NodeProcesses(world.Processes, world.GracefulTermination, Protocol):
         """Return for how long the running incarnation was ready to run but had no CPU; None if that is unknown."""
         ...
 
+    def used_ns(self, node: str) -> int | None:
+        """Return the CPU time of the running incarnation; None if that is unknown."""
+        ...
+
     def running_pids(self) -> dict[str, int]:
         """Return the process ids of all nodes that run now, paused ones included."""
         ...

@@ -29,7 +29,7 @@ class Status:
 
     `vote` is the node for which this one voted in `term`: "" if it voted for none, None if it does not report its vote.
     `starved` is for how long the node's process has had no CPU so far although it was ready to run; None if the lab
-    does not know it. `ready` says that the node has finished its start.
+    does not know it. `used` is its CPU time so far, or None. `ready` says that the node has finished its start.
     """
 
     index: int
@@ -51,6 +51,7 @@ class Status:
     commit: int | None = None
     queues: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     ready: bool = False
+    used: int | None = None
 
     @property
     def leads(self) -> bool:
@@ -181,8 +182,9 @@ def _status(history: History, event: Event) -> Status | None:
     group = as_text(value.get("group")) or history.meta.group_of_node(node) or ""
     asked = _asked_time(value, event)
     incarnation, starved = as_text(value.get("incarnation")), as_integer(value.get("starved_ns"))
+    used = as_integer(value.get("used_ns"))
     if value.get("answered") is False:
-        return Status(event.index, node, group, incarnation, asked, event.time, False, starved)
+        return Status(event.index, node, group, incarnation, asked, event.time, False, starved, used=used)
     role = value.get("role")
     if not isinstance(role, str):
         return None
@@ -191,6 +193,7 @@ def _status(history: History, event: Event) -> Status | None:
     ready = history.meta.abilities.ready_when_answering or value.get("ready", role != "follower" or value.get("leader"))
     return Status(
         event.index, node, group, incarnation, asked, event.time, True, starved,
+        used=used,
         role=role.lower(),
         serving=serving if isinstance(serving, bool) else None,
         term=as_integer(value.get("term")),

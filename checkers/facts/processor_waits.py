@@ -6,32 +6,41 @@ All nodes share one machine. If it has too few CPUs, a start or an election take
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from itertools import pairwise
+from typing import Any, Final, NamedTuple
 
 from checkers.facts.facts import Facts
 
-Sample = tuple[int, int]
-"""When a node was polled, and how long it had waited until then, in nanoseconds."""
+BUSY_SHARE: Final = 0.6
+"""A node is busy between two polls if it runs, or waits for a CPU, for this share of the time."""
+
+
+class Sample(NamedTuple):
+    """When a node was polled, and how long it had waited and run until then, in nanoseconds."""
+
+    time: int
+    waited: int
+    used: int | None
 
 
 def starved(facts: Facts, group: str, begin: int, end: int) -> dict[str, float]:
     """Return for each node of a group the share of a span in which it waited, where the polls enclose the span."""
     shares: dict[str, float] = {}
     for (node, _), samples in _samples(facts, group).items():
-        before = [sample for sample in samples if sample[0] <= begin]
-        after = [sample for sample in samples if sample[0] >= end]
+        before = [sample for sample in samples if sample.time <= begin]
+        after = [sample for sample in samples if sample.time >= end]
         if before and after:
-            (first, low), (last, high) = before[-1], after[0]
-            shares[node] = (high - low) / max(1, last - first)
+            first, last = before[-1], after[0]
+            shares[node] = (last.waited - first.waited) / max(1, last.time - first.time)
     return shares
 
 
 def longest_processor_wait(facts: Facts, begin: int, end: int) -> tuple[str, float]:
-    """Return the node that waited longest between its polls within a span, and the seconds; no name if none waited."""
+    """Return the node that waited longest within a span while it was busy, and the seconds; no name if none waited."""
     waited_ns = {"": 0}
     for (node, _), samples in _samples(facts).items():
-        if totals := [total for time, total in samples if begin <= time <= end]:
-            waited_ns[node] = waited_ns.get(node, 0) + max(totals) - min(totals)
+        within = sorted((sample for sample in samples if begin <= sample.time <= end), key=lambda sample: sample.time)
+        waited_ns[node] = waited_ns.get(node, 0) + sum(_delay_ns(*pair) for pair in pairwise(within))
     node = max(waited_ns, key=waited_ns.__getitem__)
     return node, waited_ns[node] / 1e9
 
@@ -44,10 +53,24 @@ def processor_wait_text(wait: Mapping[str, Any]) -> str:
     )
 
 
+def _delay_ns(first: Sample, second: Sample) -> int:
+    """Return by how much waiting for a CPU has delayed a node between two polls.
+
+    A node that sleeps for much of the time finishes its work again and again, so its short waits do not add up. An idle
+    JVM of RocketMQ wakes a thousand times a second, and beside another cluster it waits for a quarter of the time.
+    """
+    waited = max(0, second.waited - first.waited)
+    if first.used is None or second.used is None:
+        return waited
+    is_busy = waited + second.used - first.used >= BUSY_SHARE * (second.time - first.time)
+    return waited if is_busy else 0
+
+
 def _samples(facts: Facts, group: str | None = None) -> dict[tuple[str, str | None], list[Sample]]:
     """Return the samples of each node and incarnation, of one group or of all."""
     samples: dict[tuple[str, str | None], list[Sample]] = {}
     for status in (*facts.observed.statuses, *facts.observed.appointed):
         if group in (None, status.group) and status.starved is not None:
-            samples.setdefault((status.node, status.incarnation), []).append((status.time, status.starved))
+            sample = Sample(status.time, status.starved, status.used)
+            samples.setdefault((status.node, status.incarnation), []).append(sample)
     return samples

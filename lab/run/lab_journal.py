@@ -80,16 +80,19 @@ class LabJournal:
         asked_ns: int,
         view: View | None,
         starved_ns: int | None = None,
+        used_ns: int | None = None,
     ) -> None:
         """Write the status of one node in one group, or that it did not answer.
 
         ``asked_ns`` is when it was asked, by the history's clock. ``starved_ns`` is for how long this incarnation was
-        ready to run without a CPU.
+        ready to run without a CPU, and ``used_ns`` for how long it had one.
         """
         value: dict[str, Any] = {"node": node, "group": group, "incarnation": incarnation, "t_asked": asked_ns}
         value["answered"] = view is not None
         if starved_ns is not None:
             value["starved_ns"] = starved_ns
+        if used_ns is not None:
+            value["used_ns"] = used_ns
         self._write("status", value if view is None else value | dict(view.event))
 
     def membership(self, group: str, view: View) -> None:

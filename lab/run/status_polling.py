@@ -83,11 +83,12 @@ class StatusPoller:
         views = await cluster.roles.ask(node) if node in cluster.supervisor.running_pids() else None
         if cluster.supervisor.incarnation(node) != incarnation:
             return  # restarted meanwhile, so it is unknown which incarnation answered
-        topology, starved = cluster.topology, cluster.supervisor.starved_ns(node)
+        topology = cluster.topology
+        starved_ns, used_ns = cluster.supervisor.starved_ns(node), cluster.supervisor.used_ns(node)
         groups = [group.name for group in topology.groups if node in (*cluster.roles.replicas(group), *group.spares)]
         for name in groups or [topology.role_of(node)]:
             view = None if views is None else views.get(name) or View(node, False, True, event={"role": name})
-            self._record.status(node, name, incarnation, asked_ns, view, starved)
+            self._record.status(node, name, incarnation, asked_ns, view, starved_ns, used_ns)
             if view is not None and view.voters and view.is_settled:
                 self._record_membership(name, view)
 

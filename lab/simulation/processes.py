@@ -190,6 +190,10 @@ class SimulatedProcesses(NodeTable[_Process]):
         """Return 0 for a running node: no process waits for a CPU."""
         return 0 if self.runs(node) else None
 
+    def used_ns(self, node: str) -> int | None:
+        """Return None: work takes no virtual time."""
+        return None
+
     def running_pids(self) -> dict[str, int]:
         """Return the process ids of all nodes that run now."""
         return {node: process.pid for node, process in self._processes.items() if not process.loop.dead}

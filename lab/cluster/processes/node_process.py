@@ -41,6 +41,16 @@ class NodeProcess:
         of_cgroup = None if self.cgroup is None else self.cgroup.starved_ns()
         return self._thread_waits.total_ns() if of_cgroup is None else of_cgroup
 
+    def used_ns(self) -> int | None:
+        """Return its CPU time, with that of the others in its cgroup; None if it has just ended."""
+        try:
+            if self.cgroup is not None:
+                return self.cgroup.used_ns()
+            times = psutil.Process(self.pid).cpu_times()
+        except (OSError, psutil.Error):
+            return None
+        return int((times.user + times.system) * 1e9)
+
     def send(self, number: signal.Signals) -> None:
         """Send a signal to its process group, and SIGKILL also to all others in its cgroup. In a container, all
         processes get it, since an init such as tini starts the server in a group of its own."""

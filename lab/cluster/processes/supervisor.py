@@ -191,6 +191,11 @@ class Supervisor(NodeTable[NodeProcess]):
         process = self._running(node)
         return None if process is None else process.starved_ns()
 
+    def used_ns(self, node: str) -> int | None:
+        """Return the CPU time of the running incarnation; None if that is unknown."""
+        process = self._running(node)
+        return None if process is None else process.used_ns()
+
     def running_pids(self) -> dict[str, int]:
         """Return the process ids of all nodes that run now, paused ones included."""
         return {node: process.pid for node, process in self._processes.items() if process.running}

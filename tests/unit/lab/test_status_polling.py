@@ -52,6 +52,9 @@ class FakeCluster:
     def starved_ns(self, node: str) -> int | None:
         return self.starved
 
+    def used_ns(self, node: str) -> int | None:
+        return self.starved and 2 * self.starved
+
     def running_pids(self) -> dict[str, int]:
         return {node: 1 for node, state in self.states.items() if state is NodeState.RUNNING}
 
@@ -107,6 +110,7 @@ def test_how_long_a_node_had_no_cpu_is_recorded_with_every_answer(tmp_path: Path
         event for event in events(tmp_path, cluster, "broker-a-1", "broker-a-2") if event["f"] == "status"
     ]
     assert [(event["answered"], event.get("starved_ns")) for event in recorded_events[-2:]] == [(True, 7), (False, 7)]
+    assert [event["used_ns"] for event in recorded_events[-2:]] == [14, 14]
 
 
 def test_silence_is_recorded_too(tmp_path: Path) -> None:
