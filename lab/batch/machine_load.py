@@ -4,6 +4,7 @@ import contextlib
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 import psutil
@@ -35,7 +36,7 @@ class MachineLoad:
 def machine_load(process: Path = THIS_PROCESS) -> MachineLoad:
     """Measure now. `process` is the folder of this process in /proc."""
     budgets, free = {"machine": _machine_budget()}, [psutil.virtual_memory().available]
-    for folder in _cgroup_folders(process):
+    for folder in _limited_cgroups(process):
         with contextlib.suppress(OSError, ValueError, KeyError):  # the cgroup has no such limit
             budgets[str(folder)] = _quota(folder)
         with contextlib.suppress(OSError, ValueError, KeyError):
@@ -49,6 +50,13 @@ def _machine_budget() -> CpuBudget:
     own = [each for number, each in enumerate(times) if number in allowed] if len(allowed) < len(times) else times
     kinds = ("user", "nice", "system", "irq", "softirq", "steal")
     return CpuBudget(len(allowed), sum(getattr(each, kind, 0.0) for each in own for kind in kinds))
+
+
+@cache
+def _limited_cgroups(process: Path) -> tuple[Path, ...]:
+    """Return the cgroups of `_cgroup_folders` that have a file for a limit. A batch measures them often."""
+    limits = ("cpu.max", "cpu.cfs_quota_us", "memory.max", "memory.limit_in_bytes")
+    return tuple(folder for folder in _cgroup_folders(process) if any((folder / name).exists() for name in limits))
 
 
 def _cgroup_folders(process: Path) -> Iterator[Path]:

@@ -1,6 +1,8 @@
 """The program that `lab.batch.process` starts for one run."""
 
+import atexit
 import ctypes
+import gc
 import os
 import pickle
 import signal
@@ -23,6 +25,8 @@ def main() -> None:
     The arguments are the plan's file, the folder of runs, the result file, and the id of the parent process, which
     waits for the result; ``--simulated`` may follow.
     """
+    gc.freeze()  # the imported modules stay, so no collection here or in a forked worker needs to search them
+    atexit.register(gc.freeze)
     plan, out, result, caller, *flags = sys.argv[1:]
     result_or_error: Verdict | LabError
     try:

@@ -18,6 +18,7 @@ from lab.systems.files.api import (
 
 CLIENT_PORT: Final = 4222
 MONITORING_PORT: Final = 8222
+_WITHOUT_PROXY: Final = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 async def connect(node: Node, **arguments: Any) -> Connection:
@@ -81,9 +82,8 @@ async def request(node: Node, subject: str, body: Mapping[str, Any] | None, time
 
 def monitoring(node: Node, path: str) -> Any:
     """Return the JSON of one of the node's monitoring pages."""
-    without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     port = node.access.get("http_port", MONITORING_PORT)
-    with without_proxy.open(f"http://{node.address}:{port}/{path}", timeout=2) as answer:
+    with _WITHOUT_PROXY.open(f"http://{node.address}:{port}/{path}", timeout=2) as answer:
         return json.load(answer)
 
 
