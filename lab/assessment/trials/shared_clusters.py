@@ -82,7 +82,7 @@ def with_parts(
     """Return the examined outcome of a shared run. Unless it has a finding, it keeps a part for each event that began
     on a recovered cluster and has all its proofs. `verdict` is the content of its verdict.json."""
     parts = {}
-    for fault in () if _has_finding(outcome) else verdict["faults"]:
+    for fault in () if _has_finding(outcome, verdict) else verdict["faults"]:
         name, injection = fault["id"], fault["evidence"].get("inject") or {}
         alone = {**verdict, "faults": [{**fault, "id": own_ids[name]}]}
         part = with_evidence(_of_one_fault(outcome, fault), alone, evidence[name])
@@ -97,12 +97,24 @@ def part_for(event: str, shared: Outcome) -> Outcome | None:
     return None if part is None else msgspec.convert(part, Outcome)
 
 
-def _has_finding(outcome: Outcome) -> bool:
+def _has_finding(outcome: Outcome, verdict: Mapping[str, Any]) -> bool:
     """A stall that no single fault explains counts, too, since it would be in no row."""
-    if outcome.verdict != VALID or lost_in(outcome) or outcome.consumer_standstill_s:
+    if outcome.verdict != VALID or lost_in(outcome):
+        return True
+    if outcome.consumer_standstill_s and not _stalled_before_faults(verdict):
         return True
     explained_s = (outcome.rto_s or (0.0, 0.0))[1]
     return explained_s is None or unexplained_gap_s(outcome) > 0
+
+
+def _stalled_before_faults(verdict: Mapping[str, Any]) -> bool:
+    """Return whether the consumers' longest stall without a fault had ended when the first fault began. New JVMs cause
+    such stalls. No event can be its cause, and every part of the run shows it."""
+    details = {record["checker"]: record.get("details", {}) for record in verdict["records"]}
+    standstill = details.get(RECOVERY, {}).get("standstill")
+    if standstill is None or standstill["seconds"][1] is None:
+        return False
+    return all(standstill["to"] <= fault["from"][0] for fault in verdict["faults"])
 
 
 def _of_one_fault(outcome: Outcome, fault: Mapping[str, Any]) -> Outcome:

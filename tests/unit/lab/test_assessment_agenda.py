@@ -249,17 +249,29 @@ def test_advice_that_this_machine_cannot_try_is_still_named(runs, monkeypatch):
     assert not row.advice.is_confirmed
 
 
-def downtimes_of_parts(*, recovered=True, gap_s=8.0, **changes):
+def parts_of_shared_run(*, recovered=True, gap_s=8.0, records=(), **changes):
     def fault(name, down_s, **seen):
-        times = {"from": [0, 0], "to": [9, 9], "rto": {"state": "recovered", "rto": [down_s, down_s]}}
+        times = {"from": [5, 5], "to": [14, 14], "rto": {"state": "recovered", "rto": [down_s, down_s]}}
         evidence = {"inject": {"service": SERVED, **seen}}
         return {"id": name, "kind": "kill", "targets": ["a"], "consumer rto": None, "evidence": evidence, **times}
 
-    verdict = {"records": [], "faults": [fault("first", 8.0), fault("second", 2.0, recovered=recovered)]}
+    verdict = {"records": records, "faults": [fault("first", 8.0), fault("second", 2.0, recovered=recovered)]}
     whole = replace(SURVIVED, rto_s=(8.0, 8.0), records=(Check(RECOVERY, metrics={"largest gap s": gap_s}),), **changes)
     names = ("first", "second")
     examined = with_parts(whole, verdict, dict.fromkeys(names, "leader"), dict.fromkeys(names, ()))
-    return [None if part is None else part.rto_s[0] for part in (part_for(name, examined) for name in names)]
+    return [part_for(name, examined) for name in names]
+
+
+def downtimes_of_parts(**shared_run):
+    return [None if part is None else part.rto_s[0] for part in parts_of_shared_run(**shared_run)]
+
+
+@pytest.mark.parametrize(("end_s", "upper_s", "shown"), [(4.0, 2.5, (2.0, 2.5)), (6.0, 2.5, None), (4.0, None, None)])
+def test_only_a_stall_that_ends_before_the_first_fault_lets_a_shared_run_stand(end_s, upper_s, shown):
+    details = {"standstill": {"from": end_s - 2, "to": end_s, "seconds": [2.0, upper_s]}}
+    records = [{"checker": RECOVERY, "anomalies": [], "counts": {}, "details": details}]
+    parts = parts_of_shared_run(records=records, consumer_standstill_s=(2.0, upper_s))
+    assert [part and part.consumer_standstill_s for part in parts] == [shown, shown]
 
 
 def test_each_event_of_a_shared_run_has_its_own_downtime_unless_something_is_amiss():
