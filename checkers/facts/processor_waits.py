@@ -57,7 +57,7 @@ def _delay_ns(first: Sample, second: Sample) -> int:
     """Return by how much waiting for a CPU has delayed a node between two polls.
 
     A node that sleeps for much of the time finishes its work again and again, so its short waits do not add up. An idle
-    JVM of RocketMQ wakes a thousand times a second, and beside another cluster it waits for a quarter of the time.
+    JVM of RocketMQ wakes so often that it waits for about a fifth of the time beside another cluster.
     """
     waited = max(0, second.waited - first.waited)
     if first.used is None or second.used is None:

@@ -134,7 +134,8 @@ class AssessmentAgenda:
         return cell.expected_s * (2 if candidate.expects_trial_after(cell) else 1)
 
     def _with_waiting_runs_s(self, cell: EventCell) -> float:
-        """Return the same, but add to a trial of advice one of the parallel runs that then show its cost."""
+        """Return the expected time of a run and of the next one that must wait for it. That is the trial of advice
+        after a loss, or a run that shows the cost of the advice after its trial."""
         candidate, _ = self._known[cell.cell.key]
         return 2 * cell.expected_s if candidate.advice.waits_for(cell) else self._with_advice_s(cell)
 

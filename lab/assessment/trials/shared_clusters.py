@@ -98,7 +98,8 @@ def part_for(event: str, shared: Outcome) -> Outcome | None:
 
 
 def _has_finding(outcome: Outcome, verdict: Mapping[str, Any]) -> bool:
-    """A stall that no single fault explains counts, too, since it would be in no row."""
+    """Return whether a shared run cannot stand for its events: it is not valid, has lost messages, or has a stall
+    that one of the events may have caused, although no single fault explains it."""
     if outcome.verdict != VALID or lost_in(outcome):
         return True
     if outcome.consumer_standstill_s and not _stalled_before_faults(verdict):

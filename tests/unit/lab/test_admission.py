@@ -1,5 +1,6 @@
 """A run starts beside others only if the machine and its cgroups have room for it."""
 
+import os
 import subprocess
 import sys
 import time
@@ -12,6 +13,8 @@ import pytest
 from lab.batch.admission import Admission, Demand
 from lab.batch.machine_load import CpuBudget, MachineLoad, machine_load
 from lab.batch.suite_cells import Cell, CellRun, expected_demand
+from lab.cluster.kernel.cgroups import Cgroup
+from lab.cluster.processes.node_process import NodeProcess
 from lab.cluster.processes.thread_waits import ThreadWaits
 from lab.recording.phases import Phase, PhaseMeter, Use, read_phases
 from lab.stored.outcome import Outcome
@@ -102,6 +105,21 @@ def test_without_a_cgroup_the_wait_for_a_cpu_is_that_of_the_slowest_thread_in_ea
             (tmp_path / f"task/{thread}/schedstat").write_text(f"999 {waited} 3\n")
         totals.append(waits.total_ns())
     assert totals == [None, 50, 80]
+
+
+def test_the_cpu_time_of_a_node_is_that_of_its_cgroup_or_else_of_its_process_and_unknown_after_its_end(tmp_path):
+    code = "import time\nwhile time.process_time() < 0.2: pass\nprint(flush=True)\ninput()"
+    with subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
+        alone, in_cgroup = (NodeProcess(child, child.pid, 1, cgroup) for cgroup in (None, Cgroup(tmp_path)))
+        child.stdout.readline()
+        used_ns = alone.used_ns()
+        child.communicate(b"\n")
+    for process in (alone, in_cgroup):
+        os.close(process.pidfd)
+    assert 0.15e9 < used_ns < 5e9
+    assert (alone.used_ns(), in_cgroup.used_ns()) == (None, None)
+    (tmp_path / "cpu.stat").write_text("usage_usec 700\nuser_usec 500\n")
+    assert in_cgroup.used_ns() == 700_000
 
 
 def ended_run(cluster, start_cpu_s, load_cpu_s):

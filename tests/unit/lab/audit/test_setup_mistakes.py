@@ -166,6 +166,12 @@ CASES = {  # the rule, files with the mistake, similar ones without it, and the 
         on_one_host(valkey("bind 127.0.0.1")),
         None,
     ),
+    "bind with an optional address": (
+        "not-admitted",
+        valkey("bind 127.0.0.1 -::1"),
+        on_one_host(valkey("bind 127.0.0.1 -::1")),
+        None,
+    ),
     "monitored loopback": (
         "not-admitted",
         valkey().replace("jobs 192.0.2.1", "jobs 127.0.0.1"),
