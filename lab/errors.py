@@ -22,13 +22,17 @@ class PlanError(LabError):
     exit_code = ExitCode.USAGE
 
 
-@final
 class SetupError(LabError):
     """The machine or the cluster did not come up, or the recording is incomplete. Nothing was judged."""
 
     exit_code = ExitCode.SETUP_FAILED
     refusal = ""
     """A clause with a server's log line, if the nodes refused each other because of the plan's cluster.node_values."""
+
+
+@final
+class SendsRefusedError(SetupError):
+    """The cluster has answered all sends with an error, before any fault. The message quotes the last one."""
 
 
 @final

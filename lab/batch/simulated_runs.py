@@ -16,7 +16,7 @@ from checkers.judgement import judge
 from checkers.verdict import Validity, Verdict
 from lab.batch.attempts import plan_digest
 from lab.batch.forked_children import ChildEndedError, ForkedChildren
-from lab.errors import LabError
+from lab.errors import LabError, SendsRefusedError
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
 from lab.recording.merge import merge_journals
@@ -108,6 +108,8 @@ def _trial(plan: Plan, scratch: str) -> Trial:
     gc.set_threshold(COLLECT_AFTER)  # also after the simulation: this process ends soon, with all its garbage
     try:
         verdict = judge_simulated(plan)
+    except SendsRefusedError as error:  # the plan's settings allow no send, which is no crash
+        return Trial(plan=plan_digest(plan), seed=plan.seed or 0, verdict=Validity.UNKNOWN.word, reason=str(error))
     except LabError as error:
         return _crash(plan, str(error))
     except Exception:

@@ -150,6 +150,7 @@ class FaultScheduler:
         self._open_steps: list[FaultRun] = []  # of rolls, which heal them by themselves
         self._is_stopped: Callable[[], bool] = lambda: False
         self._courses = {fault.id: Course() for fault in faults}
+        self.has_begun = False  # whether the injection of any fault has begun
 
     @property
     def open(self) -> tuple[str, ...]:
@@ -191,6 +192,7 @@ class FaultScheduler:
     ) -> Record:
         """Inject one fault at once, independently of the schedule. A roll returns only at its end, and calls
         ``on_step`` whenever it has stopped a node."""
+        self.has_begun = True
         incident = FaultRun(fault.id, self._make(fault), self._world)
         if isinstance(incident.fault, Roll):
             return await self._roll(incident, incident.fault, notes, on_step)

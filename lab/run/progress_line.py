@@ -40,7 +40,14 @@ class ProgressLine:
         if faults:
             parts.append(f"now {' and '.join(faults)}")
         parts.append(f"{joined(leaders)} {self._verbs[len(leaders) > 1]}" if leaders else f"no {self._leader}")
-        for count, name in ((weak, "with a weaker answer"), (unknown, "unanswered"), (failed, "refused")):
+        errors = sum(worker.refusals.unknown for worker in progress)
+        others = {
+            "with a weaker answer": weak,
+            "unanswered": unknown - errors,
+            "answered with an error": errors,
+            "refused": failed,
+        }
+        for name, count in others.items():
             if count:
                 parts.append(f"{count:,} {name}")
         return " · ".join(parts)

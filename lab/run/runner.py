@@ -46,6 +46,7 @@ from lab.run.meta_event import meta_value
 from lab.run.monitoring_process import MonitoringProcess
 from lab.run.overtime import Overtime
 from lab.run.progress_line import ProgressLine, leaders_of
+from lab.run.refused_load import RefusalWatch, patience_s
 from lab.run.send_watch import JournalSends
 from lab.run.service_watch import ServiceWatch
 from lab.run.status_polling import StatusPoller
@@ -227,6 +228,8 @@ class Run:
         self._exited_statuses: dict[str, Views] = {}  # the last answer before a node's exit
         self._interrupts = 0
         self._has_given_up = False
+        self._refusals = RefusalWatch(patience_s(plan, fault_schedule(plan, self.seed)))
+        self._failure: SetupError | None = None  # why the main task was cancelled
         self._waits = Waits(clock)
         self._main: asyncio.Task[None] | None = None
         self._closed = False
@@ -288,6 +291,8 @@ class Run:
         try:
             await self._carry_out()
         except asyncio.CancelledError:
+            if self._failure is not None:
+                raise self._failure from None
             if not self._has_given_up:
                 raise
         finally:
@@ -532,6 +537,7 @@ class Run:
 
     def _progress(self) -> None:
         self._note_first_ack()
+        self._end_if_refused()
         if isinstance(self.show, Silent):
             return
         statuses = {
@@ -543,6 +549,20 @@ class Run:
         faults = () if self._schedule is None else self._schedule.open_specs
         line = self._line.render(self._load_clock.now(), self.pool.progress.values(), leaders, faults)
         self.show.progress(" · ".join(filter(None, (self._waits.render(), line))))
+
+    def _end_if_refused(self) -> None:
+        """End the run at once if the cluster refuses all sends although no fault has begun."""
+        if (
+            self._main is None
+            or self._schedule is None
+            or self._schedule.has_begun
+            or self._load_clock.stopped.is_set()
+        ):
+            return
+        self._failure = self._refusals.error(self._clock.monotonic(), self.pool.progress.values())
+        if self._failure is not None:
+            self._load_clock.stopped.set()
+            self._main.cancel()
 
     def _note_first_ack(self) -> None:
         if self.timings.first_ack is None and not self.plan.simulated:

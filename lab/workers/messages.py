@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 
 from lab.plans.topology import Queue
 from lab.workloads.client_process import Sentinel
-from lab.workloads.outcomes import Guarantee
+from lab.workloads.outcomes import Guarantee, Refusals
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +163,7 @@ class Progress:
     first_ack_ns: int | None
     acknowledged: dict[str, int] = field(default_factory=dict)  # by queue
     received: dict[str, int] = field(default_factory=dict)  # by queue, in the consumer group
+    refusals: Refusals = field(default_factory=Refusals)
 
 
 @dataclass(frozen=True, slots=True)

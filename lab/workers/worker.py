@@ -341,6 +341,7 @@ class Worker:
                     tally.first_ack_ns,
                     dict(tally.acknowledged),
                     dict(tally.received),
+                    tally.refusals,
                 )
             )
             await asyncio.sleep(PROGRESS_S)

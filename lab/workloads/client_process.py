@@ -14,7 +14,7 @@ from lab.plans.plan import Plan
 from lab.plans.topology import Queue
 from lab.recording.event import Event
 from lab.recording.journal import Journal
-from lab.workloads.outcomes import Completion, Guarantee, broken
+from lab.workloads.outcomes import Completion, Guarantee, Refusals, broken
 
 Entries = list[list[object]]
 """The messages of one queue as the history has them: [[offset, value], ...]."""
@@ -33,6 +33,7 @@ class Tally:
     first_ack_ns: int | None = None
     acknowledged: dict[str, int] = field(default_factory=dict)  # by queue, without weak answers
     received: dict[str, int] = field(default_factory=dict)  # by queue: what members of the consumer group have got
+    refusals: Refusals = field(default_factory=Refusals)
 
 
 @dataclass(slots=True)

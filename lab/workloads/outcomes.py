@@ -2,9 +2,12 @@
 is. Its strength follows from what the configuration *guarantees*, never from what usually happens."""
 
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
 
 from lab.recording.event import fault_text
+
+TIMEOUT: Final = "TIMEOUT"
+"""The code of an error that stands for no answer in time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +29,8 @@ class Completion:
 
     kind: str  # ok, fail, info
     extras: dict[str, Any] = field(default_factory=dict)
+    is_refusal: bool = False
+    """Whether a server has answered with the error in ``extras``. That alone does not make the outcome certain."""
 
     @property
     def unknown(self) -> bool:
@@ -33,8 +38,21 @@ class Completion:
         return self.kind == "info"
 
 
+@dataclass(frozen=True, slots=True)
+class Refusals:
+    """The sends of one worker that a server has answered with an error."""
+
+    count: int = 0
+    unknown: int = 0  # so many of them may be stored all the same
+    last_answer: str = ""
+
+    def including(self, completion: Completion) -> "Refusals":
+        """Return the counts with one more refused send."""
+        return Refusals(self.count + 1, self.unknown + completion.unknown, completion.extras["error"]["text"])
+
+
 def broken(error: BaseException, phase: str) -> Completion:
     """Return the completion for an unexpected exception: unknown, with the exception's text."""
     if isinstance(error, TimeoutError):
-        return Completion("info", {"error": fault_text("TIMEOUT", phase, "the client library did not answer")})
+        return Completion("info", {"error": fault_text(TIMEOUT, phase, "the client library did not answer")})
     return Completion("info", {"error": fault_text(type(error).__name__, phase, str(error))})

@@ -67,6 +67,8 @@ def count_send(context: WorkerContext, completion: Completion, queue: Queue) -> 
     """Add the result of a send to the worker's counts. The answer may name another queue than the planned one."""
     tally = context.tally
     setattr(tally, completion.kind, getattr(tally, completion.kind) + 1)
+    if completion.is_refusal:
+        tally.refusals = tally.refusals.including(completion)
     if completion.kind == "ok":
         if completion.extras["ack"] == "weak":
             tally.weak += 1

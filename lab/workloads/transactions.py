@@ -20,7 +20,7 @@ from lab.recording.randomness import random_stream
 from lab.workloads.client_process import ClientProcess
 from lab.workloads.flaws import FLAWED_EVERY, ClientFlaw
 from lab.workloads.load_clock import LoadClock
-from lab.workloads.outcomes import Completion
+from lab.workloads.outcomes import TIMEOUT, Completion
 from lab.workloads.sending import count_send
 from lab.workloads.values import body_of, value_of
 
@@ -34,11 +34,16 @@ INPUTS_MAX: Final = 5_000
 
 
 class TransactionError(Exception):
-    """A call of a transactor has failed. With ``is_certain`` its transaction is not committed, and never will be."""
+    """A call of a transactor has failed. With ``is_certain`` its transaction is not committed, and never will be.
 
-    def __init__(self, text: str, *, is_certain: bool = False) -> None:
+    ``code`` names the error in the history; with ``is_refusal`` a server has answered with it.
+    """
+
+    def __init__(self, text: str, *, is_certain: bool = False, code: str = TIMEOUT, is_refusal: bool = False) -> None:
         super().__init__(text)
         self.is_certain = is_certain
+        self.code = code
+        self.is_refusal = is_refusal
 
 
 class Transactor(Protocol):
@@ -209,6 +214,7 @@ class TransactionLoop:
         context.journal.write(LAB, "info", "transaction", together if inputs is None else together | {"inputs": inputs})
         tears = f == "send" and self._shows(ClientFlaw.COMMIT_HALF)
         asked_commit, kind, error = tears, "ok", {}
+        is_refusal = False
         try:
             for message in messages:
                 message.process.invoke(f, message.value, queue=str(message.queue), intended=intended_ns)
@@ -229,7 +235,8 @@ class TransactionLoop:
                 self._start_anew()
         except TransactionError as failure:
             kind = "info" if asked_commit and not failure.is_certain else "fail"
-            error = fault_text("TIMEOUT" if kind == "info" else "ABORTED", "transaction", str(failure))
+            error = fault_text(failure.code if kind == "info" else "ABORTED", "transaction", str(failure))
+            is_refusal = failure.is_refusal
             self._start_anew()
         except BaseException:
             kind, error = "info" if asked_commit else "fail", fault_text("CANCELLED", "lab", "the load has ended")
@@ -237,18 +244,20 @@ class TransactionLoop:
         finally:
             self._count += 1
             for message in (message for message in messages if message.is_invoked):
-                self._complete(message, f, kind, error)
+                self._complete(message, f, kind, error, is_refusal=is_refusal)
 
     def _commits(self, f: str) -> bool:
         if f == "send":
             return not self._shows(ClientFlaw.ABORT_FOR_COMMIT)  # planted: ABORT_FOR_COMMIT
         return ClientFlaw.COMMIT_FOR_ABORT in self._context.plan.client_flaws  # planted: COMMIT_FOR_ABORT
 
-    def _complete(self, message: _Message, f: str, kind: str, error: Mapping[str, str]) -> None:
+    def _complete(
+        self, message: _Message, f: str, kind: str, error: Mapping[str, str], *, is_refusal: bool = False
+    ) -> None:
         extras: dict[str, object] = {"error": error} if error else {}
         if f == "send" and kind == "ok":
             extras = {**self._acknowledgement(), "offset": message.position}
-        completion = Completion(kind, extras | {"attempts": 1})
+        completion = Completion(kind, extras | {"attempts": 1}, is_refusal)
         message.process.complete(f, message.value, completion, queue=str(message.queue))
         if f == "send":
             count_send(self._context, completion, message.queue)

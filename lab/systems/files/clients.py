@@ -14,6 +14,7 @@ from lab.recording.event import fault_text
 from lab.systems.files.api import Node, NotStored
 from lab.systems.files.connection import READ_S, Connection, Entry
 from lab.systems.files.consumers import FileConsumer
+from lab.systems.files.error_kinds import is_answer
 from lab.systems.files.system_file import CallFailedError, SystemFile
 from lab.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
 from lab.workloads.clients import Clients, Clocks, GroupConsumer, Host, Work
@@ -125,26 +126,28 @@ class FileProcess(ClientProcess):
     async def send(self, queue: Queue, body: bytes, *, roaming: bool, is_late: bool) -> Completion:
         """Send one message in one attempt. It has certainly failed only if no client could be made, or if the file says
         so."""
-        connection, kind = self._connect(), "fail"
+        connection = self._connect()
         try:
             await connection.open()
-            kind = "info"
+        except CallFailedError as failure:
+            self._note_mistake(failure)
+            return self._failed_send("fail", fault_text("NOT_SENT", "before-append", str(failure)), is_refusal=False)
+        try:
             timeout_s = self.context.plan.load.operation_timeout.s
             position = await connection.send(queue.topic, body, timeout_s, self._partitions[queue.group])
         except NotStored as refusal:
-            kind, reason = "fail", self._file.error_text(refusal, "send")
+            error = fault_text("NOT_SENT", "before-append", self._file.error_text(refusal, "send"))
+            return self._failed_send("fail", error, is_refusal=is_answer(refusal.__cause__ or refusal))
         except CallFailedError as failure:
-            reason = str(failure)
             self._note_mistake(failure)
-        else:
-            return Completion("ok", {**acknowledgement(self.context), "offset": position, "attempts": 1})
+            error = fault_text(failure.code, "request", str(failure))
+            return self._failed_send("info", error, is_refusal=failure.is_refusal)
+        return Completion("ok", {**acknowledgement(self.context), "offset": position, "attempts": 1})
+
+    def _failed_send(self, kind: str, error: Mapping[str, str], *, is_refusal: bool) -> Completion:
+        """Return the completion of a send that was not acknowledged, and go on with a new client."""
         self.drop_client()
-        error = (
-            fault_text("NOT_SENT", "before-append", reason)
-            if kind == "fail"
-            else fault_text("TIMEOUT", "request", reason)
-        )
-        return Completion(kind, {"error": error, "attempts": 1})
+        return Completion(kind, {"error": error, "attempts": 1}, is_refusal)
 
     async def read(self, queue: Queue, offset: int) -> Batch:
         """Ask for the ends first, because a file's read() is only called between them."""

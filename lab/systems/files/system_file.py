@@ -28,6 +28,7 @@ from lab.settings.declared import Declarations, TopicKind
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import REPLICA, SUCCESSORS, Limit, MessageSystem, Promise, Role, Settings
 from lab.systems.files.call_thread import NoReturnError
+from lab.systems.files.error_kinds import error_code, is_answer
 from lab.systems.files.mode_plans import named_mode, roles_in
 from lab.systems.files.shipped_classes import system_in_mode
 from lab.systems.files.weakest_promise import weakest_promise
@@ -112,6 +113,8 @@ class CallFailedError(Exception):
     """
 
     is_final = False  # the file says that another attempt will fail, too
+    code = "ERROR"  # for the history
+    is_refusal = False  # a server has answered with this error
 
     def __init__(self, text: str, *, is_mistake: bool) -> None:
         super().__init__(text)
@@ -408,7 +411,10 @@ class SystemFile:
         frames = traceback.extract_tb(error.__traceback__)
         is_own = bool(frames) and frames[-1].filename == str(self.path)
         text = self.error_text(error, getattr(method, "__name__", ""), self.place(method))
-        return CallFailedError(text, is_mistake=is_own and isinstance(error, PROGRAMMING_ERRORS))
+        failure = CallFailedError(text, is_mistake=is_own and isinstance(error, PROGRAMMING_ERRORS))
+        failure.code = error_code(error)
+        failure.is_refusal = is_answer(error) and not failure.is_mistake
+        return failure
 
     def wrong_result(self, method: Callable[..., Any], result: object, expected: str) -> CallFailedError:
         """Return the failure of a call whose result the contract does not allow."""

@@ -126,7 +126,9 @@ class FileTransactor:
             failure = self._file.failure(error, method)
             if failure.is_mistake and not self._context.tally.ok:  # later it may follow from a fault
                 raise SetupError(str(failure)) from None
-            raise TransactionError(str(failure), is_certain=isinstance(error, NotStored)) from None
+            raise TransactionError(
+                str(failure), is_certain=isinstance(error, NotStored), code=failure.code, is_refusal=failure.is_refusal
+            ) from None
 
     def _checked(self, method: Callable[..., Any], position: Any) -> int:
         if not is_position(position):

@@ -8,6 +8,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 
 from lab.settings.declared import Scope
 from lab.systems.files.api import Delivery, NeverComplete, Node, Settings, Stored
+from lab.systems.kafka.delivery_errors import delivery_exception
 from lab.systems.kafka.java.clients import JavaProducer
 from lab.systems.kafka.java.process import java_command
 from lab.systems.kafka.protocol import PORTS, log_ends
@@ -80,7 +81,7 @@ class Client:
             raise TimeoutError("no answer")
         error, message = reports[0]
         if error is not None:
-            raise KafkaException(error)
+            raise delivery_exception(error)
         return message
 
     def ends(self, topic: str, partition: int) -> tuple[int, int]:

@@ -6,6 +6,7 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
+from lab.systems.kafka.delivery_errors import delivery_exception
 from lab.systems.kafka.promise import is_transactional as is_transactional
 from lab.systems.kafka.promise import to_be_atomic as to_be_atomic
 
@@ -35,7 +36,7 @@ class Transactor:
             raise TimeoutError("no answer")
         error, message = reports[0]
         if error is not None:
-            raise KafkaException(error)
+            raise delivery_exception(error)
         return int(message.offset())
 
     def consumed(self, topic: str, position: int) -> None:

@@ -34,11 +34,12 @@ class MasterLink:
         if self.replicas:
             commands.wait(self.replicas, int(timeout_s * 1000))
         name, *confirmed = commands.execute(raise_on_error=False)
-        if isinstance(name, redis.ReadOnlyError) or "NOREPLICAS" in str(name):
+        if isinstance(name, redis.ResponseError):  # a server executes nothing of a write that it refuses
             raise NotStored(str(name))
-        if isinstance(name, Exception):
-            raise name
-        if confirmed and not (isinstance(confirmed[0], int) and confirmed[0] >= self.replicas):
+        for answer in (name, *confirmed):
+            if isinstance(answer, Exception):
+                raise answer
+        if confirmed and confirmed[0] < self.replicas:
             raise TimeoutError(f"WAIT {self.replicas} was answered with {confirmed[0]}")
         return name
 

@@ -328,6 +328,28 @@ def test_a_send_has_certainly_failed_only_if_it_was_refused_or_never_began(old, 
     assert with_cluster(tmp_path, story, {old: new}) == (kind, kind == "info")
 
 
+@pytest.mark.parametrize(
+    ("error", "code", "is_refusal"),
+    [
+        ("RuntimeError('ERR no')", "RuntimeError", True),
+        ("NotStored('ERR no')", "NOT_SENT", True),
+        ("NotStored('not written') from BrokenPipeError()", "NOT_SENT", False),
+        ("TimeoutError", "TIMEOUT", False),
+        ("type('ReadTimeout', (Exception,), {})", "TIMEOUT", False),
+        ("ConnectionResetError", "ConnectionResetError", False),
+        ("type('ConnectionClosed', (Exception,), {})", "ConnectionClosed", False),
+    ],
+)
+def test_the_error_of_a_send_is_recorded_as_what_it_is(error, code, is_refusal, tmp_path):
+    async def story(cluster):
+        process = process_of(cluster, tmp_path)
+        completion = await send_one(process, "send", cluster.topology.queues[0], "0123abcd/0/0")
+        await close(process)
+        return completion.extras["error"]["code"], process.context.tally.refusals.count
+
+    assert with_cluster(tmp_path, story, {"messages = self.all()": f"raise {error}"}) == (code, is_refusal)
+
+
 def test_a_reader_follows_its_partition_to_the_last_message_also_after_a_failed_read(tmp_path, monkeypatch):
     monkeypatch.setattr("lab.workloads.reading.READ_PAUSE_S", 0.001)
     monkeypatch.setattr("lab.workloads.reading.LAST_SENDS_S", 0)

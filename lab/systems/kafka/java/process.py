@@ -26,6 +26,23 @@ class JavaClientError(Exception):
     """An exception of Kafka's Java client; the text begins with the name of its class."""
 
 
+class JavaTimeoutError(JavaClientError):
+    """The Java client has got no answer in time."""
+
+
+class JavaConnectionError(JavaClientError):
+    """The Java client has lost its connection."""
+
+
+def client_error(text: str) -> JavaClientError:
+    """Return the exception for the text of a Java exception."""
+    name = text.partition(":")[0]
+    if name.endswith("TimeoutException"):
+        return JavaTimeoutError(text)
+    is_disconnected = name.endswith(("NetworkException", "DisconnectException"))
+    return JavaConnectionError(text) if is_disconnected else JavaClientError(text)
+
+
 def java_command(java: Sequence[str], version: str) -> list[str]:
     """Return the command that runs the program with the jars of a release. ``java`` is the JVM with its options. The
     first call compiles the program; it raises SetupError without a compiler."""
@@ -85,7 +102,7 @@ class JavaProcess:
             if outcome == b"ok":
                 answer.set_result(fields)
             else:
-                answer.set_exception(JavaClientError(fields[0].decode(errors="replace")))
+                answer.set_exception(client_error(fields[0].decode(errors="replace")))
         self.has_ended = True
         for answer in list(self._open.values()):
             answer.set_exception(ConnectionError(ENDED))

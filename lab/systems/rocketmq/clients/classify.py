@@ -17,6 +17,7 @@ from nodes.client.results import Attempt, CommandFailed, Outcome, SendFailed, Se
 __all__ = ["UNKNOWN_BROKER", "Completion", "Guarantee", "attempt_words", "broken", "not_sent", "refused", "sent"]
 
 UNKNOWN_BROKER = Guarantee()
+_LOCAL_CODES = frozenset(LocalCode)
 
 
 def sent(result: SendResult, guarantees: Mapping[str, Guarantee], topic: str) -> Completion:
@@ -61,7 +62,12 @@ def not_sent(failure: SendFailed, flaws: Collection[str] = ()) -> Completion:
     is_certain = failure.certain
     if ClientFlaw.TIMEOUT_AS_FAILURE in flaws and failure.code == LocalCode.TIMEOUT:
         is_certain = True  # planted: TIMEOUT_AS_FAILURE
-    return Completion("fail" if is_certain else "info", extras)
+    return Completion("fail" if is_certain else "info", extras, is_refusal=is_response_code(failure.code))
+
+
+def is_response_code(code: int) -> bool:
+    """Return whether a server has answered with this code; all others are the client's own."""
+    return code not in _LOCAL_CODES
 
 
 def refused(failure: CommandFailed, *, reads_only: bool) -> Completion:

@@ -83,3 +83,6 @@ class Producing(PopProducing):
 
     def _error_of(self, error: Exception) -> dict[str, str]:
         return error_of(error)
+
+    def _is_refusal(self, error: Exception) -> bool:
+        return status_code(error) is not None

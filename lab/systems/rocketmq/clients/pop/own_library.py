@@ -7,6 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from lab.plans.topology import Queue
 from lab.recording.event import fault_text
+from lab.systems.rocketmq.clients.classify import is_response_code
 from lab.systems.rocketmq.clients.grpc.shared_state import SharedState
 from lab.systems.rocketmq.clients.pop.consuming import PopConsuming
 from lab.systems.rocketmq.clients.pop.producing import PopProducing
@@ -113,6 +114,9 @@ class OwnProducing(PopProducing):
 
     def _error_of(self, error: Exception) -> dict[str, str]:
         return _error_of(error)
+
+    def _is_refusal(self, error: Exception) -> bool:
+        return isinstance(error, CommandFailed | SendFailed) and is_response_code(error.code)
 
 
 class OwnConsuming(PopConsuming):

@@ -68,6 +68,10 @@ class PopProducing(ABC):
     def _error_of(self, error: Exception) -> dict[str, str]:
         """Return an exception of the library as the field ``error`` of an event."""
 
+    @abstractmethod
+    def _is_refusal(self, error: Exception) -> bool:
+        """Return whether an exception of the library is the answer of a server."""
+
     def _operation(self) -> AbstractContextManager[None]:
         """Return the context in which one message is sent, with the end of its transaction."""
         return nullcontext()
@@ -133,7 +137,7 @@ class PopProducing(ABC):
         except Exception as error:
             if status := self._weak_status(error):
                 return Completion("ok", {"status": status, "ack": "weak", "flushed": False})
-            return Completion("info", {"error": self._error_of(error)})
+            return Completion("info", {"error": self._error_of(error)}, self._is_refusal(error))
         self._state.add(Mark.PROMISED, value)
         completion = self._promised()
         if self._load.workload != TIMERS:  # a delayed message gets its offset only when it is due
@@ -145,7 +149,7 @@ class PopProducing(ABC):
             end = await self._store_half(self._body(value))
         except Exception as error:
             self._state.add(Mark.ROLLED_BACK, value)
-            return Completion("fail", {"error": self._error_of(error)})
+            return Completion("fail", {"error": self._error_of(error)}, self._is_refusal(error))
         await asyncio.sleep(self._load.transaction_time.s)
         completion = self._promised() if commits else Completion("ok")
         self._state.add(Mark.PROMISED if commits else Mark.ROLLED_BACK, value)

@@ -1,0 +1,25 @@
+"""Tells an error that a server has answered from one that stands for no answer, for any client library.
+
+Many libraries derive their timeouts and connection errors from none of Python's, so the names of the classes count.
+"""
+
+from typing import Final
+
+from lab.workloads.outcomes import TIMEOUT
+
+_TIMEOUT_WORDS: Final = ("Timeout", "TimedOut")
+_CONNECTION_WORDS: Final = ("Connect", "Disconnect")
+
+
+def error_code(error: BaseException) -> str:
+    """Return the code of an exception in the history: the same for all timeouts, otherwise the name of its class."""
+    return TIMEOUT if _is_named(error, _TIMEOUT_WORDS) else type(error).__name__
+
+
+def is_answer(error: BaseException) -> bool:
+    """Return whether an exception is neither a timeout nor a failure of the connection."""
+    return not isinstance(error, OSError | EOFError) and not _is_named(error, (*_TIMEOUT_WORDS, *_CONNECTION_WORDS))
+
+
+def _is_named(error: BaseException, words: tuple[str, ...]) -> bool:
+    return any(word in kind.__name__ for kind in type(error).__mro__ for word in words)
