@@ -8,7 +8,7 @@ from typing import Any
 from lab.audit.measures import Measures
 from lab.errors import ExitCode
 from lab.events.subject import Subject
-from lab.findings.finding import Extent, Finding, Severity
+from lab.findings.finding import Extent, Finding, Severity, topics_json
 from lab.findings.forecast import Forecast
 from lab.findings.omission import Omission
 from lab.settings.declared import Scope
@@ -71,7 +71,7 @@ class Group:
     def to_json(self) -> dict[str, Any]:
         """Return the group as plain JSON values."""
         return {
-            "topics": [*map(str, self.topics)],
+            "topics": topics_json(map(str, self.topics)),
             "settings": self.settings,
             "forecast": [forecast.to_json() for forecast in self.judged.forecasts],
             "findings": [*dict.fromkeys(finding.kind for finding in self.judged.findings)],
@@ -138,7 +138,7 @@ class Audit:
     def to_json(self) -> dict[str, Any]:
         """Return the audit as plain JSON values."""
         guesses = {what.name.lower(): value for what, value in self.guesses.items()}
-        topics = [str(topic) for group in self.groups for topic in group.topics]
+        topics = topics_json(str(topic) for group in self.groups for topic in group.topics)
         return {
             "findings": [finding.to_json() for finding in self.findings],
             "system": self.system or None,

@@ -52,6 +52,17 @@ class ConsumerName(str):
         return name
 
 
+def topics_json(names: Iterable[str]) -> list[str]:
+    """Return the names of topics for JSON. A stream comes once, before its consumers, so that programs can select by
+    either. All are plain strings, since msgspec encodes no subclass of `str`."""
+    listed: list[str] = []
+    for name in names:
+        if isinstance(name, ConsumerName):
+            listed.append(name.stream)
+        listed.append(str(name))
+    return [*dict.fromkeys(listed)]
+
+
 @dataclass(frozen=True, slots=True)
 class Extent:
     """The names of the groups, brokers or places for which one finding stands, and of the others of its cluster."""
@@ -223,7 +234,7 @@ class Finding:
             "condition": self.condition or None,
             "basis": self.basis.value,
             "source": self.source or None,
-            "topics": list(self.topics),
+            "topics": topics_json(self.topics),
             "accepted": self.is_accepted,
         }
 
