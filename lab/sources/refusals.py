@@ -6,12 +6,13 @@ from pathlib import Path
 from typing import Final
 
 from checkers.text.escaping import printable
-from lab.findings.omission import Omission
+from lab.findings.omission import Weight
 from lab.plans.mistakes import Mistake, Source, refusal
 from lab.sources.choice import NoSingleCluster, dump_lines
 from lab.sources.found import Found, Survey
 from lab.sources.layout import is_development
 from lab.sources.listing import Listing, is_stream
+from lab.sources.omissions.unknown_brokers import UnknownBroker
 from lab.sources.unread import named_systems, quoted
 from lab.systems.registry import readers
 
@@ -25,11 +26,12 @@ _RENDERED: Final = {
 """By the name of a file that shows no broker, its form and the command that renders it."""
 
 
-def refuse_unknown_brokers(brokers: Sequence[Omission]) -> None:
+def refuse_unknown_brokers(brokers: Sequence[UnknownBroker]) -> None:
     """Raise NoSingleCluster if there are such brokers."""
     if brokers:
-        lines = [f"{broker.place}: {broker.what}" for broker in brokers[:UNREAD_MAX]]
-        raise NoSingleCluster("\n  ".join(map(printable, [*lines, f"To test it, {brokers[0].next_step}."])))
+        omissions = [broker.omission(Weight.DECIDING) for broker in brokers[:UNREAD_MAX]]
+        lines = [f"{omission.place}: {omission.what}" for omission in omissions]
+        raise NoSingleCluster("\n  ".join(map(printable, [*lines, f"To test it, {omissions[0].next_step}."])))
 
 
 def refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[Found]) -> None:

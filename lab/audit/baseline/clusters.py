@@ -58,13 +58,18 @@ def compared_omissions(audit: Audit) -> list[Omission]:
     """Return the omissions of a whole cluster that count, each with a digest. One that has none stands for all files of
     the cluster. Those of single topics are compared with their topics."""
     omissions = audit.cluster_omissions if _has_measures(audit) else audit.omissions
-    counting = [omission for omission in omissions if omission.weight is not Weight.DEVELOPMENT]
-    counting = [omission for omission in counting if omission.kind is not Omitted.SOURCE]
-    counting += _start_scripts(audit)
+    counting = [*filter(_is_compared, omissions), *_start_scripts(audit)]
     if all(omission.digest for omission in counting):
         return counting
     of_files = digest_of(*sorted(map(digest_of, texts_of(audit))))
     return [replace(omission, digest=omission.digest or of_files) for omission in counting]
+
+
+def _is_compared(omission: Omission) -> bool:
+    """Return whether a change of an omission may change what the cluster promises."""
+    if omission.kind is Omitted.BROKER:
+        return omission.weight is Weight.DECIDING
+    return omission.kind is not Omitted.SOURCE and omission.weight is not Weight.DEVELOPMENT
 
 
 def texts_of(audit: Audit) -> Iterator[str]:

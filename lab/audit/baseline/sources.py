@@ -17,7 +17,7 @@ from lab.audit.result import Audit, Audits, merged
 from lab.audit.sources import Choices
 from lab.errors import PlanError
 from lab.findings.finding import Finding
-from lab.findings.omission import Weight
+from lab.findings.omission import Omitted, Weight
 from lab.findings.rule import Match
 from lab.sources.choice import ALL, NoSingleCluster
 
@@ -95,10 +95,17 @@ class _Baseline:
                 yield from (finding for finding in removed_topics(inventory, topics) if finding.is_error)
 
     def _newly_skipped(self) -> Iterator[Finding]:
-        """Yield what is newly left out as being for development, since a cluster that is gone may have moved there."""
-        known = {omission.place.name for old in (*self._former.values(), *self._gone) for omission in old.omissions}
+        """Yield the new files for development and the new unknown brokers, since a cluster that is gone may have moved
+        there."""
+        before = [omission for old in (*self._former.values(), *self._gone) for omission in old.omissions]
+        known_files = {omission.place.name for omission in before}
+        known_brokers = {omission.digest for omission in before if omission.kind is Omitted.BROKER}
         for omission in (omission for audit in self._new for omission in audit.omissions):
-            if omission.weight is Weight.DEVELOPMENT and omission.place.name not in known:
+            if omission.weight is Weight.DEVELOPMENT:
+                is_new = omission.place.name not in known_files
+            else:
+                is_new = omission.kind is Omitted.BROKER and omission.digest not in known_brokers
+            if is_new:
                 yield changed_omission(omission)
 
     def _of_added(self, audit: Audit) -> Iterator[Finding]:

@@ -23,7 +23,7 @@ from lab.sources.listing import WRITTEN, YAML, Listing
 from lab.sources.omissions.forms import files_digest, form_omission
 from lab.sources.omissions.mentioned import mentioned_omissions
 from lab.sources.omissions.spring_variables import variable_omissions
-from lab.sources.omissions.unknown_brokers import unknown_brokers
+from lab.sources.omissions.unknown_brokers import UnknownBroker, unknown_brokers
 from lab.sources.unread import Unread
 from lab.systems.registry import readers
 
@@ -40,7 +40,7 @@ class SourceOmissions:
         self._of_system: dict[str, dict[Found, list[Omission]]] = {}
 
     @cached_property
-    def unknown_brokers(self) -> list[Omission]:
+    def unknown_brokers(self) -> list[UnknownBroker]:
         """The brokers of the source that the lab does not know."""
         return [*unknown_brokers(self._listing.files)]
 
@@ -51,8 +51,8 @@ class SourceOmissions:
         by_cluster = self._of_system[found.system]
         # An assessment may take native files that the survey has found only as a part of something else.
         same = next((cluster for cluster in by_cluster if cluster.is_same(found)), None)
-        omissions = [*(by_cluster[same] if same else ()), *self._foreign(found), *self._empty_files(read)]
-        omissions += self._unlisted_manifests(read)
+        omissions = [*(by_cluster[same] if same else ()), *self._of_unknown_brokers(found), *self._foreign(found)]
+        omissions += [*self._empty_files(read), *self._unlisted_manifests(read)]
         weighted = [self._weighted(omission, found) for omission in omissions]
         return [*weighted, *self._development_clusters(found)]
 
@@ -95,11 +95,17 @@ class SourceOmissions:
         files = [self._files[name] for name in dict.fromkeys((*form.names, *form.parts))]
         return form_omission(form, files, self._listing.source, weight)
 
+    def _of_unknown_brokers(self, found: Found) -> Iterator[Omission]:
+        """Yield the brokers that the lab does not know. One decides only if it may be the cluster itself: no file
+        describes other servers for the topics and clients."""
+        for broker in self.unknown_brokers:
+            may_be_cluster = not found.unwrapped.has_servers and broker.serves_clients_of(found.system)
+            yield broker.omission(Weight.DECIDING if may_be_cluster else Weight.MINOR)
+
     def _foreign(self, found: Found) -> Iterator[Omission]:
         """Yield the servers of the source that have no cluster of their system, whose audit would name them."""
         decider = self.survey.sole_decider
         weight = Weight.MINOR if decider and decider.is_same(found) else Weight.DECIDING
-        yield from (replace(broker, weight=weight) for broker in self.unknown_brokers)
         for form in self.survey.unread:
             if form.is_certain and form.system != found.system and self._is_only_named(form.system):
                 yield self._form(form, weight)

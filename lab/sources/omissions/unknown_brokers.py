@@ -2,10 +2,11 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
-from lab.settings.formats.text_files import TextFile
+from lab.settings.formats.text_files import Place, TextFile
 from lab.sources.helm import CHART
 from lab.sources.layout import is_document
 from lab.sources.listing import WRITTEN, YAML
@@ -33,6 +34,13 @@ PRODUCTS: Final = {
     "Beanstalkd": r"beanstalkd",
 }
 """By product, the whole name of its images, charts and resources, in lower case."""
+_COMPATIBLE: Final = {
+    "kafka": ("Redpanda", "AutoMQ", "WarpStream"),
+    "nats": ("NATS Streaming",),
+    "rabbitmq": ("LavinMQ",),
+    "valkey": ("Dragonfly", "KeyDB", "Garnet", "Kvrocks"),
+}
+"""By system, the products that serve its clients."""
 _WORDS: Final = (*(name.split()[0].lower() for name in PRODUCTS), "artemis", "amq-broker", "sn-platform", "pubsubplus")
 _NAMED: Final = r"""(?:^[ \t-]*|[{{,] *)(?:{keys}): *["']?[^\s"',]+"""
 _OWN_SETTINGS: Final = {
@@ -44,11 +52,30 @@ _RUN: Final = r"\b(?:docker|podman|nerdctl) +(?:container +)?run\b(?:\\\n|[^\n;&
 _WITHOUT_VALUE: Final = re.compile(r"-[dit]+|--(?:rm|detach|init|privileged|interactive|tty|read-only)|-.*=.*")
 
 
-def unknown_brokers(files: Sequence[TextFile]) -> Iterator[Omission]:
-    """Yield an omission for each workload, resource, chart or command that runs such a broker, and for its own file."""
+@dataclass(frozen=True, slots=True)
+class UnknownBroker:
+    """A product that the lab does not know, and where it is deployed."""
+
+    product: str
+    place: Place
+    digest: str  # as of an `Omission`
+
+    def serves_clients_of(self, system: str) -> bool:
+        """Return whether it can take the place of a system's servers, as Redpanda can that of Kafka's."""
+        return self.product in _COMPATIBLE.get(system, ())
+
+    def omission(self, weight: Weight) -> Omission:
+        """Return the omission that names it."""
+        what = f"{self.product} runs here, a broker that the lab does not know"
+        step = "describe it in a system file, which `lab assess` runs"
+        return Omission(Omitted.BROKER, self.place, what, weight, step, digest=self.digest)
+
+
+def unknown_brokers(files: Sequence[TextFile]) -> Iterator[UnknownBroker]:
+    """Yield such a broker for each workload, resource, chart or command that runs it, and for its own file."""
     for file in files:
         if product := _product_configured(file):
-            yield _omission(product, file, 0, digest_of(file.text))
+            yield UnknownBroker(product, file.place(), digest_of(file.text))
             continue
         if is_document(file.name) or not _has_product(file):
             continue
@@ -66,13 +93,7 @@ def unknown_brokers(files: Sequence[TextFile]) -> Iterator[Omission]:
                 extent = lines.extent(Extent.RESOURCE if is_manifest else Extent.COMMAND, line)
                 digests.setdefault(product, []).append(lines.digest(extent))
         for product, line in first_lines.items():
-            yield _omission(product, file, line, digest_of(*sorted(digests[product])))
-
-
-def _omission(product: str, file: TextFile, line: int, digest: str) -> Omission:
-    what = f"{product} runs here, a broker that the lab does not know"
-    step = "describe it in a system file, which `lab assess` runs"
-    return Omission(Omitted.BROKER, file.place(line), what, Weight.DECIDING, step, digest=digest)
+            yield UnknownBroker(product, file.place(line), digest_of(*sorted(digests[product])))
 
 
 def _product_configured(file: TextFile) -> str | None:
