@@ -72,7 +72,7 @@ def log_lines(folder: Path | None, start: Start | None) -> dict[str, Any]:
         "nodes": names,
         "time": [time for time, _, _ in lines],
         "node": [names.index(name) for _, name, _ in lines],
-        "text": [clipped(masked_text(text, secrets) if secrets else text, LINE_CHARS) for _, _, text in lines],
+        "text": [clipped(masked_text(text, secrets), LINE_CHARS) for _, _, text in lines],
         "left_out": left_out,
         "exact": start is not None and start.clock_ns is not None and all((node / OURS).is_file() for node in nodes),
     }

@@ -13,6 +13,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from checkers.text.printed_values import printed_value_spans
+
 MASK: Final = "***"
 SHORTEST: Final = 3
 """Searching a text for a shorter string would garble it, and would give the string away all the same."""
@@ -30,15 +32,15 @@ _SECRET_WORD: Final = re.compile(
 )
 _ABOUT_A_SECRET: Final = re.compile(
     r"(?i)[._-](?:file|path|dir|location|name|class|module|backend|provider|algorithm|type|enabled?"
-    r"|ms|seconds|ttl|timeout|interval|length|size|iterations|service|server|host|port|topic|queue)$"
+    r"|ms|seconds|ttl|timeout|interval|length|size|count|iterations|service|server|host|port|topic|queue)$"
 )
 """The last word of a name such as ``password_file``, whose value says where a secret is or how it is used."""
 _SWITCH: Final = re.compile(r"(?i)|yes|no|true|false|on|off|none|null")
 _URL_PASSWORD: Final = re.compile(r"://(?:[^\s/:@]*:)?([^\s/]+)(?=@)")
 _ASSIGNMENT: Final = re.compile(
-    r"""(?<![\w.-])(?:(?P<name>[\w.-]{1,200})["']?(?:=| = )|(?P<option>--[\w.-]{1,200}) +(?!-))"""
-    r"""(?=(?P<value>\\?"[^"\n]*"|'[^'\n]*'|[^\s&;`'")]*[^\s&;`'"),\\]))"""
+    r"""(?<![\w.-])(?:(?P<name>[\w.-]{1,200})["']?(?:=(?!>[\s"'<])| = )|(?P<option>--[\w.-]{1,200}) +(?!-))"""
 )
+_ASSIGNED: Final = re.compile(r"""\\?"[^"\n]*"|'[^'\n]*'|[^\s&;`'")]*[^\s&;`'"),\\]""")
 _SETTING_LINE: Final = re.compile(r"""([\w.-]{1,200})["'”]?(\s*[=:：＝]\s*|\s+)""")
 _USER_RULE: Final = re.compile(r'\buser_\w{1,100}="([^"\n]+)"|(?:^|\s)>([^\s"\'`]+)')  # of JAAS and of Redis
 _USER_SETTING: Final = re.compile(r"(?i)(?<![\w-])user=[^\n,'`]*")
@@ -93,16 +95,18 @@ def masked_tables(tables: Any, name: str = "") -> Any:
 
 
 def masked_text(text: str, secrets: Collection[str] = ()) -> str:
-    """Return a text without these secrets, and without those that it gives as ``password=…`` or in a URL. A secret that
-    is an ordinary word stays where it is a part of a name or of a path."""
+    """Return a text without these secrets, and without those that it gives as ``password=…``, as ``"token": …`` or in a
+    URL. A secret that is an ordinary word stays where it is a part of a name or of a path."""
     for secret in sorted({form for one in secrets for form in _spellings(one)}, key=len, reverse=True):
         if secret in text:
             is_word = secret.isalpha() or len(secret) < 2 * SHORTEST
             pattern = rf"(?<![\w./-]){re.escape(secret)}(?![\w/-]|\.\w)" if is_word else re.escape(secret)
             text = re.sub(pattern, MASK, text)
-    for begin, end in sorted(_secret_spans(text), reverse=True):
-        text = f"{text[:begin]}{MASK}{text[end:]}"
-    return text
+    kept, position = [], 0
+    for begin, end in _secret_spans(text):
+        kept.append(text[position:begin])
+        position = end
+    return MASK.join([*kept, text[position:]])
 
 
 def masked_line(line: str) -> str:
@@ -175,14 +179,10 @@ def _secrets(value: Any, name: str) -> Iterator[str]:
 
 
 def _secret_spans(text: str) -> list[tuple[int, int]]:
-    """Return where a text has secrets that their surroundings give away; no two spans overlap."""
+    """Return where a text has secrets that their surroundings give away, in order; no two spans overlap."""
     spans = [match.span(1) for match in _URL_PASSWORD.finditer(text)] if "://" in text else []
-    ends = {
-        match.start("value"): match.end("value")
-        for match in _ASSIGNMENT.finditer(text)
-        if _is_secret_value(match["name"] or match["option"], match["value"].strip("\\\"'"))
-    }
-    spans += (ends | dict(_spans_in_rolls(text))).items()
+    spans += (dict(_assigned_spans(text)) | dict(_spans_in_rolls(text))).items()
+    spans += (span for span in printed_value_spans(text, is_secret) if not _SWITCH.fullmatch(text, *span))
     for user in _USER_SETTING.finditer(text):
         spans += [rule.span(2) for rule in _USER_RULE.finditer(text, *user.span()) if rule[2]]
     apart: list[tuple[int, int]] = []
@@ -192,6 +192,17 @@ def _secret_spans(text: str) -> list[tuple[int, int]]:
         else:
             apart.append((begin, end))
     return apart
+
+
+def _assigned_spans(text: str) -> Iterator[tuple[int, int]]:
+    """Yield where the secrets of ``NAME=VALUE`` and ``--NAME VALUE`` are, with their quotes."""
+    end = 0
+    for match in _ASSIGNMENT.finditer(text):
+        name = match["name"] or match["option"]
+        if match.end() >= end and is_secret(name) and (value := _ASSIGNED.match(text, match.end())):
+            end = value.end()
+            if _is_secret_value(name, value[0].strip("\\\"'")):
+                yield value.span()
 
 
 def _spans_in_rolls(text: str) -> Iterator[tuple[int, int]]:

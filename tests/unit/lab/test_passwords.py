@@ -1,5 +1,8 @@
 """Passwords, tokens and access keys are in plans only, and names are never masked."""
 
+import json
+import time
+
 import pytest
 from click.testing import CliRunner
 
@@ -77,6 +80,112 @@ def test_neither_a_dry_run_nor_a_mistake_shows_a_password(line, tmp_path):
     for options in ((), ("--json",)):
         output = CliRunner().invoke(main, ["run", "--dry-run", str(plan), *options]).output
         assert ("password" in output, SECRET in output) == (True, False), output
+
+
+PRINTED = r"""
+    {"accessKey":"@","secretKey":"@","topic":"orders"}
+    { "password" : "@", "port": 1 }
+    {"token":@,"port":1}
+    {"name":"DB_PASSWORD","value":"@"}
+    {"passwords":[@],"port":1}
+    {"credentials":{"user":"ann","password":"@"}}
+    body="{\"secretKey\":\"@\",\"topic\":\"orders\"}"
+    "{\\\"token\\\": \\\"@\\\"}" was sent
+    {"msg":"login with token: @","level":"warn"}
+    WARN cut short: {"secretKey":"@
+    {'password': '@', 'user': 'ann'}
+    {'password': b'@'}
+    token: @
+    - sasl.password: @ # of ann
+    [ERR] authorization { token: "@", timeout: 2 }
+    WARN login with token: @ failed for ann
+    WARN accessKey:@, secretKey:@,topic:orders
+    WARN Authorization: Bearer @ status=401
+    Proxy-Authorization: Basic @
+    X-Api-Key: @
+    Cookie: @
+    map[Authorization:[@] Host:[a]]
+    map[password:@ user:ann]
+    &{User:ann Password:@ Port:1}
+    {User:ann Token:@}
+    main.Options{User:"ann", Password:"@"}
+    Options{Password:[]byte{@}}
+    Options { password: Some("@") }
+    [{username,<<"ann">>},{password,<<"@">>}]
+    [{default_pass, "@"},{cookie,'@'},{token,@},{port,1}]
+    [{<<"password">>,<<"@">>}]
+    #{password => <<"@">>,user => <<"ann">>}
+    {"secret"=>"@", :token => '@'}
+    <user>ann</user><password>@</password>
+"""
+
+
+@pytest.mark.parametrize("line", PRINTED.strip("\n").splitlines())
+@pytest.mark.parametrize("secret", [SECRET, "swordfish", "c2VjcmV0+/a.b=="])
+def test_a_log_line_loses_its_secret_and_nothing_else(line, secret):
+    masked = line.replace("@", "***")
+    assert masked_text(line.replace("@", secret)) == masked
+    assert masked_text(masked) == masked
+
+
+@pytest.mark.parametrize("secret", ['a "b", c', "a\\", '\\"a', "it's: {a}", "the end"])
+def test_a_string_is_masked_to_its_end_at_any_depth_of_escaping(secret):
+    line, masked = (json.dumps({"secretKey": value, "port": 1}) for value in (secret, "***"))
+    for _ in range(4):
+        assert masked_text(line) == masked
+        line, masked = json.dumps(line), json.dumps(masked)
+
+
+@pytest.mark.parametrize(
+    ("line", "masked"),
+    [
+        ("  password: correct horse battery\n  user: ann", "  password: ***\n  user: ann"),
+        ("password: 'it''s mine' # ann", "password: '***' # ann"),
+        ("Cookie: a=1; session=2 from ann", "Cookie: *** from ann"),
+        ("{Password:1234}", "{Password:***}"),
+    ],
+)
+def test_a_secret_of_several_parts_is_masked_whole(line, masked):
+    assert masked_text(line) == masked
+
+
+DIAGNOSTICS = """
+    invalid token: expired
+    WARN token: signature is invalid
+    failed to fetch token: dial tcp 10.0.0.1:443: connection refused
+    cannot read secret: permission denied
+    open /run/secrets/password: no such file or directory
+    Access denied for user 'ann' (using password: YES)
+    SyntaxError: Unexpected token: }
+    auth: user ann has logged in
+    connecting to auth:8080
+    secrets.yaml:12: replicas is 1
+    broker.password: expected a string
+    sasl.password: [hidden]
+    {"password":null,"token":"","auth":true,"password_file":"/run/a","token_count":5,"key":"k1"}
+    {User:ann Password: Host:db}
+    {error,{auth,failed}}
+    checks the password, then the vhost
+    usage: login <password> <host>
+    write `{user: NAME, password: PASSWORD}`, or set {ACCESS_KEY,SECRET_KEY}
+    panicked at auth::login
+    Authorization: Bearer missing
+"""
+
+
+@pytest.mark.parametrize("line", DIAGNOSTICS.strip("\n").splitlines())
+def test_a_diagnostic_stays_whole(line):
+    assert masked_text(line) == line
+
+
+@pytest.mark.parametrize(
+    "piece", ["a=", "token=", "token:", "token: ", 'token:"', "token:[", '{token,<<"', "<token>", "\\", " ", "token:*"]
+)
+def test_a_long_line_is_masked_in_linear_time(piece):
+    began = time.process_time()
+    masked_text(f"token: {piece * (200_000 // len(piece))}")
+    masked_text(f"a {piece * (200_000 // len(piece))}")
+    assert time.process_time() - began < 15
 
 
 def test_a_bug_report_has_no_folders():
