@@ -7,13 +7,15 @@ import shlex
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import chain, islice, product
+from time import monotonic
 from typing import Any, Final
 
-from checkers.linearizability.decision import Decision, InterpretationVerdict
+from checkers.linearizability.decision import Budget, Decision, InterpretationVerdict
 from checkers.linearizability.interpretations import unknown_decision
 from checkers.linearizability.operations import NEVER, LazyOperations, Operation
+from checkers.linearizability.partitions import partition_by_key
 from checkers.linearizability.subhistory import hashable
-from checkers.verdict import Validity
+from checkers.verdict import Validity, worst
 
 REGISTERS: Final = ("cas-register", "kv", "register")
 TRANSACTIONS: Final = ("list-append", "multi-register", "rw-register")
@@ -48,6 +50,8 @@ CANDIDATES_MAX: Final = 8
 COMBINATIONS_MAX: Final = 32
 """How many combinations of such values are tried for the registers of transactions."""
 
+NO_STATE_FOUND: Final = "the budget was used up before an initial state that explains the reads was found or ruled out"
+
 OTHER: Final = "another value"
 """Stands for an initial value of which only failed compare-and-sets tell, by what it was not."""
 
@@ -64,26 +68,7 @@ def _possible_initial_values(
     observe = {COUNTER: _initial_counters, TEXTS: _initial_texts}.get(model, _initial_transaction_values)
     for key, value in observe(operations):
         observed.setdefault(hashable(key), {})[hashable(value)] = key, value
-    unwritten = {key: next(iter(values.values())) for key, values in observed.items() if len(values) == 1}
-    rewritten = _rewritten_initial_values(operations) if model == "rw-register" else {}
-    return [unwritten, rewritten | unwritten] if rewritten.keys() - unwritten.keys() else [unwritten]
-
-
-def _rewritten_initial_values(operations: Sequence[Operation]) -> InitialValues:
-    """Return the values that a transaction read before any other had begun to write its register, so that a later
-    write of the same value does not explain them."""
-    first_write: dict[Hashable, int] = {}
-    for op in operations:
-        for name, key, _ in op.argument:
-            if name not in READS:
-                first_write[hashable(key)] = min(op.invoked, first_write.get(hashable(key), NEVER))
-    values: InitialValues = {}
-    for op in operations:
-        for name, key, value in op.result if op.outcome == "ok" and op.result.__class__ is list else ():
-            is_early = op.returned is not None and op.returned < first_write.get(hashable(key), NEVER)
-            if name in READS and value is not None and is_early and hashable(key) in first_write:
-                values.setdefault(hashable(key), (key, value))
-    return values
+    return [{key: next(iter(values.values())) for key, values in observed.items() if len(values) == 1}]
 
 
 def _initial_registers(operations: Sequence[Operation], judge: DecideInitialState, *, by_key: bool) -> InitialValues:
@@ -198,7 +183,7 @@ def _initial_texts(operations: Sequence[Operation]) -> Iterator[KeyAndValue]:
 
 
 def _initial_transaction_values(operations: Sequence[Operation]) -> Iterator[KeyAndValue]:
-    """Yield values of registers, and beginnings of lists, that transactions read and no transaction wrote.
+    """Yield the beginnings of lists, and values that are no lists, that transactions read and no transaction wrote.
 
     Where each value is written only once, a failed transaction's value cannot have been there before it either.
     """
@@ -234,12 +219,14 @@ def _initial_counters(operations: Sequence[Operation]) -> Iterator[KeyAndValue]:
 
 
 def with_possible_initial_state(
-    decision: Decision, operations: Sequence[Operation], model: str, judge: DecideInitialState
+    decision: Decision, operations: Sequence[Operation], model: str, judge: DecideInitialState, budget: Budget
 ) -> Decision:
     """Return an unknown decision if an initial state, which the file does not tell, would make the history valid.
 
     If one only explains the first reads, the decision is that under this state: it names what is wrong under any.
     """
+    if model == "rw-register":
+        return _with_searched_initial_state(decision, operations, judge, budget)
     best = decision
     for initial_values in filter(None, _possible_initial_values(operations, model, judge)):
         by_key = {_name(key): value for key, value in initial_values.values()}
@@ -252,7 +239,7 @@ def with_possible_initial_state(
             judged = judge(state, None)
             state_text = json.dumps(state, separators=(",", ":"))
             if judged.validity is not Validity.INVALID:
-                return _question(decision, model, values[0], state_text, judged.verdict)
+                return _question(decision, model, _reason(model, values[0]), state_text, judged.verdict)
             if _explains_more(judged, best):
                 note = (
                     f"judged with --init {shlex.quote(state_text)}, as the first reads show; it is invalid without too"
@@ -261,19 +248,66 @@ def with_possible_initial_state(
     return best
 
 
-def _question(decision: Decision, model: str, value: Any, state_text: str, verdict: str) -> Decision:
-    """Return the unknown decision that asks for the initial state; `verdict` is that under the state."""
+def _with_searched_initial_state(
+    decision: Decision, operations: Sequence[Operation], judge: DecideInitialState, budget: Budget
+) -> Decision:
+    """Return the decision about transactions on registers: invalid only if it is under every initial state."""
+    # These modules load the graph library, which other models do not need.
+    from checkers.linearizability import initial_registers
+    from checkers.linearizability.transactions.transaction import original_value
+
+    def as_option(state: initial_registers.State) -> dict[Any, Any]:
+        return {
+            key if key.__class__ is int else _name(original_value(key)): original_value(value)
+            for key, value in state.items()
+        }
+
+    until = None if budget.wall_ms is None else monotonic() + budget.wall_ms / 1000
+    objects = list(partition_by_key(operations, lambda op: hashable(op.key)).values())
+    known = decision if len(objects) == 1 else None
+    results = [
+        initial_registers.search(part, lambda state, some: judge(as_option(state), some), until, known)
+        for part in objects
+    ]
+    validity = worst(result.validity for result in results)
+    if validity is not Validity.INVALID and any(result.state is None for result in results):
+        return unknown_decision(decision, (NO_STATE_FOUND,), [_without_initial_state(decision, "rw-register")])
+    states = {str(part[0].key): as_option(one.state) for part, one in zip(objects, results, strict=True) if one.state}
+    if not states:
+        return decision
+    first_state = next(iter(states.values()))
+    state = first_state if len(objects) == 1 else states
+    state_text = json.dumps(state, separators=(",", ":"))
+    if validity is not Validity.INVALID:
+        reason = f"{json.dumps(next(iter(first_state.values())))} was read, and may be the initial value of a register"
+        return _question(decision, "rw-register", reason, state_text, validity.word)
+    judged = judge(state, None)
+    note = f"judged with --init {shlex.quote(state_text)}, as reads suggest; it is invalid with any other state too"
+    return replace(judged, notes=(*judged.notes, note)) if judged.validity is Validity.INVALID else decision
+
+
+def _reason(model: str, value: Any) -> str:
+    """Return why a value may be the initial one."""
+    if value is OTHER:
+        return (
+            "a compare-and-set from null failed before anything was written: the register may have begun with a value"
+        )
     object_name = WORDS.get(model, "register")
-    empty_init, empty_meaning = (
-        ("0", "the counter began at 0") if model == COUNTER else ("null", f"each {object_name} began without a value")
-    )
-    reason = (
-        "a compare-and-set from null failed before anything was written: the register may have begun with a value"
-        if value is OTHER
-        else f"{json.dumps(value)} was read before it was written: it may be the initial value of a {object_name}"
-    )
+    return f"{json.dumps(value)} was read before it was written: it may be the initial value of a {object_name}"
+
+
+def _without_initial_state(decision: Decision, model: str) -> InterpretationVerdict:
+    """Return the verdict of a decision as that of objects which began empty."""
+    if model == COUNTER:
+        return InterpretationVerdict(("--init 0",), "the counter began at 0", decision.verdict)
+    means = f"each {WORDS.get(model, 'register')} began without a value"
+    return InterpretationVerdict(("--init null",), means, decision.verdict)
+
+
+def _question(decision: Decision, model: str, reason: str, state_text: str, verdict: str) -> Decision:
+    """Return the unknown decision that asks for the initial state; `verdict` is that under the state."""
     readings = [
-        InterpretationVerdict((f"--init {empty_init}",), empty_meaning, decision.verdict),
+        _without_initial_state(decision, model),
         InterpretationVerdict((f"--init {shlex.quote(state_text)}",), f"the initial state was {state_text}", verdict),
     ]
     return unknown_decision(decision, (reason,), readings)
@@ -296,19 +330,42 @@ def initial_states_by_object(state: Any, keys: Iterable[Hashable]) -> dict[Hasha
     return {key: state.get(str(name)) for key, name in names.items()}
 
 
-def with_history_keys(state: Mapping[str, Any], operations: Iterable[Operation], model: str) -> dict[Any, Any]:
+def with_history_keys(state: Mapping[str, Any], operations: Sequence[Operation], model: str) -> dict[Any, Any]:
     """Return an initial state with the keys of the history.
 
-    Those of JSON are texts, where the history may have numbers.
+    Those of JSON are texts, where the history may have numbers or lists. Transactions on several objects may have a
+    state for each object.
     """
+    if model in TRANSACTIONS and state and all(value.__class__ is dict for value in state.values()):
+        objects = {str(op.key) for op in operations}
+        if len(objects) > 1 and objects >= state.keys():
+            return {name: _with_history_keys(own, operations, model) for name, own in state.items()}
+    return _with_history_keys(state, operations, model)
+
+
+def _with_history_keys(state: Mapping[str, Any], operations: Iterable[Operation], model: str) -> dict[Any, Any]:
     key_of_name: dict[str, Any] = {}
     for op in operations:
         steps = op.argument if model in TRANSACTIONS else [(op.f, *op.argument)] if op.argument else ()
         for step in steps or ():
             name = _name(step[1])
             if name in state and (name not in key_of_name or step[1].__class__ is str):
-                key_of_name[name] = step[1]
+                key_of_name[name] = _frozen(step[1])
     return {key_of_name.get(name, name): value for name, value in state.items()}
+
+
+class _FrozenObject(dict[str, Any]):
+    """A JSON object that can be a key of an initial state."""
+
+    def __hash__(self) -> int:  # type: ignore[override]
+        return hash(hashable(self))
+
+
+def _frozen(key: Any) -> Any:
+    """Return a key in a hashable form that is the same JSON value."""
+    if key.__class__ is dict:
+        return _FrozenObject(key)
+    return tuple(map(_frozen, key)) if key.__class__ is list else key
 
 
 def _name(key: Any) -> str:

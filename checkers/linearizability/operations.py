@@ -47,8 +47,9 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
     clock). The operation is pending if `returned` is None or `outcome` is `info`: nobody knows whether it took effect,
     and if so when. Its `result` is then None unless the client received one. `fail`: it certainly did not happen. The
     answer "compare failed" of a compare-and-set is an observation where it is recorded as outcome `ok` with result
-    False. `invoked_line` and `returned_line` are for reports: the lines of the two events in the file. `sparse` marks
-    the operations of a log in which some offsets show no message, as Kafka's markers and aborted transactions do.
+    False. Any other change with the result False was refused, and counts as failed. `invoked_line` and `returned_line`
+    are for reports: the lines of the two events in the file. `sparse` marks the operations of a log in which some
+    offsets show no message, as Kafka's markers and aborted transactions do.
     """
 
     f: str

@@ -15,6 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.linearizability.operations import Operation
+from checkers.linearizability.refusals import is_refused
 
 SHOWN_MAX: Final = 60
 """How many operations a diagram shows."""
@@ -52,7 +53,11 @@ def label(operation: Operation) -> str:
         argument_text, result_text = value_text(steps, 80).removeprefix("[").removesuffix("]"), None
     text = f"{key}{f}({argument_text})"
     if operation.outcome == "fail":
-        return f"{text} failed"
+        return f"{text} → false, refused" if is_refused(operation) else f"{text} failed"
+    if operation.f == "cas" and result is False:
+        result_text = "compare failed"
+    elif result is True and argument is None:
+        result_text = "true"
     if operation.outcome == "info":
         return f"{text} → {'?' if result_text is None else f'{result_text}, then unknown'}"
     return text if result_text is None else f"{text} → {result_text}"
@@ -77,7 +82,7 @@ def _argument_and_result(argument: Any, result: Any) -> tuple[str, str | None]:
         argument_text = argument_text[1:-1].replace(",", ", ")
     if result is None or result is True:
         return argument_text, None
-    return argument_text, "compare failed" if result is False else value_text(result, 24)
+    return argument_text, value_text(result, 24)
 
 
 def described(operation: Operation) -> str:

@@ -7,13 +7,13 @@ file.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal
 
 import msgspec
 
 from checkers.linearizability.formats.ambiguities import Omission
-from checkers.linearizability.formats.recording import INFO, INVOKE, NUMBER_MAX, OK
+from checkers.linearizability.formats.recording import FAIL, INFO, INVOKE, NUMBER_MAX, OK
 from checkers.linearizability.formats.source import FormatError
 
 UNSET: Final = msgspec.UNSET
@@ -53,6 +53,13 @@ class Call:
     """Whether the answer may also mean that the outcome is unknown; see `go_structs.interpreted`."""
     sparse: bool = False
     """See `Operation`."""
+    refused: bool = False
+    """Whether it failed by the answer `false`, after which it certainly took no effect."""
+
+
+def as_refused(call: Call) -> Call:
+    """Return a change whose answer was `false` as a failed call."""
+    return replace(call, kind=FAIL, result=UNSET, refused=True)
 
 
 @dataclass(slots=True)
@@ -125,11 +132,6 @@ class RawHistory:
         if self.problems.reasons:
             (line, reason), *further = sorted(self.problems.reasons.items())
             raise FormatError(self.name, line, reason, tuple(further), self.problems.more)
-
-    def open_function(self, process: int | str) -> str | None:
-        """Return the name of the operation that a process has invoked and not completed, None if there is none."""
-        stack = self._open.get(process)
-        return stack[-1].f if stack else None
 
     def add_message(self, line: int, process: int, f: str, value: Any, key: Any, time: int | None) -> None:
         """Add a message that a consumer received: one of several that answer its last request, or one pushed to it."""

@@ -15,7 +15,7 @@ from checkers.linearizability.formats.calls import UNSET, Call, Ignored, RawHist
 from checkers.linearizability.formats.field_detection import ABSENT, MemberNames
 from checkers.linearizability.formats.fields import OUTCOMES, Fields, as_word, normalized
 from checkers.linearizability.formats.recording import OK, TYPE_NUMBER
-from checkers.linearizability.formats.transactions import is_steps
+from checkers.linearizability.formats.transactions import is_transaction
 
 DETECTED_FROM: Final = 1000
 """From how many events the names of a file's members are detected."""
@@ -45,6 +45,11 @@ def read_calls(
     first = list(islice(objects, DETECTED_FROM))
     names = MemberNames.detect((event for _, event in first), fields)
     reader = _Reader(raw_history, names, fields.members)
+    reader.has_transactions = any(
+        (value := names.get(event, member)) and is_transaction(value)
+        for _, event in first
+        for member in ("value", "argument", "result")
+    )
     has_whole_operations = "start" in names.members and not any(
         names.kind(names.get(event, "type")) == "invoke" for _, event in first
     )
@@ -79,6 +84,8 @@ class _Reader:
     """Whether the message that only some events have an index was given."""
     fractions: bool = False
     """Whether times are seconds with a fraction."""
+    has_transactions: bool = False
+    """Whether the first events have transactions. Those for Elle need no f, and examples often have no process."""
     has_result: dict[str, bool] = field(default_factory=dict)
     """By the name of whole operations: true if one has a result, false if none has but one has unknown members."""
 
@@ -178,15 +185,12 @@ class _Reader:
     def add_event(self, line: int, event: Mapping[str, Any]) -> None:
         """Add an event of any form."""
         self._check_index(line, self.names.get(event, "index"))
-        is_transaction = is_steps(self.names.get(event, "value"))
-        # Examples of transactions that people write for Elle often have neither a process nor an f.
-        process = 0 if is_transaction and "process" not in self.names.members else self._process(line, event)
+        has_no_processes = self.has_transactions and "process" not in self.names.members
+        process = 0 if has_no_processes else self._process(line, event)
         type_name = self._required_member(line, event, "type", "which says invoke, ok, fail or info")
         if process is None or type_name is ABSENT or is_nemesis(process):
             return
-        is_unnamed = self.names.get(event, "f") in (ABSENT, None)
-        is_transaction = is_transaction or self.raw_history.open_function(process) == "txn"
-        name = "txn" if is_unnamed and is_transaction else self._f(line, event)
+        name = self._f(line, event)
         error = self._error(event)
         kind = self.names.kind(type_name)
         if kind is None:
@@ -200,7 +204,8 @@ class _Reader:
         kind = self._outcome(line, event, kind, error)
         value = self.names.get(event, "value")
         own_value = self.names.get(event, "argument" if kind == "invoke" else "result")
-        if own_value is not ABSENT and (value is ABSENT or value is None):
+        answers_false = own_value is False and kind == "ok" and name not in keys.READS  # the value only is an echo
+        if own_value is not ABSENT and (value is ABSENT or value is None or answers_false):
             value = own_value
         self.raw_history.add_event(
             line, process, TYPE_NUMBER[kind], name, UNSET if value is ABSENT else value, key=self.names.key(event),
@@ -228,6 +233,8 @@ class _Reader:
         return "ok" if kind == "ok" or error is None else "info"
 
     def _f(self, line: int, event: Mapping[str, Any]) -> str | None:
+        if self.has_transactions and self.names.get(event, "f") in (ABSENT, None):
+            return "txn"
         name = self._required_member(line, event, "f", "what was done")
         if name is ABSENT:
             return None

@@ -25,11 +25,12 @@ from checkers.linearizability.formats.fields import SELF_EVIDENT, normalized
 from checkers.linearizability.formats.keys import KEYED, KEYED_MODELS, QUEUES
 from checkers.linearizability.formats.queue_calls import says_empty
 from checkers.linearizability.formats.recorded_columns import ENCODED
-from checkers.linearizability.formats.recording import FAIL, INVOKE, Pairs, RecordedOperations, Recording, pair
+from checkers.linearizability.formats.recording import FAIL, INVOKE, OK, Pairs, RecordedOperations, Recording, pair
 from checkers.linearizability.formats.shapes import functions, shape_of
 from checkers.linearizability.formats.source import Source
 from checkers.linearizability.formats.value_columns import Column, Values
 from checkers.linearizability.operations import NULL
+from checkers.linearizability.refusals import NO_CHANGES, is_refusal
 
 FORMATS: Final = ("edn", "jsonl")
 LENIENT: Final = {"edn": (*READS_AMBIGUITIES, "total-queue")}
@@ -110,6 +111,8 @@ def read(
         return None  # other names for the same operations, or a mistake that is reported with all others
     if model is not None and (functions(model) == ("txn",) or not _has_plain_values(recording, pairs, model)):
         return None
+    if model is not None and _has_refusal(recording, pairs, model):
+        return None
     ambiguities = []
     is_order_open = "order" not in stated and not recording.indexed and model is not None
     if stated.get("order") == "time" or (is_order_open and (recording.time[1:] < recording.time[:-1]).any()):
@@ -179,6 +182,18 @@ def _has_plain_values(recording: Recording, pairs: Pairs, model: str) -> bool:
         return all(values[place] is None for place in pairs.invoke.tolist())
     first_value = None if model in PAIRS else values[int(pairs.invoke[0])]
     return not (first_value.__class__ is list and len(first_value) == 2)
+
+
+def _has_refusal(recording: Recording, pairs: Pairs, model: str) -> bool:
+    """Tell whether some change was answered with `false`, which a column of numbers or strings cannot hold."""
+    values = recording.values
+    if (values.second if values.pairs else values.one).kind != "plain":
+        return False
+    changes = [number for number, name in enumerate(recording.names) if name not in NO_CHANGES]
+    is_ok = (pairs.complete >= 0) & (recording.type[pairs.complete] == OK)
+    answered = is_ok & np.isin(recording.function[pairs.invoke], changes)
+    events = zip(pairs.invoke[answered].tolist(), pairs.complete[answered].tolist(), strict=True)
+    return any(is_refusal(model, values[invoke], values[complete]) for invoke, complete in events)
 
 
 def _says_empty(values: Column, pairs: Pairs) -> bool:

@@ -16,10 +16,11 @@ from itertools import chain
 from typing import Any, Final
 
 from checkers.linearizability.formats.ambiguities import Ambiguity, assumable
-from checkers.linearizability.formats.calls import UNSET, Call, RawHistory
+from checkers.linearizability.formats.calls import UNSET, Call, RawHistory, as_refused
 from checkers.linearizability.formats.fields import KNOWN, OBJECTS, Fields, normalized
 from checkers.linearizability.formats.keys import READS
 from checkers.linearizability.formats.recording import INFO, OK
+from checkers.linearizability.refusals import SUCCESS_FLAGS
 
 Object = Mapping[str, Any]
 Numbered = tuple[int, Object]
@@ -35,7 +36,7 @@ _MEMBERS: Final[Mapping[str, tuple[str, tuple[str, ...]]]] = {
 """For each member of the format, the struct that has it and its usual names there."""
 
 _FLAGS: Final[Mapping[str, tuple[str, ...]]] = {
-    "ok": ("ok", "success", "succeeded"),
+    "ok": SUCCESS_FLAGS,
     "swapped": ("swapped",),
     "exists": ("exists", "found"),
     "empty": ("empty", "notfound"),
@@ -48,6 +49,7 @@ _NEW: Final = ("to", "new", "newvalue", "arg2")
 _UNDERSTOOD: Final = frozenset(
     [*(f"output{word}" for word in chain(*_FLAGS.values())), *(f"input{word}" for word in (*_EXPECTED, *_NEW))]
 )
+_LOCKING: Final = frozenset({"acquire", "release"})
 _NO_ERRORS: Final = ("OK", "ok", 0)
 _NO_KEY: Final = ("errnokey", "nokey", "notfound", "keynotfound", "errnotfound", "keydoesnotexist")
 """Errors by which a read says that the key has no value."""
@@ -176,6 +178,10 @@ def interpreted(raw_history: RawHistory, calls: Sequence[Call]) -> list[Call]:
     answer, and marked as `may_have_failed`.
     """
     tell_success = {call.f for call in calls if _flag(call, "ok")}
+    if tell_success & _LOCKING:
+        tell_success |= _LOCKING
+    reads_booleans = any(call.f in READS and call.result.__class__ is bool for call in calls)
+    false_is_zero = reads_booleans and "." in (raw_history.go_members or {}).get("result", "")
     tells_errors = "error" in (raw_history.go_members or {}) or any(
         _flag(call, "unknown") is not None for call in calls
     )
@@ -183,10 +189,12 @@ def interpreted(raw_history: RawHistory, calls: Sequence[Call]) -> list[Call]:
     converted = []
     for call in calls:
         is_not_ok = _flag(call, "ok") is False
-        plain = _with_values(raw_history, _with_outcome(call), denied=is_not_ok and call.f in tell_success)
+        denied = is_not_ok and call.f in tell_success
+        plain = _with_values(raw_history, _with_outcome(call), denied=denied, false_is_zero=false_is_zero)
         if plain.f == "dequeue" and plain.kind == OK and _is_zero(plain.result) and not is_zero_enqueued:
             plain = replace(plain, result=None)
-        may_have_failed = is_not_ok and not tells_errors and plain.kind == OK and _is_zero(plain.result)
+        is_answered = plain.kind == OK or plain.refused
+        may_have_failed = is_not_ok and not tells_errors and is_answered and _is_zero(plain.result)
         others = {name: value for name, value in (call.others or {}).items() if _may_name_object(name)}
         converted.append(replace(plain, others=others, may_have_failed=may_have_failed))
     raw_history.ignored = {name: ignored for name, ignored in raw_history.ignored.items() if not is_understood(name)}
@@ -209,10 +217,11 @@ def _with_outcome(call: Call) -> Call:
     return call if call.kind == OK else replace(call, result=UNSET)
 
 
-def _with_values(raw_history: RawHistory, call: Call, *, denied: bool) -> Call:
+def _with_values(raw_history: RawHistory, call: Call, *, denied: bool, false_is_zero: bool) -> Call:
     """Return a call with the values that its operation uses.
 
-    `denied` says that `Ok` is false, although it is true for other calls of the same operation.
+    `denied` says that `Ok` is false, although it is true for other calls of the same operation. `false_is_zero` says
+    that the field for results holds the Booleans that reads return, so that a change leaves it false.
     """
     if call.f in READS:
         if call.kind == OK and "result" not in (raw_history.go_members or {}):
@@ -231,7 +240,9 @@ def _with_values(raw_history: RawHistory, call: Call, *, denied: bool) -> Call:
         swapped = next((answer for answer in answers if answer is not None), None)
         return replace(call, argument=argument, result=swapped if call.kind == OK else UNSET)
     if denied:
-        return _unknown(call)
+        return as_refused(call) if call.kind == OK else _unknown(call)
+    if call.result is False and not false_is_zero:
+        return call
     return replace(call, result=None) if call.kind == OK and _is_zero(call.result) else call
 
 
@@ -243,7 +254,7 @@ def ambiguities(calls: Sequence[Call]) -> list[Ambiguity]:
         assumable(
             "not-ok",
             "an output whose Ok is false may be an answer, or say that none came",
-            "it is an answer, such as a missing value or a failed comparison",
+            "it is an answer, such as a missing value, a failed comparison or a refusal",
             "the outcome of the operation is unknown",
         )
     ]

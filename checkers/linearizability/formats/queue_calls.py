@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from checkers.linearizability.formats.calls import UNSET, Call, RawHistory, value_text
+from checkers.linearizability.formats.calls import UNSET, Call, RawHistory, as_refused, value_text
 from checkers.linearizability.formats.fields import normalized
 from checkers.linearizability.formats.recording import FAIL, INFO, OK
 from checkers.linearizability.subhistory import hashable
@@ -140,10 +140,18 @@ def interpret_failures(calls: Iterable[Call], dequeue: str | None, enqueue: str 
         if call.kind == FAIL and call.f == "dequeue" and dequeue == "empty":
             if call.error is None or says_empty(call.error):
                 call = replace(call, kind=OK, result=None, error=None)
-        elif call.kind == FAIL and call.f == "enqueue" and enqueue == "unknown":
+        elif call.kind == FAIL and call.f == "enqueue" and enqueue == "unknown" and not call.refused:
             call = replace(call, kind=INFO, completed=-1, result=UNSET)
         interpreted.append(call)
     return interpreted
+
+
+def _enqueue_of_batch(batch: Call, place: int) -> Call:
+    """Return the enqueue of one value of a batch. It was refused if the answer is a list with `false` in its place."""
+    value, answers = batch.argument[place], batch.result
+    call = replace(batch, argument=value, result=None if batch.kind == OK else UNSET, batch=(batch.line, place))
+    has_own_answer = batch.kind == OK and answers.__class__ is list and len(answers) == len(batch.argument)
+    return as_refused(call) if has_own_answer and answers[place] is False and value is not False else call
 
 
 def _split_batches(raw_history: RawHistory, calls: Sequence[Call], f: str, known_values: set[Any]) -> list[Call]:
@@ -160,9 +168,7 @@ def _split_batches(raw_history: RawHistory, calls: Sequence[Call], f: str, known
         if any(value is None for value in values):
             raw_history.problems.add(call.line, f"null cannot be in a batch: {value_text(values)}")
         single_calls += [
-            replace(call, argument=value, result=None if call.kind == OK else UNSET, batch=(call.line, place))
-            if f == "enqueue"
-            else replace(call, result=value, batch=(call.line, place))
+            _enqueue_of_batch(call, place) if f == "enqueue" else replace(call, result=value, batch=(call.line, place))
             for place, value in enumerate(values)
         ]
     if batches:

@@ -16,6 +16,7 @@ from checkers.linearizability.formats import (
     keys,
     left_out,
     queue_calls,
+    refused_calls,
     transactions,
 )
 from checkers.linearizability.formats.ambiguities import (
@@ -118,6 +119,10 @@ class Semantics:
         if self.model is not None:
             only_steps = functions(self.model) == ("txn",)
             self.calls = [transactions.with_read_values(c) if only_steps or c.f == "txn" else c for c in self.calls]
+        if self.model in keys.QUEUES:
+            self._take_keys_of_queues()
+        if self.raw_history.go_members is None:  # in Go's structs, `false` may be the zero value of an unused field
+            self._take_refusals()
         if self.model == "kv" and transactions.spans_steps(self.calls):
             self.model = "multi-register"
             self.calls = transactions.from_gets_and_puts(self.calls, SYNONYMS["kv"])
@@ -131,13 +136,12 @@ class Semantics:
                 self.raw_history, known, self.stated.get("unseen")
             )
         elif model is not None:
-            if model in keys.QUEUES:
-                self._take_keys_of_queues()
             if model == "fifo-queue":
                 self.calls = queue_calls.drains_as_dequeues(self.raw_history, self.calls)
             self.calls = self._known_calls(self.calls)
             if self.raw_history.go_members is not None:
                 self.calls = go_structs.interpreted(self.raw_history, self.calls)
+                self._take_refusals()
         if model == "cas-register":
             self.calls = keys.with_nested_swaps(self.calls)
         if model in keys.QUEUES:
@@ -183,6 +187,11 @@ class Semantics:
                 raw_history.omissions.append(Omission(f"{text}: a line is missing", UNINVOKED_SKIPPED))
                 return
 
+    def _take_refusals(self) -> None:
+        """Take the changes that were answered with `false` as failed. A user's own model gets the answer instead."""
+        if self.model is not None:
+            self.calls = refused_calls.with_refusals(self.raw_history, self.calls, self.model, _synonyms(self.model))
+
     def _take_keys_of_queues(self) -> None:
         """Move the keys out of `[key, value]` before batches are looked for, which are lists too."""
         synonyms = SYNONYMS["queue"]
@@ -207,8 +216,7 @@ class Semantics:
             calls = [_as_addition(call) for call in calls]
         if all(call.f in known for call in calls):
             return calls
-        family = "queue" if self.model in keys.QUEUES else self.model.removeprefix("cas-").partition("-")[0]
-        synonyms = SYNONYMS.get(family, {})
+        synonyms = _synonyms(self.model)
         known_calls: list[Call] = []
         harmless: Counter[str] = Counter()
         renamed: dict[str, str] = {}
@@ -322,7 +330,7 @@ class Semantics:
                     usual="loose",
                 )
             )
-        if may_promise_less and any(call.f == "enqueue" for call in failed):
+        if may_promise_less and any(call.f == "enqueue" and not call.refused for call in failed):
             ambiguities.append(
                 assumable(
                     "failed-enqueue",
@@ -348,7 +356,8 @@ class Semantics:
             calls = sorted(map(_ordered_by_time, calls), key=lambda call: call.invoked)
         if resolutions.get("failed") == "unknown":
             calls = [
-                replace(call, kind=INFO, completed=-1, result=UNSET) if call.kind == FAIL else call for call in calls
+                replace(call, kind=INFO, completed=-1, result=UNSET) if call.kind == FAIL and not call.refused else call
+                for call in calls
             ]
         if resolutions.get("not-ok") == "unknown":
             calls = go_structs.with_unknown_outcomes(calls)
@@ -379,6 +388,12 @@ class Semantics:
         raw_history.raise_problems()
         self.doubts = tuple(raw_history.doubts)
         return operations
+
+
+def _synonyms(model: str) -> Mapping[str, str]:
+    """Return the other names of a model's operations."""
+    family = "queue" if model in keys.QUEUES else model.removeprefix("cas-").partition("-")[0]
+    return SYNONYMS.get(family, {})
 
 
 def _without_acknowledgement(call: Call) -> Call:
@@ -447,6 +462,8 @@ def _operation(raw_history: RawHistory, call: Call, shape: Shape) -> Operation |
     except RecursionError:
         raw_history.problems.add(call.line, "a value is nested too deeply")
         return None
+    if call.refused and outcome == "fail":
+        result = False
     clock = raw_history.clock
     return Operation(
         f=call.f, process=call.process, invoked=call.invoked,

@@ -115,8 +115,8 @@ def _cas(failed: FailedCas) -> Converter:
     return arm
 
 
-def _token(_asked_value: Any, kind: int, _answer: Any, _error: bool) -> Result:
-    return _outcome(kind), None, None
+def _token(_asked_value: Any, kind: int, answer: Any, _error: bool) -> Result:
+    return _outcome(kind), None, True if kind == OK and answer is True else None
 
 
 def _enqueue(argument: Any, kind: int, result: Any, _error: bool) -> Result:

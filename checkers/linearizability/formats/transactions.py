@@ -20,10 +20,16 @@ MULTI_REGISTER: Final = {"r": "read", "w": "write"}
 
 
 def is_steps(value: Any) -> bool:
-    """Tell whether a value is a list of the steps of a transaction."""
+    """Tell whether a value is a list of the steps of a transaction. Their names may be keywords of EDN."""
     return value.__class__ is list and all(
-        step.__class__ is list and len(step) == 3 and step[0].__class__ is str and step[0] in STEPS for step in value
+        step.__class__ is list and len(step) == 3 and isinstance(step[0], str) and step[0] in STEPS for step in value
     )
+
+
+def is_transaction(value: Any) -> bool:
+    """Tell whether a value is a transaction in any form: steps or `[key, steps]`, with or without values in reads."""
+    value = _with_nulls(value)
+    return is_steps(value) or (_is_pair(value) and bool(value[1]) and is_steps(value[1]))
 
 
 def with_read_values(call: Call) -> Call:

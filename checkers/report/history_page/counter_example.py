@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from checkers.api import Decision, Minimal, Operation, minimal, witness_operations
@@ -11,8 +11,8 @@ from checkers.linearizability.encoding import is_pending
 from checkers.linearizability.subhistory import prefix_until
 from checkers.report.history_page.anomalies import SEARCHED, Evidence, describe
 from checkers.report.history_page.checked import CheckedHistory, identity, key_name
-from checkers.report.history_page.failed_writes import read_of_failed_write
-from checkers.report.history_page.finding import Finding
+from checkers.report.history_page.failed_writes import last_refusal, read_of_failed_write
+from checkers.report.history_page.finding import Finding, at, who
 from checkers.verdict import Validity
 
 SHRINKING_S: Final = 3.0
@@ -48,11 +48,22 @@ def counter_example(checked: CheckedHistory, small: Minimal | None = None) -> Co
     """Return the counter-example of an invalid history, else None. It is a part of `small`, if that is given."""
     if (example := _of_witness(checked, small)) is None:
         return None
-    finding = read_of_failed_write(checked.model_name, example.finding, checked.interpreted[0].operations)
+    history = checked.interpreted[0].operations
+    if (refused := last_refusal(checked.model_name, example.operations, history)) is not None:
+        return _with_refusal(example, refused)
+    finding = read_of_failed_write(checked.model_name, example.finding, history)
     if finding is None or finding.culprit is None:
         return example
     operations = sorted((*finding.cited, finding.culprit), key=lambda op: op.invoked)
     return CounterExample(tuple(operations), finding, example.anomaly, example.key)
+
+
+def _with_refusal(example: CounterExample, refused: Operation) -> CounterExample:
+    """Return a counter-example that also shows a refused change, which a reader may take for done."""
+    sentence = f"{example.finding.sentence} The {refused.f} of {who(refused)}{at(refused)} was refused with false."
+    finding = replace(example.finding, sentence=sentence, cited=(*example.finding.cited, refused))
+    operations = sorted((*example.operations, refused), key=lambda op: op.invoked)
+    return replace(example, operations=tuple(operations), finding=finding)
 
 
 def _of_witness(checked: CheckedHistory, small: Minimal | None) -> CounterExample | None:

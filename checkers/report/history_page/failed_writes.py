@@ -6,11 +6,13 @@ that logs a timeout as a failure.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Hashable, Iterator, Sequence
 from typing import Any, Final
 
 from checkers.linearizability.encoding import return_time
 from checkers.linearizability.operations import Operation
+from checkers.linearizability.refusals import is_refused
 from checkers.report.history_page.finding import Finding, at, who
 from checkers.report.history_page.labels import comparable, shown
 
@@ -41,12 +43,33 @@ def read_of_failed_write(model: str | None, finding: Finding, history: Sequence[
         is_part = model == "kv-append" and any(key == own and value in text for own, text in _observed(model, read))
         if value not in (None, "") and name not in written and (name in seen or is_part):
             noun = "transaction" if write.f == "txn" else write.f
-            sentence = (
-                f"{who(read, capital=True)} read {shown(value)}{at(read)}, but its {noun} had failed{at(write)}. "
-                "A timeout must be logged as info: fail means that nothing was written."
+            ending = (
+                f"had been refused with false{at(write)}."
+                if is_refused(write)
+                else f"had failed{at(write)}. A timeout must be logged as info: fail means that nothing was written."
             )
+            sentence = f"{who(read, capital=True)} read {shown(value)}{at(read)}, but its {noun} {ending}"
             return Finding(ABORTED_READ, sentence, read, (write,), suffices=True)
     return None
+
+
+def last_refusal(model: str | None, example: Sequence[Operation], history: Sequence[Operation]) -> Operation | None:
+    """Return the last refused change during a counter-example of a lock, a counter or a bank; None if there is none.
+
+    Their values do not tell which operation took effect. Of a lock, only a release that is missing leaves two holders.
+    """
+    if model is None or model not in _WITHOUT_VALUES or not example:
+        return None
+    last = example[-1]
+    if model == "mutex" and last.f != "acquire":
+        return None
+    begin = example[0].invoked if len(example) > 1 else -math.inf
+    refused = (
+        op
+        for op in history
+        if is_refused(op) and op.f != "acquire" and op.key == last.key and begin <= op.invoked <= return_time(last)
+    )
+    return max(refused, key=lambda op: op.invoked, default=None)
 
 
 def _comparable(entry: Entry) -> Hashable:

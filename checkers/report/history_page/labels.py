@@ -9,6 +9,7 @@ import msgspec
 
 from checkers.linearizability.encoding import canonical, is_pending
 from checkers.linearizability.operations import Operation
+from checkers.linearizability.refusals import is_refused
 
 SHORT: Final = 24
 """The length of a value in a sentence."""
@@ -57,6 +58,8 @@ def label(op: Operation, model: str | None, size: int = SHORT) -> str:
 
     `model` is the name of a built-in model, or None for a user's own.
     """
+    if is_refused(op):
+        return f"{label(msgspec.structs.replace(op, result=None), model, size)} → false"
     answered = op.outcome == "ok" and not is_pending(op)
     if model is not None and op.f == "txn":
         text = ", ".join(step_label(step, size, answered=answered) for step in transaction_steps(op))

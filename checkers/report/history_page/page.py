@@ -32,7 +32,7 @@ def write_report(history: HistoryLike, model: ModelLike, path: str | os.PathLike
     The history, the model and the `options` are those of `check`, which also says what is raised.
     """
     model = model() if isinstance(model, type) else model
-    loaded = loaded_history(history, model)
+    loaded = loaded_history(history, model, options.get("init"))
     checked = CheckedHistory(loaded, model, check(loaded, model, **options), options)
     replace_file(Path(path), render_page(checked, counter_example(checked)))
     return checked.decision
