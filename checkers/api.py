@@ -80,6 +80,7 @@ from checkers.linearizability.minimize import WALL_S, Minimal, minimize
 from checkers.linearizability.models import NAMES, Model
 from checkers.linearizability.operations import HistoryError, Operation, Operations, columns, with_integer_times
 from checkers.linearizability.partitions import decide_partitions, partition_by_key, with_object_count
+from checkers.linearizability.refusals import with_refusals
 from checkers.linearizability.subhistory import hashable
 from checkers.linearizability.vacuous import unknown_without_success, with_vacuity_note
 from checkers.verdict import Validity
@@ -196,6 +197,7 @@ class History:
         model: ModelLike,
         delivery: Delivery | None,
         init: Any,
+        budget: Budget = BUDGET,
     ) -> Decision:
         """Decide the history with `judge`, under every interpretation of its file that can change the verdict."""
         file = self._open
@@ -214,9 +216,12 @@ class History:
 
                 def decide_from(state: Any, operations: Sequence[Operation] | None) -> Decision:
                     part = history if operations is None else History(operations, self.path)
-                    return judge(part, contract, state)
+                    judged = judge(part, contract, state)
+                    return judged if file is None else _with_doubts(judged, file)
 
-                decision = initial_state.with_possible_initial_state(decision, history.operations, model, decide_from)
+                decision = initial_state.with_possible_initial_state(
+                    decision, history.operations, model, decide_from, budget
+                )
             decision = decision if file is None else with_findings(decision, file.findings)
             return decision if file is None else _with_doubts(decision, file)
 
@@ -297,13 +302,15 @@ def _keyed_registers(history: History) -> Operations | None:
     return registers if registers is not None and len(registers.keys or ()) > 1 else None
 
 
-def loaded_history(history: HistoryLike, model: ModelLike) -> History:
-    """Return a history as it is, read from its file, or made of its operations."""
-    if isinstance(history, History):
-        return history
+def loaded_history(history: HistoryLike, model: ModelLike, init: Any = DEFAULT) -> History:
+    """Return a history as it is, read from its file, or made of its operations; refused changes count as failed."""
     if isinstance(history, str | os.PathLike):
         return History.read(history, model)
-    return History.of(history)
+    loaded = history if isinstance(history, History) else History.of(history)
+    if loaded.path or not isinstance(model, str):  # the reader of a file has found its refusals
+        return loaded
+    operations = with_refusals(loaded.operations, model, init)
+    return loaded if operations is loaded.operations else replace(loaded, operations=operations)
 
 
 def check(
@@ -326,7 +333,7 @@ def check(
     Raises `FormatError`, `HistoryError` if an operation does not fit the model, and `OSError`.
     """
     model = model() if isinstance(model, type) else model
-    loaded = loaded_history(history, model)
+    loaded = loaded_history(history, model, init)
     model = judged_as(loaded, model)
     if not len(loaded):
         no_operations = columns([], [], [], [])
@@ -362,7 +369,7 @@ def check(
     with (
         garbage_collection_paused() if isinstance(model, str) else nullcontext()
     ):  # a user's model may make reference cycles
-        decision = loaded.decide(judge, model, delivery, init)
+        decision = loaded.decide(judge, model, delivery, init, budget)
         return with_vacuity_note(unknown_without_success(decision, loaded.operations))
 
 
@@ -398,7 +405,7 @@ def minimal(
     with the same arguments; without it the history is judged first. Raises ValueError if the history is not invalid.
     """
     model = model() if isinstance(model, type) else model
-    complete = loaded_history(history, model)
+    complete = loaded_history(history, model, init)
     model = judged_as(complete, model)
 
     def judge(part: History, contract: Delivery | None) -> Decision:
