@@ -59,6 +59,7 @@ class AgingSign:
     period_s: float = 0.0  # of checkpoints: the time between two with the settings in force; 0 if that is not known
     part: tuple[int, int] | None = None
     """Of a checkpoint's file: begin and end of the bytes that count, if others change more often."""
+    is_replaced: bool = False  # of a log: it rolls when a new file takes the name of the old one
 
 
 AgingSigns = Mapping[str, AgingSign]

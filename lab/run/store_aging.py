@@ -115,7 +115,9 @@ class StoreAging:
 
 
 def _reader_of(until: str, sign: AgingSign) -> Checkpoints | RolledFiles:
-    return Checkpoints(sign.files, sign.part) if until == CHECKPOINT else RolledFiles(sign.files)
+    if until == CHECKPOINT:
+        return Checkpoints(sign.files, sign.part)
+    return RolledFiles(sign.files, is_replaced=sign.is_replaced)
 
 
 def _render(aged: AgedStores) -> str:

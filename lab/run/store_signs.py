@@ -14,9 +14,11 @@ CHECKPOINT_BYTES: Final = 1 << 20
 class RolledFiles:
     """Remembers the files of a log that had data, since a server may delete one as soon as it has rolled."""
 
-    def __init__(self, pattern: str) -> None:
+    def __init__(self, pattern: str, *, is_replaced: bool = False) -> None:
         self._pattern = pattern
+        self._is_replaced = is_replaced  # a new file takes the name of the old one
         self._names: defaultdict[Path, set[str]] = defaultdict(set)  # by folder
+        self._first_inodes: dict[Path, int] = {}
 
     def shown_by(self, store: Path) -> str:
         """Return the file in which the log has gone on; empty if there is none. One that the server has only
@@ -24,10 +26,16 @@ class RolledFiles:
         for path, front in _fronts(store, self._pattern, FRONT_BYTES):
             if any(front):
                 self._names[path.parent].add(path.name)
+                if self._is_replaced and self._is_new_file(store, path):
+                    return str(path)
         for folder, names in self._names.items():
             if len(names) > 1:
                 return str(folder / max(names, key=lambda name: (len(name), name)))
         return ""
+
+    def _is_new_file(self, store: Path, path: Path) -> bool:
+        inode = (store / path).stat().st_ino
+        return self._first_inodes.setdefault(path, inode) != inode
 
 
 class Checkpoints:

@@ -137,7 +137,8 @@ class ComposeProduct(FileProduct):
 
     def aging_signs(self, plan: Plan) -> AgingSigns:
         """The lab neither changes the settings of a compose file's services, nor knows all of them."""
-        return {word: AgingSign(sign.files) for word, sign in super().aging_signs(plan).items()}
+        signs = super().aging_signs(plan)
+        return {word: AgingSign(sign.files, is_replaced=sign.is_replaced) for word, sign in signs.items()}
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
         from lab.systems.compose.system import SystemOfServices

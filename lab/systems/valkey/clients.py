@@ -12,6 +12,7 @@ from lab.systems.files.api import (
     NotStored,
     Stored,
 )
+from lab.systems.valkey.before_redis_7 import add_next, added_id, is_before_redis_7
 from lab.systems.valkey.connections import PORT, connect, evicted_keys, keys_of_type, stream_info
 from lab.systems.valkey.lists import jobs_of, schedules_of, why_incomplete
 from lab.systems.valkey.options import connect_arguments, number
@@ -33,7 +34,9 @@ class MasterLink:
         """Execute one write, and return its answer when enough replicas have it."""
         if self.replicas:
             commands.wait(self.replicas, int(timeout_s * 1000))
-        name, *confirmed = commands.execute(raise_on_error=False)
+        answers = commands.execute(raise_on_error=False)
+        confirmed = [answers.pop()] if self.replicas else []
+        name = answers[0] if len(answers) == 1 else added_id(answers)
         if isinstance(name, redis.ResponseError):  # a server executes nothing of a write that it refuses
             raise NotStored(str(name))
         for answer in (name, *confirmed):
@@ -87,12 +90,18 @@ class MasterLink:
         stream = stream_info(self.server, topic)
         if removed := stream["entries-added"] - stream["length"]:
             raise NeverComplete(f"a client has trimmed or deleted {removed} entries of {topic}")
+        if is_before_redis_7(self.server) and (command := _called_removal(self.server)):
+            raise NeverComplete(f"a client has called {command}, perhaps for {topic}")
         if evicted := evicted_keys(self.server):
             raise NeverComplete(f"the server has evicted {evicted} key(s) by its maxmemory-policy, perhaps {topic}")
 
 
 class Client(MasterLink):
     """The `lab.systems.files.api.Client` of a stream."""
+
+    def __init__(self, master: str, values: Resolved, port: int = PORT, **login: str) -> None:
+        super().__init__(master, values, port, **login)
+        self._needs_script = is_before_redis_7(self.server)
 
     def send(self, topic: str, body: bytes, timeout_s: float) -> int:
         commands = self.server.pipeline(transaction=False)  # WAIT counts what was written on its own connection
@@ -106,7 +115,11 @@ class Client(MasterLink):
         return 0, None
 
     def add(self, commands: Any, topic: str, body: bytes) -> None:
-        commands.xadd(topic, {"body": body}, id="0-*", **self.trimming)  # such ids number the messages from 1 on
+        """Add to a pipeline the write of a message with the next of the ids 0-1, 0-2, and so on."""
+        if self._needs_script:
+            add_next(commands, topic, body, self.trimming.get("maxlen"))
+        else:
+            commands.xadd(topic, {"body": body}, id="0-*", **self.trimming)
 
     def ends(self, topic: str) -> tuple[int, int]:
         last = self.server.xrevrange(topic, count=1)
@@ -141,7 +154,8 @@ class Consumer:
         self.noack = values.has("noack", "true")
 
     def receive(self, timeout_s: float) -> list[Delivery]:
-        entries = self.server.xautoclaim(self.topic, self.group, self.name, self.idle_ms, count=self.count)[1]
+        claimed = self.server.xautoclaim(self.topic, self.group, self.name, self.idle_ms, count=self.count)[1]
+        entries = [entry for entry in claimed if entry[0] is not None]  # Redis 6.2 answers nil for a trimmed one
         if not entries:
             block_ms = max(1, min(int(timeout_s * 1000), 500))  # 0 would mean for ever, and the socket has a timeout
             streams = self.server.xreadgroup(self.group, self.name, {self.topic: ">"}, self.count, block_ms, self.noack)
@@ -155,6 +169,12 @@ class Consumer:
     def close(self) -> None:
         """Only disconnect: XGROUP DELCONSUMER would drop the messages that this member has not acknowledged."""
         self.server.close()
+
+
+def _called_removal(server: Any) -> str:
+    """Return a command that removes entries of streams, if a server has executed one since its start."""
+    statistics = server.info("commandstats")
+    return next((name for name in ("XTRIM", "XDEL") if statistics.get(f"cmdstat_{name.lower()}", {}).get("calls")), "")
 
 
 def messages(entries: Any) -> list[tuple[int, bytes]]:

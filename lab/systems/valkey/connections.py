@@ -8,6 +8,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from lab.systems.files.api import Node, Status
+from lab.systems.valkey.before_redis_7 import entries_added
 from lab.systems.valkey.node_values import LOOPBACK, PROTECTED, login_of, number_at
 from lab.systems.valkey.settings import may_evict
 
@@ -53,7 +54,7 @@ def stream_info(server: Any, topic: str) -> Any:
         if "WRONGTYPE" not in str(error):  # that one means that a program keeps something else under this name
             raise
         info = {"length": 0}
-    return {"entries-added": info["length"]} | info  # before Redis 7.0 there is no such count
+    return info if "entries-added" in info else info | {"entries-added": entries_added(info)}
 
 
 def topic_status(server: Any, topic: str, *, is_list: bool) -> Status:

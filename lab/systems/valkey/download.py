@@ -12,7 +12,8 @@ from lab.systems.toolchains.conda import fetch_from_conda_forge, package_version
 PROGRAMS: Final = ("valkey-server", "redis-server")
 
 
-def _recognize(path: Path) -> UsersServer:
+def recognize(path: Path) -> UsersServer:
+    """Return the system and the version that the server's program at a path reports."""
     program = program_at(path, PROGRAMS)
     found = printed_version(program, r"(Redis )?[Ss]erver v=(\d+(?:\.\d+)+)", "a server of Valkey or Redis")
     system = "redis" if found[1] else "valkey"
@@ -27,7 +28,7 @@ SERVER: Final = Server(
     "redis>=6,<9",
     ORIGIN,
     partial(package_versions, "valkey-server"),
-    _recognize,
+    recognize,
     installed_programs=PROGRAMS,
 )
 RELATIVES: Final = {

@@ -1,6 +1,5 @@
 """Asks the server and the Sentinel of one node with which settings they run."""
 
-from collections.abc import Collection
 from typing import Any
 
 from lab.systems.files.api import (
@@ -17,8 +16,8 @@ def reported_settings(node: Node) -> dict[str, str]:
     values, reported = values_of(node), dict[str, str]()
     if node.role != SENTINEL:
         with server_of(node) as server:
-            names = {*OF_THE_SERVER, *server_options(values)}
-            reported |= _config_get(server, command_name(node, "CONFIG"), names)
+            for name in {*OF_THE_SERVER, *server_options(values)}:  # Redis 6.2 takes only one name at a time
+                reported |= _config_get(server, command_name(node, "CONFIG"), name)
         if number_at(node, PROTECTED):  # the plan's table has the value of the other nodes
             del reported["protected-mode"]
         reported.pop("notify-keyspace-events", None)  # its letters are reported in another order
@@ -32,11 +31,11 @@ def reported_settings(node: Node) -> dict[str, str]:
     return reported
 
 
-def _config_get(server: Any, command: str, names: Collection[str]) -> dict[str, str]:
+def _config_get(server: Any, command: str, name: str) -> dict[str, str]:
     """The client library knows the reply only under the command's usual name."""
     if command == "CONFIG":
-        return dict(server.config_get(*names))
-    words = [word.decode() for word in server.execute_command(command, "GET", *names)]
+        return dict(server.config_get(name))
+    words = [word.decode() for word in server.execute_command(command, "GET", name)]
     return dict(zip(words[::2], words[1::2], strict=True))
 
 

@@ -4,6 +4,7 @@ import json
 import re
 import shutil
 from collections.abc import Iterable, Sequence
+from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -16,15 +17,19 @@ from lab.systems.interface.versions import version_numbers
 from lab.systems.servers import server_folder
 from lab.systems.valkey import node_values
 from lab.systems.valkey.connections import PING, PORT, SENTINEL_PORT
+from lab.systems.valkey.download import recognize
 from lab.systems.valkey.manual_failover import ROLE_FILE, follower_command, write_role
 from lab.systems.valkey.options import OF_THE_LABS_CLIENTS, sentinel_options, server_options, similar, values_of
 from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, SENTINEL, has_sentinels
 
 REDIS: Final = "redis-"  # in front of a version, for Redis in place of Valkey
+OLDEST_REDIS: Final = (6, 2)
 
 
 def node_program(node: Node) -> Program:
-    """Write a node's files, and return how it runs. Raises ValueError for a setting that its version lacks."""
+    """Write a node's files, and return how it runs. Raises ValueError for a version that is too old, and for a setting
+    that the version lacks."""
+    _refuse_too_old(version_in_use(node.version))
     binary, values = _binary(node.version), values_of(node)
     _refuse_unknown(server_options(values), binary)
     if node.role == SENTINEL:  # its configuration file is also its data, so it belongs into the store
@@ -78,10 +83,35 @@ def setting_of(line: str) -> tuple[str, ...]:
     return tuple(words[: 2 if words[:1] == ["sentinel"] else 1])
 
 
+def version_in_use(version: str) -> str:
+    """Return a plan's version; if it has none, that of an installed Redis which then runs."""
+    installed = None if version else _installed()
+    return _installed_version(installed) if installed and Path(installed).name == "redis-server" else version
+
+
+def _installed() -> str | None:
+    return shutil.which("valkey-server") or shutil.which("redis-server")
+
+
+@cache
+def _installed_version(program: str) -> str:
+    server = recognize(Path(program))
+    return f"{REDIS}{server.release}" if server.system == "redis" else server.release
+
+
 def _binary(version: str) -> Path:
-    installed = None if version else shutil.which("valkey-server") or shutil.which("redis-server")
+    installed = None if version else _installed()
     name = "redis" if is_redis(version) else "valkey"
     return Path(installed or server_folder(name, version.removeprefix(REDIS)) / "bin" / f"{name}-server")
+
+
+def _refuse_too_old(version: str) -> None:
+    """Raise ValueError for a release without the commands of the lab's clients."""
+    if is_redis(version) and () < version_numbers(version) < OLDEST_REDIS:
+        raise ValueError(
+            f"the lab runs Redis from 6.2 on, since its clients need XAUTOCLAIM, BLMOVE and CLIENT PAUSE WRITE; "
+            f"choose a later version than {version}, such as redis-6.2.6"
+        )
 
 
 def _refuse_unknown(names: Iterable[str], binary: Path) -> None:

@@ -26,7 +26,9 @@ from lab.systems.files.api import (
     Words,
 )
 from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.interface.versions import version_numbers
 from lab.systems.valkey import programs
+from lab.systems.valkey.before_redis_7 import REDIS_7
 from lab.systems.valkey.clients import Client, Consumer, ListClient, messages
 from lab.systems.valkey.connections import (
     PORT,
@@ -39,6 +41,7 @@ from lab.systems.valkey.connections import (
     server_of,
     topic_status,
 )
+from lab.systems.valkey.download import SERVER
 from lab.systems.valkey.lists import SORTED_SET, MovingWorker, PoppingWorker, jobs_of, schedules_of, why_incomplete
 from lab.systems.valkey.manual_failover import masters_in, write_role
 from lab.systems.valkey.modes import MODES, WITHOUT_SENTINELS
@@ -46,7 +49,7 @@ from lab.systems.valkey.node_values import discoverable, login_of
 from lab.systems.valkey.options import checked_values, number
 from lab.systems.valkey.promise import election_s, promise_of
 from lab.systems.valkey.read_back import reported_settings
-from lab.systems.valkey.servers import node_program, why_unsupported
+from lab.systems.valkey.servers import node_program, version_in_use, why_unsupported
 from lab.systems.valkey.settings import BLMOVE, BRPOP, DECLARED, RECEIVE, uses_list
 
 __all__ = ["Client", "Consumer", "System"]
@@ -163,12 +166,19 @@ class System:
         return "a snapshot"
 
     def aging_signs(self, settings: Settings) -> dict[str, AgingSign]:
-        """A rewrite of the append-only file goes on in a new one. Snapshots come by `begin_checkpoint`."""
+        """A rewrite of the append-only file goes on in a new one, which before Redis 7 replaces it. Snapshots come by
+        `begin_checkpoint`."""
         values = settings.resolved(DECLARED)
         if values.has("appendonly", "yes"):
             small = {"auto-aof-rewrite-min-size": str(SMALL_AOF_BYTES)}
-            return {ROLLED_FILE: AgingSign("**/appendonly*.incr.aof", small, file_bytes=SMALL_AOF_BYTES)}
+            has_one_file = self.release(settings) < REDIS_7
+            files = "**/appendonly.aof" if has_one_file else "**/appendonly*.incr.aof"
+            return {ROLLED_FILE: AgingSign(files, small, file_bytes=SMALL_AOF_BYTES, is_replaced=has_one_file)}
         return {} if values.has("save", "") else {CHECKPOINT: AgingSign("**/dump.rdb")}
+
+    def release(self, settings: Settings) -> tuple[int, ...]:
+        """Return the numbers of the version with which the servers begin."""
+        return version_numbers(version_in_use(settings.version) or SERVER.default_version)
 
     def version(self, node: Node) -> str:
         is_sentinel = node.role == "sentinel" and not node.access
@@ -187,7 +197,7 @@ class System:
             try:
                 link.execute_command("SENTINEL", "FAILOVER", master_name, "COORDINATED")
             except redis.ResponseError as error:
-                if "wrong number of arguments" not in str(error):
+                if "wrong number of arguments" not in str(error).lower():
                     raise
                 server.client_pause(PAUSE_MS, all=False)
                 link.execute_command("SENTINEL", "FAILOVER", master_name)

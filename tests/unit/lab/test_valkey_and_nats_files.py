@@ -181,11 +181,12 @@ def test_a_value_in_other_units_is_the_same_setting(module, given, reported, is_
     assert {valkey: valkey_read_back, nats: nats_read_back}[module].means(given, reported) is is_same
 
 
-def valkey_client(entries, added=None, keyspace=(), kind=b"none"):
+def valkey_client(entries, added=None, keyspace=(), kind=b"none", version="7.2.4", calls=()):
     def xrange(topic, **bounds):
         names = [b"-", *(b"(" + name for name, _ in entries)]
         return entries[names.index(bounds["min"]) :][:2]
 
+    sections = {"server": {"redis_version": version}, "commandstats": {f"cmdstat_{one}": {"calls": 1} for one in calls}}
     client = object.__new__(valkey.Client)
     client.server = SimpleNamespace(
         xrange=xrange,
@@ -193,7 +194,7 @@ def valkey_client(entries, added=None, keyspace=(), kind=b"none"):
         type=lambda topic: b"stream" if entries else kind,
         scan_iter=lambda **options: [b"order"],
         xinfo_stream=lambda topic: {"length": len(entries), "entries-added": added or len(entries)},
-        info=lambda section: dict.fromkeys(keyspace),
+        info=lambda section: sections.get(section, dict.fromkeys(keyspace)),
     )
     return client
 
@@ -215,6 +216,14 @@ def test_valkey_takes_neither_a_trimmed_stream_nor_a_misnamed_one_for_complete()
     with pytest.raises(NeverComplete, match="orders is a hash"):
         list(valkey_client([], keyspace=["db0"], kind=b"hash").stored("orders"))
     assert list(valkey_client([]).stored("orders")) == []
+
+
+def test_redis_6_has_no_count_of_removed_entries_so_any_removal_counts():
+    entries = [(b"17-0", {b"order": b"a"})]
+    with pytest.raises(NeverComplete, match="XTRIM"):
+        list(valkey_client(entries, version="6.2.6", calls=["xtrim"]).stored("orders"))
+    assert len(list(valkey_client(entries, version="6.2.6", calls=["xadd"]).stored("orders"))) == 1
+    assert len(list(valkey_client(entries, calls=["xtrim"]).stored("orders"))) == 1
 
 
 def nats_client(numbers, *ends):

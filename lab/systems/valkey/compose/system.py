@@ -13,6 +13,7 @@ from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
 from lab.systems.files.api import REPLICA, Node, Promise, Settings, Status
 from lab.systems.interface.programs import ProgramGuide
+from lab.systems.interface.versions import version_numbers
 from lab.systems.valkey import programs
 from lab.systems.valkey import system as shipped
 from lab.systems.valkey.clients import ListClient
@@ -23,7 +24,6 @@ from lab.systems.valkey.settings import DECLARED, uses_list
 
 SENTINEL_S: Final = 0.4  # for one Sentinel's answer
 SENTINELS_S: Final = 1.3  # for those of all, within the time that status() has
-ADD_NEXT: Final = "return redis.call('XADD', KEYS[1], '0-' .. (redis.call('XLEN', KEYS[1]) + 1), 'body', ARGV[1])"
 
 
 class ValkeyInContainers(shipped.System):
@@ -55,12 +55,14 @@ class ValkeyInContainers(shipped.System):
     def promise(self, settings: Settings, node_count: int) -> Promise:
         """Return the shipped promise. Without Sentinels any node may be the master, and none replaces it."""
         values = settings.resolved(DECLARED)
-        if values.get("maxlen"):
-            raise ValueError("maxlen: with a compose file the lab numbers the messages by the length of their stream")
         promise = super().promise(settings, node_count)
         if self._sentinels:
             return promise
         return replace(promise, needs={REPLICA: node_count}, stall_s=stall_without_sentinels_s(values), election_s=None)
+
+    def release(self, settings: Settings) -> tuple[int, ...]:
+        """Return the numbers of the version that the survey has found."""
+        return version_numbers(self._version)
 
     def peers_of(self, node: Node) -> list[Node]:
         """Return all servers, each with its own port and login."""
@@ -112,8 +114,7 @@ class ValkeyInContainers(shipped.System):
                 raise ConnectionError("no Sentinel answers")
             masters = [self._server_at(node, view["ip"], view["port"]) or ""]
         values = node.settings.resolved(DECLARED)
-        of_stream = shipped.Client if int(self._version.partition(".")[0]) >= 7 else _ClientBefore7
-        kind = ListClient if uses_list(values) else of_stream
+        kind = ListClient if uses_list(values) else shipped.Client
         failure: Exception = ConnectionError("the Sentinel names a master that is not a service of the file")
         for master in filter(None, masters):
             access = self.access_by_node[master]
@@ -153,10 +154,3 @@ class ValkeyInContainers(shipped.System):
         servers = {name: self._services[name] for name in node.peers}
         named = [name for name, one in servers.items() if str(host) in (name, node.peers[name], *one.names)]
         return next(iter(named or [name for name, one in servers.items() if port in one.published]), None)
-
-
-class _ClientBefore7(shipped.Client):
-    """Redis 6 cannot number the entries of a stream by itself, so a script does it."""
-
-    def add(self, commands: Any, topic: str, body: bytes) -> None:
-        commands.eval(ADD_NEXT, 1, topic, body)

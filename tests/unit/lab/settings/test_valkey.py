@@ -61,7 +61,8 @@ def no_server(tmp_path, monkeypatch):
     (tmp_path / "bin" / "valkey-server").symlink_to("/bin/true")
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr(servers, "server_folder", lambda system, version: tmp_path)
-    monkeypatch.setattr(clients, "connect", lambda *_, **arguments: Mock(role=lambda: [b"master"], **arguments))
+    answers = {"role": lambda: [b"master"], "info": lambda section: {"redis_version": "7.2.4"}}
+    monkeypatch.setattr(clients, "connect", lambda *_, **arguments: Mock(**answers, **arguments))
 
 
 def files_with(key, value):
@@ -147,7 +148,7 @@ def test_an_assessment_without_files_names_the_labs_persistence_and_timers():
 def test_each_node_confirms_its_own_settings(tmp_path, monkeypatch, name, sentinels, running, is_confirmed):
     plan = plan_of({"cluster": CLUSTER | {"roles": {"sentinel": sentinels}}, "broker": {"replica-priority": "1,2"}})
     file, node = system_file_of(plan), configured_node(plan, tmp_path, name)
-    server = Mock(config_get=lambda *keys: {key: running[key] for key in keys if key in running})
+    server = Mock(config_get=lambda key: {key: running[key]} if key in running else {})  # one name, as in Redis 6.2
     monkeypatch.setattr(read_back, "server_of", lambda node: nullcontext(server))
     monkeypatch.setattr(read_back, "master_at", {node.address: running}.get)
 
