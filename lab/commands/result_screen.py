@@ -307,11 +307,11 @@ def _consumers_text(summary: Summary) -> str | None:
 
 
 def _answers_text(verdict: Verdict) -> str | None:
-    """Render how many sends got an acknowledgement, a weaker answer, a refusal and no answer; None if all were
-    acknowledged."""
+    """Render how many sends got an acknowledgement, a weaker answer, or a refusal, and how many may or may not be
+    stored, after a timeout or an error; None if all were acknowledged."""
     record = verdict.record("acknowledged-survive")
     counts = record.counts if record is not None else {}
-    answers = {"weaker status": "a weaker answer", "failed": "refused", "unknown outcome": "no answer"}
+    answers = {"weaker status": "a weaker answer", "failed": "refused", "unknown outcome": "of unknown outcome"}
     texts = [f"{counts[name]:,} {answer}" for name, answer in answers.items() if counts.get(name)]
     acknowledged = f"{counts.get('SEND_OK', 0):,} {count_label('SEND_OK', verdict.words)}"
     return ", ".join([acknowledged, *texts]) if texts else None

@@ -1,52 +1,61 @@
 """Notices a cluster that refuses all sends from the start of the load. Faults would put no message at risk there, and
 the drain would wait in vain for its last acknowledgement."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection
 from typing import Final
 
 from checkers.text.escaping import visible_line
 from lab.errors import SendsRefusedError
-from lab.generator.faults import FaultPlan
-from lab.plans.plan import Plan
 from lab.workers.messages import Progress
+from lab.workloads.load_clock import LoadClock
 
 PATIENCE_S: Final = 5.0
 """A healthy cluster may refuse its first sends, for example until a new leader has found its followers."""
-LEAST_PATIENCE_S: Final = 3.0
 MARGIN_S: Final = 1.0  # workers report a few times a second
+POLL_S: Final = 0.1
 LEAST_REFUSALS: Final = 3
 
 
-def patience_s(plan: Plan, faults: Sequence[FaultPlan]) -> float:
-    """Return for how long a cluster may refuse all sends: less than usual if the first fault or the end of the load
-    would come before the decision."""
-    starts_ns = [fault.at_ns for fault in faults if not (fault.after or fault.during)]
-    calm_s = PATIENCE_S + MARGIN_S if plan.aging.is_wanted else min([plan.time_limit.ns, *starts_ns]) / 1e9
-    return max(LEAST_PATIENCE_S, min(PATIENCE_S, calm_s - MARGIN_S))
-
-
 class RefusalWatch:
-    """Follows the workers' counts. Its time counts from the first refusal, so a slow start uses none of it."""
+    """Follows the counts of the ``workers``. Its time counts from the first refusal, so a slow start uses none."""
 
-    def __init__(self, patience_s: float) -> None:
-        self._patience_s = patience_s
+    def __init__(self, workers: Callable[[], Collection[Progress]], now_s: Callable[[], float]) -> None:
+        self._workers = workers
+        self._now_s = now_s
         self._first_s: float | None = None
         self._refused = 0
 
-    def error(self, now_s: float, workers: Collection[Progress]) -> SendsRefusedError | None:
+    def error(self) -> SendsRefusedError | None:
         """Return the error that ends the run if servers have answered every send so far with an error, and still do so
-        after the patience. A timeout or a lost connection is no answer."""
-        refused = sum(worker.refusals.count for worker in workers)
-        ended = sum(worker.ok + worker.fail + worker.info for worker in workers)
-        if refused < ended or refused == self._refused:
+        after `PATIENCE_S`. Call this after each report of a worker."""
+        refused = self._count_if_all_refused()
+        if refused <= self._refused:
             return None
         self._refused = refused
         if self._first_s is None:
-            self._first_s = now_s
-        if now_s - self._first_s < self._patience_s or refused < LEAST_REFUSALS:
+            self._first_s = self._now_s()
+        refusing_s = self._now_s() - self._first_s
+        if refusing_s < PATIENCE_S or refused < LEAST_REFUSALS:
             return None
-        answer = max((worker.refusals for worker in workers), key=lambda refusals: refusals.count).last_answer
+        answer = max((worker.refusals for worker in self._workers()), key=lambda refusals: refusals.count).last_answer
         return SendsRefusedError(
-            f"the cluster refused all {refused:,} sends of the first {now_s - self._first_s:.0f} s, before any fault, "
+            f"the cluster refused all {refused:,} sends of the first {refusing_s:.0f} s, before any fault, "
             f"so nothing was judged; its last answer: {visible_line(answer)}"
         )
+
+    async def hold_fault(self, clock: LoadClock) -> bool:
+        """Wait while all sends are refused and the run may yet end for that; return whether the load goes on."""
+        while self._is_undecided():
+            if not await clock.rest(POLL_S):
+                return False
+        return True
+
+    def _is_undecided(self) -> bool:
+        is_recent = self._first_s is not None and self._now_s() - self._first_s < PATIENCE_S + MARGIN_S
+        return is_recent and self._count_if_all_refused() > 0
+
+    def _count_if_all_refused(self) -> int:
+        """Return the number of refused sends; 0 if any has ended otherwise, as by a timeout or a lost connection."""
+        workers = self._workers()
+        refused = sum(worker.refusals.count for worker in workers)
+        return refused if refused == sum(worker.ok + worker.fail + worker.info for worker in workers) else 0

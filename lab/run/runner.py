@@ -46,7 +46,7 @@ from lab.run.meta_event import meta_value
 from lab.run.monitoring_process import MonitoringProcess
 from lab.run.overtime import Overtime
 from lab.run.progress_line import ProgressLine, leaders_of
-from lab.run.refused_load import RefusalWatch, patience_s
+from lab.run.refused_load import RefusalWatch
 from lab.run.send_watch import JournalSends
 from lab.run.service_watch import ServiceWatch
 from lab.run.status_polling import StatusPoller
@@ -228,7 +228,7 @@ class Run:
         self._exited_statuses: dict[str, Views] = {}  # the last answer before a node's exit
         self._interrupts = 0
         self._has_given_up = False
-        self._refusals = RefusalWatch(patience_s(plan, fault_schedule(plan, self.seed)))
+        self._refusals = RefusalWatch(lambda: self.pool.progress.values(), clock.monotonic)
         self._failure: SetupError | None = None  # why the main task was cancelled
         self._waits = Waits(clock)
         self._main: asyncio.Task[None] | None = None
@@ -491,6 +491,7 @@ class Run:
             say=self.show.line,
             after_healing=self._overtime.note_healing,
             service=self._service,
+            may_begin=lambda _: self._refusals.hold_fault(self._load_clock),
         )
 
     def _first_leader(self) -> str:
@@ -559,7 +560,7 @@ class Run:
             or self._load_clock.stopped.is_set()
         ):
             return
-        self._failure = self._refusals.error(self._clock.monotonic(), self.pool.progress.values())
+        self._failure = self._refusals.error()
         if self._failure is not None:
             self._load_clock.stopped.set()
             self._main.cancel()

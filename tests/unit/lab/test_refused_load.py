@@ -19,8 +19,11 @@ def worker(refused, *, ok=0, silent=0):
 
 
 def first_error_s(workers_at):
-    watch = RefusalWatch(5)
-    return next((second for second in range(30) if watch.error(second, workers_at(second))), None)
+    now_s = 0
+    watch = RefusalWatch(lambda: workers_at(now_s), lambda: now_s)
+    while now_s < 30 and not watch.error():
+        now_s += 1
+    return now_s if now_s < 30 else None
 
 
 @pytest.mark.parametrize(
@@ -44,7 +47,7 @@ def test_an_error_reply_is_not_shown_as_unanswered():
     assert line.endswith("2 unanswered · 7 answered with an error")
 
 
-@pytest.mark.parametrize("at", ["4s", "10s"])
+@pytest.mark.parametrize("at", ["2s", "10s"])
 def test_a_refusing_cluster_ends_its_run_before_the_first_fault(at, tmp_path):
     with pytest.raises(SendsRefusedError, match="MESSAGE_ILLEGAL") as raised:
         simulate({**REFUSING, "fault": [{"kind": "kill:leader", "at": at, "for": "1s"}]}, tmp_path)
@@ -53,21 +56,25 @@ def test_a_refusing_cluster_ends_its_run_before_the_first_fault(at, tmp_path):
 
 
 def test_refusals_after_the_beginning_of_a_fault_are_judged(tmp_path):
-    result = simulate({**REFUSING, "fault": [{"kind": "pause:follower", "at": "1s", "for": "1s"}]}, tmp_path)
+    result = simulate({**REFUSING, "fault": [{"kind": "pause:follower", "at": "0s", "for": "1s"}]}, tmp_path)
     assert not result.verdict
     assert len(result.verdict.faults) == 1
 
 
-def test_a_cluster_that_refuses_only_its_first_sends_is_valid(tmp_path, monkeypatch):
+@pytest.mark.parametrize(("at", "verdict"), [("4s", "valid"), ("600ms", "unknown")])
+def test_a_cluster_that_refuses_only_its_first_sends_gets_its_fault_and_is_judged(at, verdict, tmp_path, monkeypatch):
+    """The early fault is due during the refusals, and too few acknowledgements precede it."""
     send, too_large = Producer.send, iter(range(30))
 
     async def send_some_too_large(self, topic, body, **options):
         return await send(self, topic, body if next(too_large, None) is None else bytes(8192), **options)
 
     monkeypatch.setattr(Producer, "send", send_some_too_large)
-    result = simulate({**REFUSING, "broker": {"maxMessageSize": 4096}}, tmp_path)
+    fault = {"kind": "pause:follower", "at": at, "for": "1s"}
+    result = simulate({**REFUSING, "broker": {"maxMessageSize": 4096}, "fault": [fault]}, tmp_path)
+    assert len(result.verdict.faults) == 1
     assert next(too_large, None) is None
-    assert result.verdict, result.verdict.why
+    assert result.verdict.valid.word == verdict, result.verdict.why
 
 
 def test_kafkas_libraries_tell_their_own_errors_from_those_of_a_broker():
