@@ -67,6 +67,7 @@ class NodeSpec:
     container: Container | None = None  # runs in place of `argv`, and writes to `store` only
     drain_signal: Signals | None = None  # asks it to pass on its work and then to exit
     drain_s: float = 0.0  # how much longer than after SIGTERM that may take
+    is_program: bool = False  # of a user or an operator: it is supervised like a node, and is no part of the cluster
 
 
 @dataclass(frozen=True, slots=True)

@@ -41,6 +41,30 @@ class Silent:
         """There is nothing to close."""
 
 
+class Collected:
+    """Keeps the messages of a background process, until the process of its user fetches them."""
+
+    def __init__(self) -> None:
+        self._lines: list[str] = []
+        self.state = ""
+
+    def line(self, text: str) -> None:
+        """Keep the message."""
+        self._lines.append(text)
+
+    def progress(self, text: str) -> None:
+        """Keep the newest state."""
+        self.state = text
+
+    def close(self) -> None:
+        """There is nothing to close."""
+
+    def take_lines(self) -> list[str]:
+        """Return the messages since the last call."""
+        lines, self._lines = self._lines, []
+        return lines
+
+
 class Plain:
     """Prints plain lines, each with the seconds since the start. The current state is printed every few seconds
     only."""

@@ -30,12 +30,25 @@ class ActiveFaults:
         self.network_lock = asyncio.Lock()
         """Held during a lever call and its entry here, so that no measurement falls between the two."""
         self.waiting_ended = asyncio.Event()
+        self._told_of_waits: list[asyncio.Future[None]] = []
         self.roll_lock = asyncio.Lock()
         """Held during a whole roll, since no operator runs two at once."""
 
     def end_waiting(self) -> None:
         """Let every fault that waits for a moment miss it, now and later: the load has ended."""
         self.waiting_ended.set()
+
+    def next_wait(self) -> asyncio.Future[None]:
+        """Return a future that is done as soon as the next fault watches for its moment."""
+        self._told_of_waits.append(future := asyncio.get_running_loop().create_future())
+        return future
+
+    def note_wait(self) -> None:
+        """Take note that a fault has begun to watch for its moment."""
+        futures, self._told_of_waits = self._told_of_waits, []
+        for future in futures:
+            if not future.done():
+                future.set_result(None)
 
     def cut(self, fault_id: str, pairs: frozenset[tuple[str, str]]) -> None:
         """Remember that this fault intends to lose these ordered pairs (replacing what it intended before)."""

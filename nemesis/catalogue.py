@@ -44,6 +44,7 @@ from nemesis.fault import Fault
 from nemesis.finalize import Finalize
 from nemesis.full_restart import FullRestart
 from nemesis.hold import Hold
+from nemesis.idle import Idle
 from nemesis.log_pattern import IN_SPEC, LOG, LogPattern
 from nemesis.log_pattern import without_pattern as without_pattern
 from nemesis.membership import Add, Remove, Transfer
@@ -332,6 +333,12 @@ def _parse_roll(request: _Request) -> FaultSpec:
     return dataclasses.replace(spec, change=change)
 
 
+def _parse_idle(request: _Request) -> FaultSpec:
+    if request.asked:
+        raise CatalogueError(f"{request.text}: idle takes no target; pause:{request.asked} freezes a process")
+    return request.spec(Idle, names=())
+
+
 def _parse_add(request: _Request) -> FaultSpec:
     back, group = request.switch("back"), request.asked
     return request.spec(lambda _: Add(group, back=back), {}, (group,) if group else ())
@@ -432,6 +439,7 @@ _PARSERS: Final[Mapping[str, Callable[[_Request], FaultSpec]]] = {
     "remove": _parse_remove,
     "add-group": lambda request: request.spec(lambda _: AddGroup(request.word), {}, (request.word,)),
     "remove-group": lambda request: request.spec(lambda _: RemoveGroup(request.word), {}, (request.word,)),
+    "idle": _parse_idle,
 }
 """For each kind, the function that reads its options and builds it."""
 

@@ -54,6 +54,8 @@ class Effect(StrEnum):
     """The targets are a group of brokers that gets no more sends, and is stopped. Its stores stay."""
     FINALIZES_UPGRADE = "finalizes-upgrade"
     """The nodes begin to use what their earlier version lacks, which excuses no failure of the service."""
+    STOPS_LOAD = "stops-load"
+    """The lab's producers begin no send. Nothing happens to the cluster, so this excuses nothing."""
 
 
 class Need(StrEnum):

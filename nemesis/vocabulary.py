@@ -473,6 +473,14 @@ KINDS: Final = (
         grave=True,
         effects=Effects.of(Effect.REMOVES_GROUP, Need.BROKER_GROUPS, permanent=True),
     ),
+    Kind(
+        "idle",
+        "the lab's producers send nothing, and its consumers go on; at 0s, the topic stays empty",
+        "lets them send again",
+        "every client host confirms it",
+        "idle",
+        effects=Effects.of(Effect.STOPS_LOAD),
+    ),
 )
 """All kinds of faults."""
 

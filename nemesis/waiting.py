@@ -83,6 +83,7 @@ async def in_time(
     the time is over or the load has ended."""
     within_s = world.patience.moment_s if within_s is None else within_s
     waiting, ended = asyncio.ensure_future(coming), asyncio.ensure_future(world.ledger.waiting_ended.wait())
+    world.ledger.note_wait()  # its listeners run after the first step of `waiting`, which marks the logs
     try:
         await asyncio.wait((waiting, ended), timeout=within_s, return_when=asyncio.FIRST_COMPLETED)
         if waiting.done() and not ended.done():

@@ -349,6 +349,22 @@ class ProofTimeouts:
     end_s: float = 30.0  # for a node that is asked to end
 
 
+class Producers(Protocol):
+    """The lab's own producers, which several steps may keep idle at once."""
+
+    def stop(self, step_id: str) -> Sequence[str]:
+        """Let them begin no further send; return their hosts."""
+        ...
+
+    def resume(self, step_id: str) -> Sequence[str]:
+        """Undo `stop`; return the hosts that send again, which are none if another step keeps them idle."""
+        ...
+
+    async def silent_hosts(self) -> Sequence[str]:
+        """Return the hosts that run, and do not confirm that they have got the last order."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class World:
     """All that a fault acts on, and the nemesis's own memory of what it has done to it."""
@@ -376,6 +392,7 @@ class World:
     holds: HeldConnections | None = None  # None: single connections cannot be held
     broker_groups: BrokerGroups | None = None  # None: no name servers tell which groups have the topic
     sends: Sends | None = None  # None: the load is not the lab's own
+    producers: Producers | None = None  # None: likewise
 
 
 # Names of earlier releases, by which other programs import these classes.

@@ -361,6 +361,8 @@ def command_with(meta: Meta, change: Remedy, folder: Path | None) -> str | None:
         command = list(_without_settings(typed_words, change))
         has_seed = meta.seed is None or any(word.partition("=")[0] == "--seed" for word in typed_words)
         seed = [] if has_seed else ["--seed", str(meta.seed)]
+    elif folder is not None and (folder / "unplanned.json").exists():  # its plan.toml lacks what its code has done
+        return _application_command(typed_words, change)
     elif folder is not None and (folder / "plan.toml").is_file():
         command, seed = ["lab", "run", *["--sudo"] * ("--sudo" in typed_words), str(folder.resolve() / "plan.toml")], []
     else:

@@ -30,6 +30,7 @@ class Effect(StrEnum):
     ADDS_GROUP = "adds-group"
     REMOVES_GROUP = "removes-group"
     FINALIZES_UPGRADE = "finalizes-upgrade"
+    STOPS_LOAD = "stops-load"
 
 
 SILENCES: Final = (Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS)

@@ -68,7 +68,7 @@ class ApplicationRecording:
         """Judge what was recorded so far and write its page, as the function `write_report` does. ``programs`` has the
         names of all programs, and ``topic`` is that of keys that the test has looked for nowhere. ``habits`` say how
         the programs were seen to send."""
-        name, command = _test_and_command()
+        name, command = test_and_command()
         start, cluster_meta = {**started(self._start_ns), "command": command}, self._cluster_meta
         if {one.program for one in acknowledgements} != {THE_TEST}:
             cluster_meta = with_other_client(cluster_meta, self.guide, habits)
@@ -85,7 +85,7 @@ class ApplicationRecording:
         return write_report(folder, [application_meta(cluster_meta, name, start, programs), *events])
 
 
-def _test_and_command() -> tuple[str, str]:
+def test_and_command() -> tuple[str, str]:
     """Return the name of the running test, or of the program without one, and the command that repeats it."""
     test = os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" ")[0]  # "tests/test_orders.py::test_one (call)"
     if test:

@@ -15,7 +15,7 @@ import time
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from checkers.reasons import SentenceKind
 from checkers.risk import Hit
@@ -27,6 +27,8 @@ from lab.background.client_thread import ClientThread
 from lab.background.cluster_arguments import tables_of_arguments
 from lab.background.control_socket import ask, wait_for_end
 from lab.background.differences import LoggedDifferences, warn_of
+from lab.background.driven_load import Load
+from lab.background.experiment import Experiment
 from lab.background.fault_play import AimedFault, FaultPlay
 from lab.background.handling import (
     await_handling,
@@ -39,9 +41,11 @@ from lab.background.handling import (
 from lab.background.loss_explanation import FaultTimes, render_loss, render_timeline, render_unhandled
 from lab.background.message_keys import REPEATS_MAX, count_keys
 from lab.background.messages import Lost, Messages
+from lab.background.node_logs import WAIT_S, ExpectedLine, Node
 from lab.background.program import Program, Supervision
 from lab.background.program_command import command_of, name_of
 from lab.background.program_targets import PARTITION, checked_action, isolation_of, split_client_fault
+from lab.background.single_fault import ArmedFault
 from lab.background.single_fault import Fault as Fault
 from lab.background.standstill import RESUME_MIN_S, end_of, interrupting_fault, standstill_text
 from lab.background.startup import reap, start_cluster, with_spare_hosts
@@ -56,6 +60,9 @@ from lab.systems.interface.programs import HABIT_KINDS
 from lab.systems.registry import product_of
 from nodes.client.results import CommandFailed
 from nodes.terminal import visible
+
+if TYPE_CHECKING:
+    from checkers.verdict import Verdict
 
 RUNS: Final = Path("runs")
 LAST_LINES: Final = 10
@@ -113,7 +120,7 @@ class Cluster:
             self._closed = False
             self._differences = LoggedDifferences(self._folder.nodes)
             self._differences_told = 0
-            answer = ask(self._folder, {"do": "where", "host": "client-1"})
+            answer = self._location = ask(self._folder, {"do": "where", "host": "client-1"})
             self.namesrv: str = ";".join(answer["name_servers"])
             self.brokers: str = ",".join(answer["brokers"])
             self._endpoints: str = answer["endpoints"]
@@ -132,6 +139,7 @@ class Cluster:
     def _begin_recording(self) -> None:
         answer = ask(self._folder, {"do": "record"})
         self.began_ns = int(answer["start_ns"])  # times in `story` and on the report page are counted from here
+        self._experiment = Experiment(self._folder, self._ask, self._location)
         self._recording = ApplicationRecording(answer, has_topics=bool(self.topics))
         self.resume_s = max(RESUME_MIN_S, self._recording.recovery_s)  # for a program to go on after a healing
         self.redelivery_s = self._recording.redelivery_s  # for which the messages of a dead consumer may wait
@@ -190,13 +198,55 @@ class Cluster:
         }
         number = next(self._numbers)  # makes the names unique, since each program has its own output file
         name = f"{name_of(program, arguments, folder)}-{number}"
+        self._experiment.note_unplanned(f"it ran the program {name}")
         self._programs.append(Program(self._folder, name, command, acknowledged, handled))
         return self._programs[-1]
+
+    def load(self, rate: int | None = None, *, idle: bool = False) -> Load:
+        """Start the lab's own producers and consumers on the first topic, as a plan's table [load] describes them, or
+        let them go on. Returns when enough sends are acknowledged for a first fault; with ``idle`` nothing is sent yet.
+
+        ``rate`` is the number of sends a second. Raises PlanError, and SetupError if the cluster refuses all sends.
+        """
+        return self._experiment.load(rate, idle=idle)
+
+    def judge(self) -> "Verdict":
+        """End the load, heal all faults, read all messages back, and return the verdict of all checks.
+
+        The cluster's folder is kept, with `report`. No further fault is possible; a second call returns the same
+        verdict. Raises PlanError if there was nothing to judge, and SetupError if the recording is incomplete.
+        """
+        experiment = self._experiment
+        if not experiment.has_load:
+            raise PlanError("nothing was sent that could be judged: call load() before the faults")
+        verdict = experiment.verdict
+        self.keeps_folder = True
+        if verdict is None:
+            verdict = experiment.judge(self.plan.judge.remove, self._out)
+        self.report = self._folder.report
+        return verdict
+
+    def node(self, word: str) -> Node:
+        """Return the node with this name, or the one that a target of faults means now: leader, follower,
+        broker-b/master, … Raises PlanError if the word means no node, or several."""
+        return self._experiment.node(word)
+
+    def expect_log(
+        self, text: str, *nodes: str | Node, timeout: float = WAIT_S
+    ) -> contextlib.AbstractContextManager[ExpectedLine]:
+        """Return a context manager that marks the ends of the logs, and at the end of its block waits for a later line
+        that contains ``text``. It yields that line, with its ``node`` and its ``text``.
+
+        In ``text``, ``*`` stands for any characters and ``|`` separates alternatives. Without ``nodes``, all count.
+        The end of the block raises UnprovenError if there is no such line within ``timeout`` seconds.
+        """
+        return self._experiment.expect_log(text, nodes, timeout)
 
     def follow(self, topic: str) -> bool:
         """Let faults go by the leaders of a topic that a program creates itself, and that is therefore not among the
         ``topics``, from when it exists. Returns whether it exists now."""
         self._followed = topic
+        self._experiment.note_unplanned(f"its faults went by the leaders of the topic {topic}")
         return bool(self._ask({"do": "follow", "topic": topic})["exists"])
 
     def fault(self, spec: str, *programs: Program) -> Fault:
@@ -208,13 +258,15 @@ class Cluster:
         Raises PlanError if the notation is wrong, UnprovenError if the cluster's state does not prove that the fault
         took effect.
         """
-        if not programs and (client_fault := split_client_fault(spec)):
+        may_mean_workers = self._experiment.has_load and not any(not one.ended for one in self._programs)
+        if not programs and not may_mean_workers and (client_fault := split_client_fault(spec)):
             spec, programs = client_fault[0], self._programs_on(client_fault[1], client_fault[0])
         if any(program not in self._programs for program in programs):
             raise PlanError("after the fault, name programs that spawn() of this cluster has returned")
         action, asked_ns = checked_action(spec) if programs else "", time.monotonic_ns()
         if action == PARTITION:
             spec = isolation_of([program.host for program in programs])
+        self._experiment.note_fault(spec)
         if action in ("", PARTITION):
             answer = self._ask({"do": "hurt", "fault": spec})
         else:
@@ -223,6 +275,19 @@ class Cluster:
             for program in programs:
                 if program.name in answer["killed"]:
                     program.note_kill()
+        return self._injected_fault(answer, programs, asked_ns)
+
+    def arm(self, spec: str) -> ArmedFault:
+        """Let a fault wait for its moment, as ``kill:that-node,when=log:elected`` does, and return as soon as the lab
+        watches for that moment. Raises PlanError if the notation is wrong."""
+        asked_ns = time.monotonic_ns()
+        self._experiment.note_fault(spec)
+        fault_id = self._ask({"do": "arm", "fault": spec})["id"]
+        self._experiment.has_armed = True
+        return ArmedFault(lambda: self._injected_fault(self._ask({"do": "armed", "id": fault_id}), (), asked_ns))
+
+    def _injected_fault(self, answer: Mapping[str, Any], programs: Sequence[Program], asked_ns: int) -> Fault:
+        """Return the fault of an answer to an injection. Raises UnprovenError if it is not proven."""
         done = answer["done"].replace(f"{self.folder}/", "")
         times = FaultTimes(answer["id"], answer["spec"], done, answer["lasts"], answer["t_ns"])
         times.programs, times.asked_ns = tuple(program.name for program in programs), asked_ns
@@ -231,7 +296,7 @@ class Cluster:
         self._faults.append(times)
         if not answer["proven"]:
             raise UnprovenError(f"the fault is not proven to have taken effect: {answer['said']}")
-        return Fault(self._folder, times, self._note_healing)
+        return Fault(self._folder, times, self._note_healing, answer["targets"])
 
     def play(self, faults: Sequence[AimedFault], producer: Program, consumers: Sequence[Program]) -> FaultPlay:
         """Begin to inject and heal the faults of a plan. The programs need a `Supervision`."""
@@ -390,8 +455,11 @@ class Cluster:
         for consumer in self._consumers.values():  # an open consumer would take messages of the next test
             with contextlib.suppress(LabError, CommandFailed, TimeoutError):
                 consumer.close()
-        if any(fault.lasts for fault in self._faults) or self._differences.read() or not self._restore():
+        self._experiment.close()
+        is_used_up = self._experiment.has_load or self._experiment.has_armed or any(one.lasts for one in self._faults)
+        if is_used_up or self._differences.read() or not self._restore():
             self.close()
+            self.keeps_folder = self.keeps_folder and not self._experiment.has_load  # that was for the judged run
             self._open()
         self._faults.clear()
         self._programs.clear()
@@ -445,6 +513,7 @@ class Cluster:
         self._closed = True
         self._differences.read()  # while the logs exist
         self._wires.close()
+        self._experiment.close()
         with contextlib.suppress(LabError):  # it may have been stopped already, for example by `lab down`
             ask(self._folder, {"do": "down"})
         wait_for_end(self._pid)
@@ -528,6 +597,7 @@ class Cluster:
             program.note_healing()
 
     def _note_sent(self, texts: Sequence[str]) -> None:
+        self._experiment.note_unplanned("its own code sent messages")
         for text in texts:
             self._sent.setdefault(text, time.monotonic_ns())
 

@@ -24,6 +24,8 @@ PEER: Final = struct.Struct("iII")
 """struct ucred: process id, user id and group id of the peer of a unix socket."""
 LINE_MAX: Final = 4 * 1024 * 1024
 """The largest command in bytes. A command may contain the whole environment of a program."""
+OF_LOAD: Final = ("load", "stop-load", "drain")
+"""The commands that start, stop and drain the lab's own load."""
 
 
 def ask(folder: RunDir, command: Mapping[str, Any]) -> dict[str, Any]:
@@ -46,13 +48,15 @@ def socket_in(folder: RunDir, host: str) -> socket.socket:
 
 
 def takes_long(command: Mapping[str, Any]) -> bool:
-    """Return whether a command is a roll. It ends by time limits of its own, and other faults may come during it."""
+    """Return whether a command waits for the cluster, as a roll does, or a fault with a moment. It ends by time limits
+    of its own, and other commands may come during it."""
     if command.get("do") != "hurt":
-        return False
+        return command.get("do") in (*OF_LOAD, "armed")
     from nemesis.effects import Effect  # imported late, so that the other commands start quickly
     from nemesis.vocabulary import effects_of
 
-    return effects_of(str(command.get("fault"))).has(Effect.RESTARTS_PROCESS)
+    spec = str(command.get("fault"))
+    return ",when=" in spec or effects_of(spec).has(Effect.RESTARTS_PROCESS)
 
 
 def _exchange(folder: RunDir, command: Mapping[str, Any]) -> tuple[dict[str, Any], socket.socket | None]:
@@ -76,7 +80,7 @@ def _exchange(folder: RunDir, command: Mapping[str, Any]) -> tuple[dict[str, Any
     except (OSError, ValueError):  # no answer, or an incomplete one
         raise SetupError(f"the cluster of {folder.path} ended before it answered") from None
     if "error" in answer:
-        raise PlanError(str(answer["error"]))
+        raise (SetupError if answer.get("is_setup_error") else PlanError)(str(answer["error"]))
     return answer, host_socket
 
 

@@ -52,6 +52,7 @@ class HostedPrograms:
             env=dict(command["env"]),
             whole_env=True,
             cwd=Path(command["cwd"]),
+            is_program=True,
         )
         if self._cluster.system.abilities.habits is not None:
             self.connections.watch(host, self._cluster.hosts.fd(host))

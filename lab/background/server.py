@@ -8,7 +8,6 @@ import json
 import os
 import signal
 import socket
-import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import asdict, replace
 from functools import partial
@@ -18,43 +17,34 @@ from typing import Any, Final
 import msgspec
 
 from checkers.text.passwords import masked_text, secrets_in
+from lab.background.cluster_queries import check_host, describe_host, describe_nodes, find_node
 from lab.background.cluster_reset import ClusterReset
-from lab.background.control_socket import LINE_MAX, peer_uid, short_path, takes_long
-from lab.background.fault_reach import FaultReach, proof_text
+from lab.background.control_socket import LINE_MAX, OF_LOAD, peer_uid, short_path, takes_long
+from lab.background.driven_run import DrivenRun
 from lab.background.hosted_programs import HostedPrograms
 from lab.background.known_topics import KnownTopics
 from lab.background.masters import Masters
 from lab.background.played_faults import PlayedFaults
 from lab.background.stored_topics import is_unknown, other_topics, send_message, store_doubts
 from lab.cluster.cleanup.manifest import start_ticks
-from lab.cluster.processes.machines import Machines
 from lab.errors import LabError, SetupError
-from lab.generator.faults import FaultPlan
 from lab.plan_checks.checked_plan import check_tables
-from lab.plan_checks.rolls import checked_change
 from lab.plans.mistakes import Source
 from lab.plans.planfile import read_plan
-from lab.plans.topology import NAMESRV_PORT
-from lab.recording.event import LAB
-from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
-from lab.run.fault_scheduler import FaultRecorder, FaultScheduler, make_fault
-from lab.run.local_infrastructure import PRELOAD, LocalInfrastructure
-from lab.run.meta_event import meta_value
+from lab.run.fault_scheduler import FaultScheduler
+from lab.run.local_infrastructure import PRELOAD
 from lab.run.testcluster import TestCluster
 from lab.systems.interface.programs import ProgramGuide
 from lab.systems.registry import product_of
-from nemesis.catalogue import CatalogueError, parse
-from nemesis.fault import Fault, Record
-from nemesis.world import LeverError, Role
+from lab.workers.pool import WorkerPool
+from nemesis.catalogue import CatalogueError
+from nemesis.world import LeverError
 from nodes.pidfd import open_pidfd
 
 Answer = dict[str, Any]
+Handlers = Mapping[str, Callable[[Mapping[str, Any]], Awaitable[Answer]]]
 ENDS: Final[Answer] = {"error": "the cluster is stopping: it was taken down meanwhile"}
-SHARED_HOSTS: Final = (
-    "the hosts share their processes and folders with this machine: `mqshutdown` on one of them stops the brokers of "
-    "all and your own, and programs of `lab exec` outlive `lab down` (`lab doctor` says why)"
-)
 
 
 def serve_folder(path: Path, owner: str | None = None, may: Collection[str] = (), plan: Path | None = None) -> None:
@@ -69,9 +59,10 @@ def serve_folder(path: Path, owner: str | None = None, may: Collection[str] = ()
     checked = check_tables(tables, Source(str(folder.plan)))  # the file may have been edited
     if not product_of(checked.plan).can_shift_clocks(checked.plan):
         may = set(may) - {PRELOAD}
-    cluster = TestCluster(checked, folder, may=may)
+    server = Server(TestCluster(checked, folder, may=may), folder, owner)
+    server.prepare_workers()
     try:
-        asyncio.run(Server(cluster, folder, owner).run())
+        asyncio.run(server.run())
     finally:
         folder.socket.unlink(missing_ok=True)
 
@@ -79,28 +70,32 @@ def serve_folder(path: Path, owner: str | None = None, may: Collection[str] = ()
 class Server:
     """Carries out commands that change the cluster one after the other, and queries at once."""
 
-    def __init__(self, cluster: TestCluster, folder: RunDir, owner: str | None = None) -> None:
+    def __init__(
+        self, cluster: TestCluster, folder: RunDir, owner: str | None = None, pool: WorkerPool | None = None
+    ) -> None:
         self._cluster = cluster
         self._topics = KnownTopics(cluster)
         self._folder = folder
         self._owner = owner
-        self._journal = Journal(folder.journal("lab"), time.monotonic_ns())
-        self._fault_scheduler: FaultScheduler | None = None
+        self._run = run = DrivenRun(cluster, pool or WorkerPool(cluster.clock), self._topics.look)
         self._programs = HostedPrograms(cluster)
         self._masters = Masters(cluster)
         self._reset = ClusterReset(cluster, self._masters)
-        self._fault_count = 0
-        self._reach = FaultReach(cluster)
         self._played: PlayedFaults | None = None
-        self._program_faults: dict[str, Fault] = {}  # by id, until they are injected
         self._end = asyncio.Event()
         self._change_lock = asyncio.Lock()
         self._running_commands: set[asyncio.Future[Any]] = set()
-        self._changes: Final[Mapping[str, Callable[[Mapping[str, Any]], Awaitable[Answer]]]] = {
-            "hurt": lambda command: self._inject_fault(str(command["fault"])),
+        self._faults: Final[Handlers] = {
+            "hurt": lambda command: run.faults.inject(str(command["fault"])),
+            "arm": lambda command: run.faults.arm(str(command["fault"])),
             "hurt-programs": self._inject_program_fault,
             "play": self._play,
-            "heal": lambda command: self._heal(command.get("id")),
+        }
+        self._changes: Final[Handlers] = {
+            **self._faults,
+            "heal": self._heal,
+            "load": run.begin_load,
+            "stop-load": run.stop_load,
             "start": self._programs.start,
             "end": self._programs.end,
             "topics": self._create_topics,
@@ -110,9 +105,13 @@ class Server:
             "stores": self._doubt_stores,
             "record": self._restart_recording,
         }
-        self._queries: Final[Mapping[str, Callable[[Mapping[str, Any]], Awaitable[Answer]]]] = {
+        self._queries: Final[Handlers] = {
             "status": lambda _: self._status(),
-            "where": self._describe_host,
+            "where": lambda command: describe_host(cluster, str(command["host"])),
+            "node": lambda command: find_node(cluster, str(command["word"])),
+            "armed": lambda command: run.faults.await_armed(str(command["id"])),
+            "sends": run.count_sends,
+            "drain": run.drain,
             "read": self._read,
             "other-topics": self._other_topics,
             "habits": self._programs.habits,
@@ -121,6 +120,10 @@ class Server:
             "playing": self._exchange_with_play,
             "down": self._down,
         }
+
+    def prepare_workers(self) -> None:
+        """Make a later load possible. Call this before there is an event loop or a thread."""
+        self._run.prepare_workers()
 
     async def run(self) -> None:
         """Run the cluster until the command `down`, SIGTERM, SIGINT or the end of the owner."""
@@ -142,14 +145,15 @@ class Server:
                 await self._cancel_running_commands()
         finally:
             self._programs.close()
+            await self._run.close()
             await self._cluster.close()
-            self._journal.close()
+            self._run.recording.journal.close()
             if watched is not None:
                 os.close(watched)
 
     async def _open(self) -> None:
         """Start the cluster, unless the process is asked to end before that is done."""
-        opening = asyncio.ensure_future(self._cluster.open())
+        opening = asyncio.ensure_future(self._run.start())
         ending = asyncio.ensure_future(self._end.wait())
         await asyncio.wait({opening, ending}, return_when=asyncio.FIRST_COMPLETED)
         ending.cancel()
@@ -162,14 +166,6 @@ class Server:
         replicas = {group.name: group.nodes for group in self._cluster.topology.groups}
         if replicas and (differences := self._cluster.system.claims(replicas).differences):
             raise SetupError(" ".join(differences))  # a test would pass on another cluster than the user's
-        world = self._cluster.world(self._journal.now)
-        self._cluster.restarts.record = partial(self._journal.write, LAB, "info")
-        self._fault_scheduler = FaultScheduler(
-            (),
-            world,
-            FaultRecorder(self._journal, self._folder.faults),
-            make=lambda fault: self._program_faults.pop(fault.id, None) or make_fault(fault),
-        )
 
     async def _refuse_odd_settings(self) -> None:
         """Raise SetupError if a broker runs with other settings than the plan has."""
@@ -215,6 +211,8 @@ class Server:
                 answer = await self._run_command(command)
             except (LabError, CatalogueError, LeverError, OSError, ValueError) as error:
                 answer = {"error": masked_text(str(error), secrets_in(command))}
+                if isinstance(error, SetupError) and command.get("do") in OF_LOAD:
+                    answer["is_setup_error"] = True
             writer.write(json.dumps(answer).encode() + b"\n")
             await writer.drain()
         finally:
@@ -233,6 +231,8 @@ class Server:
         word = str(command.get("do"))
         if word in self._queries:
             return await self._queries[word](command)
+        if word in self._faults:
+            self._run.refuse_after_drain()
         if takes_long(command):
             return await self._changes[word](command)
         if word in self._changes:
@@ -250,15 +250,10 @@ class Server:
 
     def _send_host_socket(self, host: str, writer: asyncio.StreamWriter) -> None:
         """Create a socket in the network of this host, and pass it on with the answer."""
-        self._check_host(host)
+        check_host(self._cluster, host)
         host_socket = self._cluster.hosts.socket_in(host, socket.SOCK_STREAM)
         with host_socket, writer.get_extra_info("socket").dup() as link:
             socket.send_fds(link, [b"{}\n"], [host_socket.fileno()])
-
-    def _check_host(self, host: str) -> None:
-        names = self._cluster.hosts.names()
-        if host not in names:
-            raise ValueError(f"no host is called {host}; known: {', '.join(names)}")
 
     async def _create_topics(self, command: Mapping[str, Any]) -> Answer:
         answer = await self._masters.create_topics(command)
@@ -275,7 +270,9 @@ class Server:
         return {"exists": await self._topics.follow(str(command["topic"]))}
 
     async def _read(self, command: Mapping[str, Any]) -> Answer:
-        return await self._topics.read(str(command["topic"]), self._open_specs, whole=bool(command.get("whole")))
+        return await self._topics.read(
+            str(command["topic"]), self._scheduler.open_specs, whole=bool(command.get("whole"))
+        )
 
     async def _other_topics(self, command: Mapping[str, Any]) -> Answer:
         known = {*self._topics.created, *self._topics.incomplete()}
@@ -290,118 +287,57 @@ class Server:
         return await send_message(self._cluster, command)
 
     async def _doubt_stores(self, command: Mapping[str, Any]) -> Answer:
-        record = partial(self._journal.write, LAB, "info", "stores")
-        return {"doubts": await store_doubts(self._cluster, self._reach.store_faults, record)}
+        recording = self._run.recording
 
-    async def _describe_host(self, command: Mapping[str, Any]) -> Answer:
-        """Return what is needed to enter a host, and what a program there needs to know of the cluster."""
-        cluster, host = self._cluster, str(command["host"])
-        self._check_host(host)
-        process_folder = f"/proc/{os.getpid()}"
-        abilities, brokers = cluster.system.abilities, [cluster.address_of(node) for node in cluster.topology.brokers]
-        addresses = {"BROKERS": ",".join(brokers), **cluster.system.environment()}
-        environment = {**(abilities.guide().environment if abilities.guide else {}), **addresses}
-        return {
-            "namespace": f"{process_folder}/fd/{cluster.hosts.fd(host)}",
-            "user": f"{process_folder}/ns/user",
-            "init": None if self._machines is None else await self._machines.init_pid(host),
-            "warnings": self._sharing_warnings(),
-            "name_servers": [f"{cluster.hosts.address(node)}:{NAMESRV_PORT}" for node in cluster.topology.namesrvs],
-            "brokers": brokers,
-            "endpoints": environment.get("ROCKETMQ_ENDPOINTS", ""),
-            "environment": {name: value for name, value in environment.items() if value},
-            "has_routes": abilities.routes is not None,
-            "sends": abilities.sending is not None,
-            "empties": abilities.emptying is not None,
-            "clients": list(cluster.topology.clients),
-            "pid": os.getpid(),
-        }
+        def record(evidence: object) -> None:
+            recording.record.note("stores", evidence)
+
+        recording.ignore_exits()  # the proof may stop all nodes
+        try:
+            return {"doubts": await store_doubts(self._cluster, self._run.faults.reach.store_faults, record)}
+        finally:
+            recording.follow_nodes()
 
     @property
-    def _open_specs(self) -> tuple[str, ...]:
-        return self._fault_scheduler.open_specs if self._fault_scheduler is not None else ()
-
-    @property
-    def _machines(self) -> Machines | None:
-        infrastructure = self._cluster.infrastructure
-        return infrastructure.machines if isinstance(infrastructure, LocalInfrastructure) else None
-
-    def _sharing_warnings(self) -> list[str]:
-        """Return a sentence for each thing that the hosts share with the user, although each should have its own."""
-        if self._machines is None:
-            return [SHARED_HOSTS]
-        return [f"the hosts share {path} with you, since {reason}" for path, reason in self._machines.shared.items()]
+    def _scheduler(self) -> FaultScheduler:
+        """That of a plan's faults, once they are played; until then that of single faults."""
+        return self._run.faults.scheduler if self._played is None else self._played.scheduler
 
     async def _restart_recording(self, command: Mapping[str, Any]) -> Answer:
         """Forget all recorded faults, since a test takes over the cluster in the state of its start. Returns when the
         new recording begins, and the meta event that describes the cluster."""
-        self._journal.restart()
-        self._reach.store_faults.clear()
-        self._folder.faults.unlink(missing_ok=True)
-        meta = meta_value(self._cluster, "", self._cluster.plan.seed or 0, 0)
+        meta = self._run.begin_recording()
         self._programs.connections.close()
         guide = guide_of() if (guide_of := self._cluster.system.abilities.guide) else ProgramGuide()
-        return {"start_ns": self._journal.start_ns, "meta": meta, "guide": asdict(replace(guide, environment={}))}
+        start_ns = self._run.recording.journal.start_ns
+        return {"start_ns": start_ns, "meta": meta, "guide": asdict(replace(guide, environment={}))}
 
     async def _down(self, command: Mapping[str, Any]) -> Answer:
         self._end.set()
         return {"said": f"stopped; its folder stays: {self._folder.path}", "pid": os.getpid()}
 
     async def _status(self) -> Answer:
-        cluster = self._cluster
-        reports = await cluster.roles.reports()
-        words = cluster.system.declaration.words
-        titles = {Role.MASTER.value: words.leader, Role.SLAVE.value: words.follower}
-        if not cluster.system.has_leaders:
-            titles = dict.fromkeys(titles, cluster.topology.broker_role)
-        own_words: Answer = {"own_words": titles}
-        if cluster.system.abilities.routes is None:  # else the screen agrees with the name servers, which say master
-            own_words |= {"titles": titles, "term": words.term}
-        nodes = []
-        for name, report in reports.items():
-            if name in cluster.topology.clients:
-                continue
-            ends = [view.amount if view.end is None else view.end for view in cluster.roles.last.get(name, {}).values()]
-            nodes.append(
-                {
-                    "node": name,
-                    "role": report.kind if report.role is Role.OTHER else report.role.value,
-                    "state": cluster.supervisor.state(name).value,
-                    "address": cluster.address_of(name),
-                    "epoch": report.epoch,
-                    "kind": report.kind,
-                    "groups": {part.group: part.role.value for part in report.parts},
-                    "end": None if None in ends or not ends else sum(end or 0 for end in ends),
-                }
-            )
-        open_faults = self._fault_scheduler.open if self._fault_scheduler is not None else ()
-        return {"folder": str(self._folder.path), "nodes": nodes, "clients": list(cluster.topology.clients),
-                "faults": list(open_faults), "broken": list(self._open_specs), **own_words}  # fmt: skip
-
-    async def _inject_fault(self, spec: str) -> Answer:
-        if self._fault_scheduler is None:
-            return {"error": "the cluster has not started yet"}
-        parsed = parse(spec)
-        topology = self._cluster.topology
-        if refusal := self._cluster.system.declaration.fault_refusal(spec):
-            return {"error": refusal}
-        parsed.check_names(topology.hosts, topology.target_names)
-        if parsed.change:
-            checked_change(self._cluster.restarts.newest_plan, parsed.change)
-        await self._topics.look()
-        self._fault_count += 1
-        record = await self._fault_scheduler.inject_now(FaultPlan(f"f{self._fault_count}", spec, 0, None))
-        if record.kind == "promote":
-            await self._cluster.operator.replace_destroyed(self._fault_scheduler.open)
-        return {**self._injection_answer(masked_text(spec), record), **self._reach.of_injection(spec, record)}
+        return {
+            "folder": str(self._folder.path),
+            **await describe_nodes(self._cluster),
+            "faults": list(self._scheduler.open),
+            "broken": list(self._scheduler.open_specs),
+            **({"load": self._run.progress} if self._run.has_load else {}),
+        }
 
     async def _play(self, command: Mapping[str, Any]) -> Answer:
-        """Begin the faults of a plan. Their scheduler takes the place of the one for single faults."""
-        describe = partial(self._reach.half_of, start_ns=self._journal.start_ns)
-        self._played = PlayedFaults(self._cluster, self._programs, self._journal, command, self._topics.look, describe)
-        self._fault_scheduler = self._played.scheduler
+        """Begin the faults of a plan."""
+        journal = self._run.recording.journal
+        describe = partial(self._run.faults.reach.half_of, start_ns=journal.start_ns)
+        self._played = PlayedFaults(self._cluster, self._programs, journal, command, self._topics.look, describe)
         self._running_commands.add(self._played.task)
         return {}
+
+    async def _heal(self, command: Mapping[str, Any]) -> Answer:
+        if self._played is None:
+            return await self._run.faults.heal(command.get("id"))
+        await self._topics.look()
+        return self._run.faults.healing_answer(await self._played.scheduler.heal_all())
 
     async def _exchange_with_play(self, command: Mapping[str, Any]) -> Answer:
         if self._played is None:
@@ -410,44 +346,8 @@ class Server:
         return state
 
     async def _inject_program_fault(self, command: Mapping[str, Any]) -> Answer:
-        if self._fault_scheduler is None:
-            return {"error": "the cluster has not started yet"}
         fault = self._programs.fault(str(command["fault"]), command["names"])
-        self._fault_count += 1
-        planned = FaultPlan(f"f{self._fault_count}", f"{fault.kind}:{fault.asked}", 0, None)
-        self._program_faults[planned.id] = fault
-        record = await self._fault_scheduler.inject_now(planned)
-        return {**self._injection_answer(planned.spec, record), "killed": fault.killed}
-
-    def _injection_answer(self, spec: str, record: Record) -> Answer:
-        proven, proof = record.verified.value is True, proof_text(record)
-        return {"said": f"{record.id} {spec}: {record.done} ({proof})", "proven": proven, "spec": spec,
-                **self._fault_answer(record)}  # fmt: skip
-
-    async def _heal(self, fault_id: str | None) -> Answer:
-        if self._fault_scheduler is None:
-            return {"error": "the cluster has not started yet"}
-        await self._topics.look()
-        if fault_id is None:
-            records = await self._fault_scheduler.heal_all()
-        else:
-            record = await self._fault_scheduler.heal_now(fault_id)
-            if record is None:
-                open_faults = ", ".join(self._fault_scheduler.open) or "none"
-                return {"error": f"no open fault is called {fault_id}; open: {open_faults}"}
-            records = [record]
-        lines = [f"{record.id}: {record.done} ({proof_text(record)})" for record in records]
-        no_effects = [f"{r.kind}:{r.asked} has tested nothing: {r.no_effect}" for r in records if r.no_effect]
-        proven = all(record.verified.value is True for record in records) and not no_effects
-        return {"said": "\n".join(lines + no_effects) or "nothing to heal", "proven": proven,
-                **({"no_effect": "; ".join(no_effects)} if no_effects else {}),
-                "healed": [self._fault_answer(record) for record in records]}  # fmt: skip
-
-    def _fault_answer(self, record: Record) -> Answer:
-        """Return what a test needs to know of an injected or healed fault. Times are of the machine's monotonic
-        clock."""
-        return {"id": record.id, "done": record.done, "targets": list(record.targets), "lasts": record.permanent,
-                "t_ns": self._journal.start_ns + record.t_done_ns}  # fmt: skip
+        return {**await self._run.faults.inject_made(fault), "killed": fault.killed}
 
 
 def _private_socket(path: str) -> socket.socket:

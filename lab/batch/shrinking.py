@@ -31,6 +31,7 @@ from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
 from lab.stored.settings import stored_plan
+from lab.stored.unplanned import refuse_unplanned
 
 FILE: Final = "smallest.toml"
 FOLDER: Final = "smaller"
@@ -189,6 +190,7 @@ def shrink(
     Raises PlanError if the run did not fail, UnprovenError if it does not fail again.
     """
     folder = RunDir(path.resolve())  # resolves the link `latest`, which may change during the search
+    refuse_unplanned(folder)
     failure = replace(failure_of(folder), causes=frozenset())  # a cause describes faults, which are to change
     plan = plan or stored_plan(folder)
     for sentence in render_before_batch(plan):

@@ -65,7 +65,7 @@ def judge_simulated(plan: Plan) -> Verdict:
         run = record_plan(check_plan(plan), Path(out), keeps_stores=False)
         if run.interrupted:
             raise KeyboardInterrupt
-        merge_journals(run.folder, run.sizes)
+        merge_journals(run.folder, run.recording.sizes)
         return judge(run.folder.history, run.folder.path, without=plan.judge.remove)
 
 

@@ -79,6 +79,8 @@ def answer_text(answer: Mapping[str, Any]) -> str:
         return str(answer["said"])
     lines = [_node_line(node, answer) for node in answer["nodes"]]
     lines.append(f"clients: {', '.join(answer['clients'])}")
+    if answer.get("load"):
+        lines.append(f"load: {answer['load']}")
     faults = [f"{name} {spec}" for name, spec in zip(answer["faults"], answer["broken"], strict=True)]
     lines.append(f"open faults: {', '.join(faults) or 'none'}")
     lines.append(f"folder: {answer['folder']}")

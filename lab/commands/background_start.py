@@ -4,9 +4,10 @@ import re
 from pathlib import Path
 from typing import Final
 
+from checkers.text.passwords import masked_command
 from lab.background.control_socket import ask
 from lab.background.startup import start_cluster, with_spare_hosts
-from lab.cluster.privileges.sudo_user import lab_command
+from lab.cluster.privileges.sudo_user import lab_command, typed_command
 from lab.commands.background_cluster import answer_text, still_running_text
 from lab.commands.run_and_judge import tables_of
 from lab.plan_checks.checked_plan import check_tables
@@ -27,23 +28,31 @@ These addresses exist inside the lab only. A program reaches them from one of it
 It gets the variables {variables}.
 Inject a fault: `lab inject kill:leader` (`lab faults` lists all). Heal it: `lab heal`. Stop the cluster: `lab down`."""
 
+_WITH_LOAD: Final = """
+The lab's clients send and consume. `lab inject idle` stops the producers, and `lab down` prints the verdict."""
 
-def bring_up(path: Path | None, options: RunOptions, out: Path) -> str:
+
+def bring_up(path: Path | None, options: RunOptions, out: Path, *, with_load: bool = False) -> str:
     """Start a background process with a cluster, wait until the cluster serves, and return its status and usage."""
     checked = check_tables(*tables_of(path, options), with_spare_hosts)
     refuse_lacking(checked.plan)
     topology = checked.topology
     before = still_running_text(out)
     show = show_for()
-    for sentence in (*render_foreign_programs(checked.plan, watched=False), *checked.about_services):
+    for sentence in (*render_foreign_programs(checked.plan, watched=with_load), *checked.about_services):
         show.line(sentence)
     show.line(f"starting {topology.size_text()}")
     with start_cluster(checked, out) as folder:
         location = ask(folder, {"do": "where", "host": topology.clients[0]})
         for warning in location["warnings"]:
             show.line(warning)
+        if with_load:
+            show.line(f"load begins: {checked.plan.load.rate} sends/s")
+            for line in ask(folder, {"do": "load", "command": masked_command(typed_command())})["lines"]:
+                show.line(line)
         usage = (_ROUTES_USAGE if location["has_routes"] else _USAGE).format(
             client=topology.clients[0], variables=", ".join(location["environment"])
         )
+        usage += _WITH_LOAD if with_load else ""
         usage = re.sub(r"lab (exec|inject|heal|down)", lambda match: " ".join(lab_command(match[1])), usage)
         return f"{answer_text(ask(folder, {'do': 'status'}))}\n{usage}{before}"

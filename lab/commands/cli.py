@@ -59,7 +59,7 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
         "inject": "Inject a fault now",
         "heal": "Heal one fault, or all",
         "promote": "Make a follower the leader of its group",
-        "down": "Stop it",
+        "down": "Stop it; after `up --load`, judge the run",
     },
     "For RocketMQ only": {
         "monitor": "Watch a cluster that runs elsewhere; reads only",

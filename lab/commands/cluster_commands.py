@@ -7,7 +7,7 @@ from typing import Any, NoReturn
 
 import click
 
-from lab.commands.console import RUNS, end, enter_namespace, out_option
+from lab.commands.console import RUNS, end, enter_namespace, out_option, verbose_option
 from lab.errors import ExitCode
 from lab.plans.system_names import names_text
 
@@ -24,13 +24,18 @@ from lab.plans.system_names import names_text
 @click.option(
     "--set", "settings", multiple=True, metavar="KEY=VALUE", help="Override a setting of the system; repeatable."
 )
+@click.option("--load", "with_load", is_flag=True, help="Start the lab's clients, too; `lab down` then judges the run.")
+@click.option("--rate", type=int, metavar="N", help="Sends a second; implies --load.")
 @out_option
-def up(plan: Path | None, out: Path, **options: Any) -> None:
-    """Start a cluster for experiments by hand; it runs in the background until `lab down`."""
+def up(plan: Path | None, out: Path, with_load: bool, **options: Any) -> None:
+    """Start a cluster for experiments by hand; it runs in the background until `lab down`.
+
+    A plan gives the cluster and the load. Its faults are not injected.
+    """
     from lab.commands.background_start import bring_up
     from lab.plan_checks.options import RunOptions
 
-    end(ExitCode.VALID, bring_up(plan, RunOptions(**options), out))
+    end(ExitCode.VALID, bring_up(plan, RunOptions(**options), out, with_load=with_load or options["rate"] is not None))
 
 
 @click.command()
@@ -43,10 +48,11 @@ def status(out: Path, as_json: bool) -> None:
 
 @click.command()
 @click.argument("fault", metavar="FAULT[:TARGET]")
+@click.option("--arm", is_flag=True, help="Return as soon as a fault with when= waits for its moment.")
 @out_option
-def inject(out: Path, fault: str) -> None:
+def inject(out: Path, fault: str, arm: bool) -> None:
     """Inject a fault now, for example kill:leader or partition:halves; exit 3 if it could not be proven."""
-    _send_command(out, {"do": "hurt", "fault": fault})
+    _send_command(out, {"do": "arm" if arm else "hurt", "fault": fault})
 
 
 hurt = click.Command("hurt", callback=inject.callback, params=[*inject.params], help=inject.help, hidden=True)
@@ -95,10 +101,25 @@ def exec_(context: click.Context, out: Path, host: str, command: tuple[str, ...]
 
 
 @click.command()
+@click.option("--no-verdict", is_flag=True, help="Stop a cluster with load at once, and judge nothing.")
+@verbose_option
+@click.option("--json", "as_json", is_flag=True, help="The verdict as JSON on stdout.")
 @out_option
-def down(out: Path) -> None:
-    """Stop the cluster that `lab up` started."""
-    _send_command(out, {"do": "down"})
+def down(out: Path, no_verdict: bool, verbose: bool, as_json: bool) -> None:
+    """Stop the cluster that `lab up` started.
+
+    After `lab up --load`, first heal all faults and read all messages back; then print the verdict, and exit as
+    `lab run` does.
+    """
+    from lab.background.control_socket import newest_cluster
+    from lab.recording.rundir import META
+
+    folder = newest_cluster(out)
+    if no_verdict or not folder.journal(META).exists():
+        _send_command(out, {"do": "down"}, as_json=as_json)
+    from lab.commands.background_verdict import judge_and_stop
+
+    end(*judge_and_stop(folder, out, as_json=as_json, verbose=verbose))
 
 
 @click.command("serve", hidden=True)

@@ -34,6 +34,7 @@ from lab.run.runner import RunResult, run_plan
 from lab.show import Show, show_for
 from lab.stored.run_folders import require_run
 from lab.stored.settings import stored_plan
+from lab.stored.unplanned import refuse_unplanned
 from lab.systems.interface.plan_settings import added_by_lab
 
 HISTORY = "history.jsonl.zst"
@@ -78,6 +79,8 @@ def plan_of(path: Path | None, options: RunOptions) -> Plan:
 
 def tables_to_replay(path: Path) -> tuple[Mapping[str, Any], Source]:
     """Read the tables of the plan that is stored in a run's folder, or of a plan's file. Raises PlanError."""
+    if path.is_dir():
+        refuse_unplanned(RunDir(path))
     source = read_source(RunDir(path).plan, folder=path) if path.is_dir() else read_source(find_plan(path))
     return source.tables, source
 
@@ -113,12 +116,19 @@ def run_tables(
 ) -> tuple[ExitCode, str]:
     """Run a plan whose tables were read already, and render the verdict."""
     result = carry_out_checked(check_tables(tables, source), out, show=show or show_for(), began=began)
-    code = VERDICT_EXIT[result.verdict.valid.word]
+    return verdict_output(result.verdict, result.folder, result.plan, as_json=as_json, verbose=verbose)
+
+
+def verdict_output(
+    verdict: Verdict, folder: RunDir, plan: Plan, *, as_json: bool, verbose: bool
+) -> tuple[ExitCode, str]:
+    """Return the exit code and the text for stdout of a run that has just been judged."""
+    code = VERDICT_EXIT[verdict.valid.word]
     if as_json:
-        return code, json_text(result.verdict, result.folder, planted(result.plan))
+        return code, json_text(verdict, folder, planted(plan))
     from lab.commands.result_screen import result_text
 
-    return code, result_text(result.verdict, result.folder, verbose=verbose, expected=result.plan.judge.expect)
+    return code, result_text(verdict, folder, verbose=verbose, expected=plan.judge.expect)
 
 
 def carry_out(plan: Plan, out: Path, *, show: Show | None = None, began: float | None = None) -> RunResult:

@@ -55,6 +55,12 @@ class FaultPlan:
         """What the fault does and needs."""
         return effects_of(self.spec)
 
+    @property
+    def begins_idle(self) -> bool:
+        """Whether it stops the load before its first send."""
+        waits = self.after or self.during or self.await_recovery or self.await_service_ns is not None
+        return self.effects.has(Effect.STOPS_LOAD) and not (self.at_ns or waits or ",when=" in self.spec)
+
 
 def fault_schedule(plan: Plan, seed: int) -> tuple[FaultPlan, ...]:
     """Return the faults that the plan lists and those that are drawn at random, ordered by the time of their

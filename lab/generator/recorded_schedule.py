@@ -56,12 +56,13 @@ def _step(injected: InjectedFault, record: Record) -> FaultStep:
     return FaultStep(
         id=injected.id,
         kind=subject.spec,
-        at=_rounded(injected.delay_s),
-        lasting=None if injected.lasting_s is None else _rounded(max(injected.lasting_s, 0.001)),
+        at=rounded_duration(injected.delay_s),
+        lasting=None if injected.lasting_s is None else rounded_duration(max(injected.lasting_s, 0.001)),
         after=injected.after,
         during=injected.during,
     )
 
 
-def _rounded(seconds: float) -> Duration:
+def rounded_duration(seconds: float) -> Duration:
+    """Return a time for a plan: whole milliseconds, and not negative."""
     return Duration(round(max(0.0, seconds) * 1000) * 1_000_000)

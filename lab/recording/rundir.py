@@ -11,7 +11,10 @@ from lab.errors import SetupError
 
 LATEST = "latest"
 UP = "up"
-"""Replaces the plan's name for clusters that were started by hand; these are not judged."""
+"""Replaces the plan's name for clusters that run in the background."""
+META = "meta"
+"""The journal with the meta event of a background cluster, which has it from the start of the lab's load. Faults may
+come before that, and the merge needs the event at the beginning of a journal."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +50,11 @@ class RunDir:
     def schedule(self) -> Path:
         """The faults of an adaptive run, as a plan that repeats them."""
         return self.path / "schedule.toml"
+
+    @property
+    def unplanned(self) -> Path:
+        """What a run has done that its plan cannot say; see `lab.stored.unplanned`."""
+        return self.path / "unplanned.json"
 
     @property
     def manifest(self) -> Path:

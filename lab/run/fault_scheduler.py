@@ -162,6 +162,10 @@ class FaultScheduler:
         """The active faults as they are written in plans."""
         return tuple(f"{active.fault.kind}:{active.fault.asked}" for active in (*self._open, *self._open_steps))
 
+    def use_world(self, world: World) -> None:
+        """Let later faults act on this world, which adds to the present one. Open faults are healed in their own."""
+        self._world = world
+
     async def run(self, load_clock: LoadClock) -> None:
         """Inject and heal all faults at their times, until all are done or the load is stopped; `heal_all` heals the
         others."""

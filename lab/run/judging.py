@@ -52,9 +52,10 @@ def summary_of(verdict: Verdict, folder: RunDir | None) -> Summary:
     it."""
     if folder is None:
         return verdict.summary
+    is_repeatable = folder.plan.exists() and not folder.unplanned.exists()
     return replace(
         verdict.summary,
         folder=str(folder.path),
         report=str(folder.report) if folder.report.exists() else None,
-        replay=shlex.join(lab_command("replay", str(folder.path))) if folder.plan.exists() else None,
+        replay=shlex.join(lab_command("replay", str(folder.path))) if is_repeatable else None,
     )

@@ -36,6 +36,14 @@ def started(clock_ns: int, clock: Clock = MACHINE_CLOCK) -> dict[str, Any]:
     return {"clock_ns": clock_ns, "utc": began.isoformat(timespec="milliseconds"), "command": command}
 
 
+def with_start(meta: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
+    """Return the value of a meta event with the result of `started` for this journal. Its own entries stay."""
+    start = started(journal.start_ns, journal.clock)
+    if meta.get("simulated"):  # the virtual calendar is the same in every run
+        start["utc"] = datetime.now(UTC).isoformat(timespec="milliseconds")
+    return {**meta, "started": {**start, **meta.get("started", {})}}
+
+
 class LabJournal:
     """The lab's own journal. Implements ``lab.run.drain.Recorder``."""
 
@@ -46,11 +54,8 @@ class LabJournal:
     def meta(self, value: Mapping[str, Any]) -> None:
         """Write the first event: what this run is and what its groups guarantee. That is known only when the cluster
         has started, so events are held back until then."""
-        start = started(self.journal.start_ns, self.journal.clock)
-        if value.get("simulated"):  # the virtual calendar is the same in every run
-            start["utc"] = datetime.now(UTC).isoformat(timespec="milliseconds")
         held_back, self._before_meta = self._before_meta or [], None
-        for f, event_value in (("meta", {**value, "started": {**start, **value.get("started", {})}}), *held_back):
+        for f, event_value in (("meta", with_start(value, self.journal)), *held_back):
             self._write(f, event_value)
 
     def phase(self, name: str) -> None:

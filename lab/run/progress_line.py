@@ -18,7 +18,7 @@ class ProgressLine:
     `leader` is the system's word for a leader. With `is_claimed`, only a system file says who leads.
     """
 
-    def __init__(self, time_limit_ns: int, leader: str = "leader", *, is_claimed: bool = False) -> None:
+    def __init__(self, time_limit_ns: int | None, leader: str = "leader", *, is_claimed: bool = False) -> None:
         self._limit = time_limit_ns
         self._leader = leader
         self._verbs = ("claims to lead", "claim to lead") if is_claimed else ("leads", "lead")
@@ -32,9 +32,7 @@ class ProgressLine:
         done, weak, unknown, failed = (
             sum(getattr(worker, key) for worker in progress) for key in ("ok", "weak", "info", "fail")
         )
-        remaining_s = (self._limit - now_ns) / 1e9
-        after_limit = "load goes on until the cluster has recovered" if self.is_overtime else "load has ended"
-        parts = [] if self.is_aging else [f"{remaining_s:.0f} s left" if remaining_s > 0 else after_limit]
+        parts = [] if self.is_aging or self._limit is None else [self._remaining_text(self._limit - now_ns)]
         parts.append(f"{self._rate(now_ns, done + unknown + failed):,.0f} sends/s")
         parts.append(f"{done - weak:,} acknowledged")
         if faults:
@@ -51,6 +49,11 @@ class ProgressLine:
             if count:
                 parts.append(f"{count:,} {name}")
         return " · ".join(parts)
+
+    def _remaining_text(self, remaining_ns: int) -> str:
+        if remaining_ns > 0:
+            return f"{remaining_ns / 1e9:.0f} s left"
+        return "load goes on until the cluster has recovered" if self.is_overtime else "load has ended"
 
     def _rate(self, now_ns: int, ended: int) -> float:
         if now_ns < self._ended[-1][0]:  # the clock has begun again, after the aging

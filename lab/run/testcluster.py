@@ -12,6 +12,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+import msgspec
+
 from lab.errors import SetupError
 from lab.infrastructure import Clock, Hosts, Infrastructure, Network, NodeExit, NodeNotReadyError, NodeProcesses
 from lab.plan_checks.checked_plan import CheckedPlan
@@ -64,6 +66,7 @@ class TestCluster:
         infrastructure: Infrastructure | None = None,
     ) -> None:
         self.plan = plan = checked.plan
+        self.seed = checked.seed
         self.settings = checked.settings
         self.topology = topology = checked.topology
         self.folder = folder
@@ -204,8 +207,13 @@ class TestCluster:
         infrastructure.begin_sampling(lambda: {**self.running_nodes(), **self.client_pids()}, self._sample_extras)
 
     def running_nodes(self) -> dict[str, int]:
-        """Return the process ids of all that runs now, apart from the helpers of a compose file."""
-        return {node: pid for node, pid in self.supervisor.running_pids().items() if node not in self.topology.helpers}
+        """Return the process ids of all nodes that run now, apart from the helpers of a compose file."""
+        nodes = set(self.supervisor.nodes()).difference(self.topology.helpers)
+        return {node: pid for node, pid in self.supervisor.running_pids().items() if node in nodes}
+
+    def change_rate(self, rate: int) -> None:
+        """Put another rate of sends into the plan, before the load begins. No node depends on it."""
+        self.plan = msgspec.structs.replace(self.plan, load=msgspec.structs.replace(self.plan.load, rate=rate))
 
     def is_supervised(self, node: str) -> bool:
         """Return whether a node is started again if it exits by itself now. A user's program is not."""
@@ -247,6 +255,8 @@ class TestCluster:
         return self.infrastructure.store_of(node) or self.folder.node(node) / "store"
 
     def _exited(self, ended: NodeExit) -> None:
+        if self.supervisor.spec(ended.node).is_program:
+            return
         if not self._closed:
             self.restarts.note_exit(ended)
         if self.on_exit is not None and ended.node not in (*self._startup.retried, *self.topology.helpers):

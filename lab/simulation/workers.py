@@ -92,6 +92,10 @@ class SimulatedWorkers(WorkerPool):
             self._inbox[spec.host] = []
             self._run(spec)
 
+    def prepare(self, specs: Sequence[WorkerSpec]) -> None:
+        """Keep the specs: a simulated worker can start at any time."""
+        self.specs = {spec.host: spec for spec in specs}
+
     def listen(self) -> None:
         """Do nothing: the pipes deliver answers from the beginning."""
 
@@ -106,7 +110,7 @@ class SimulatedWorkers(WorkerPool):
         self.processes.clear()
         self._pipes.clear()
 
-    async def _start(self, host: str, restart: Restart) -> None:
+    async def _start(self, host: str, restart: Restart | None) -> None:
         self._run(replace(self.specs[host], restart=restart))
 
     def _run(self, spec: WorkerSpec) -> None:

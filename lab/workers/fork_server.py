@@ -1,4 +1,4 @@
-"""Forks the successors of killed workers.
+"""Forks the successors of killed workers, and the workers of a load that begins in a running cluster.
 
 The lab cannot fork safely once it has threads and an event loop. This process is forked before that, and does nothing
 else.
@@ -9,12 +9,23 @@ import os
 import signal
 import threading
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from multiprocessing.connection import Connection
 from multiprocessing.reduction import recv_handle, send_handle
 
 from lab.cluster.kernel.parent_thread import die_with_parent
+from lab.plans.plan import Plan
 from lab.workers.worker import Restart, WorkerSpec, worker_main
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Request:
+    """The values of a `WorkerSpec` that may have changed since the server was forked."""
+
+    host: str
+    plan: Plan
+    start_ns: int
+    restart: Restart | None
 
 
 class ForkServer:
@@ -24,13 +35,13 @@ class ForkServer:
         self.pipe = pipe
         self._lock = threading.Lock()
 
-    def fork(self, host: str, restart: Restart, worker_end: Connection) -> int:
+    def fork(self, spec: WorkerSpec, worker_end: Connection) -> int:
         """Start a worker that talks to the lab through ``worker_end``; return its process id. Blocking.
 
         Raises OSError or EOFError if the server has ended.
         """
         with self._lock:
-            self.pipe.send((host, restart))
+            self.pipe.send(_Request(host=spec.host, plan=spec.plan, start_ns=spec.start_ns, restart=spec.restart))
             send_handle(self.pipe, worker_end.fileno(), 0)
             return int(self.pipe.recv())
 
@@ -43,14 +54,15 @@ def serve_forks(specs: Mapping[str, WorkerSpec], pipe: Connection, lab_pid: int)
     own_pid = os.getpid()
     with contextlib.suppress(EOFError, OSError):
         while True:
-            host, restart = pipe.recv()
+            request: _Request = pipe.recv()
+            spec = replace(specs[request.host], plan=request.plan, start_ns=request.start_ns, restart=request.restart)
             with Connection(recv_handle(pipe)) as worker_end:
                 _reap()
                 if (pid := os.fork()) == 0:
                     try:
                         pipe.close()
                         os.set_inheritable(worker_end.fileno(), False)
-                        worker_main(replace(specs[host], restart=restart), worker_end, own_pid)
+                        worker_main(spec, worker_end, own_pid)
                     finally:
                         os._exit(1)
             pipe.send(pid)

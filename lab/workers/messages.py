@@ -21,6 +21,14 @@ class Begin:
     begin_ns: int
     guarantees: dict[str, Guarantee]
     is_load_stopped: bool = False  # for a worker that is started again during the drain
+    is_idle: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class SetIdle:
+    """Leave out the operations of the load that are due from now on, or start them again. Consumers continue."""
+
+    is_idle: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,6 +187,7 @@ class Crashed:
 Command = (
     JoinGroup
     | Begin
+    | SetIdle
     | Guarantees
     | StopLoad
     | PlaceSentinels

@@ -16,8 +16,21 @@ from typing import TypeVar
 
 from lab.errors import LabBugError, SetupError
 from lab.infrastructure import MACHINE_CLOCK, Clock
+from lab.plans.plan import Plan
 from lab.workers.fork_server import ForkServer, serve_forks
-from lab.workers.messages import Answer, Begin, Command, Crashed, Guarantees, Ping, Progress, Quit, Ready, StopLoad
+from lab.workers.messages import (
+    Answer,
+    Begin,
+    Command,
+    Crashed,
+    Guarantees,
+    Ping,
+    Progress,
+    Quit,
+    Ready,
+    SetIdle,
+    StopLoad,
+)
 from lab.workers.process_tree import ProcessTree, WorkerProcess
 from lab.workers.worker import Restart, WorkerSpec, worker_main
 from nemesis.world import NodeState, PortState
@@ -52,16 +65,32 @@ class WorkerPool:
 
     def fork(self, specs: Sequence[WorkerSpec], *, may_restart: bool = False) -> None:
         """Fork one worker for each spec; returns at once. `start_again` needs ``may_restart``."""
-        atexit.register(
-            self.close
-        )  # runs before multiprocessing's own handler, which would wait for the workers for ever
-        self.specs = {spec.host: spec for spec in specs}
+        self._keep(specs)
         for spec in specs:
             self._pipes[spec.host], pid = self._fork(partial(worker_main, spec))
             self.processes[spec.host] = ProcessTree(pid)
             self._inbox[spec.host] = []
         if may_restart:
-            self._fork_server = ForkServer(self._fork(partial(serve_forks, self.specs))[0])
+            self._start_fork_server()
+
+    def prepare(self, specs: Sequence[WorkerSpec]) -> None:
+        """Do what must precede the event loop, so that `fork_prepared` can start these workers at any later time."""
+        self._keep(specs)
+        self._start_fork_server()
+
+    async def fork_prepared(self, plan: Plan, start_ns: int) -> None:
+        """Start the prepared workers with this plan and this beginning of the history, and receive their answers."""
+        for host, spec in self.specs.items():
+            self.specs[host] = replace(spec, plan=plan, start_ns=start_ns)
+            self._inbox[host] = []
+            await self._start(host, None)
+
+    def _keep(self, specs: Sequence[WorkerSpec]) -> None:
+        atexit.register(self.close)  # runs before multiprocessing's handler, which would wait for the workers for ever
+        self.specs = {spec.host: spec for spec in specs}
+
+    def _start_fork_server(self) -> None:
+        self._fork_server = ForkServer(self._fork(partial(serve_forks, self.specs))[0])
 
     def _fork(self, main: Callable[[Connection, int], None]) -> tuple[Connection, int]:
         """Run ``main`` in a child process; return the pipe to it and its process id."""
@@ -94,6 +123,8 @@ class WorkerPool:
             self._begin = replace(self._begin, guarantees=command.of)
         elif self._begin is not None and isinstance(command, StopLoad):
             self._begin = replace(self._begin, is_load_stopped=True)
+        elif self._begin is not None and isinstance(command, SetIdle):
+            self._begin = replace(self._begin, is_idle=command.is_idle)
         for host in hosts or self._pipes:
             if host in self._killed or host in self._starting:
                 continue
@@ -203,16 +234,20 @@ class WorkerPool:
             del self._pings[number]
         return PortState.REFUSES if host in self._starting else PortState.ANSWERS
 
-    async def _start(self, host: str, restart: Restart) -> None:
-        """Put a new process and a new pipe in place of the killed worker's, whose last message may be incomplete."""
+    async def _start(self, host: str, restart: Restart | None) -> None:
+        """Start a worker through the fork server. It gets a new pipe, since the last message of a killed worker may be
+        incomplete."""
         if self._fork_server is None:
             raise OSError("the plan kills no client")
         loop = asyncio.get_running_loop()
         lab_end, worker_end = multiprocessing.Pipe(duplex=True)
         with worker_end:
-            pid = await asyncio.to_thread(self._fork_server.fork, host, restart, worker_end)
-        loop.remove_reader(self._pipes[host].fileno())
-        self._pipes[host].close()
+            pid = await asyncio.to_thread(
+                self._fork_server.fork, replace(self.specs[host], restart=restart), worker_end
+            )
+        if host in self._pipes:
+            loop.remove_reader(self._pipes[host].fileno())
+            self._pipes[host].close()
         self._pipes[host], self.processes[host] = lab_end, ProcessTree(pid)
         loop.add_reader(lab_end.fileno(), self._receive, host, lab_end)
 

@@ -44,6 +44,7 @@ from lab.workers.messages import (
     ReportJournalSize,
     ResumeConsumers,
     SentinelsPlaced,
+    SetIdle,
     StopLoad,
     SuspendConsumers,
     Suspended,
@@ -205,8 +206,11 @@ class Worker:
             case Begin():
                 self._context.guarantees = dict(command.guarantees)
                 self._begin(command.begin_ns)
+                self._load_clock.is_idle = command.is_idle
                 if command.is_load_stopped:
                     self._load_clock.stopped.set()
+            case SetIdle():
+                self._load_clock.is_idle = command.is_idle
             case Guarantees():
                 self._context.guarantees = dict(command.of)
             case StopLoad():

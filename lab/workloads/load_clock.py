@@ -57,6 +57,8 @@ class LoadClock:
         self.stopped = _StopEvent()
         self.when_late: Callable[[], None] = lambda: None
         """Called before an operation that is very late, as after a pause of the worker: the load may have ended."""
+        self.is_idle = False
+        """Whether the operations that become due are left out."""
         self.joined_ns = 0
         """When this worker joined the load. Earlier operations belong to a killed worker, and are not repeated."""
 

@@ -20,6 +20,8 @@ async def log_loop(process: ClientProcess, load_clock: LoadClock, schedule: Iter
             continue
         if not await load_clock.until(op.at_ns):
             return
+        if load_clock.is_idle:
+            continue
         if op.f == "append":
             value = value_of(process.context.run, process.thread, op.counter)
             completion = await send_one(process, "append", op.queue, value, intended=intended_zero + op.at_ns)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator
+from typing import Final
 
 from lab.generator.operations import Op
 from lab.plans.plan import NOISE
@@ -11,6 +12,8 @@ from lab.workloads.client_process import ClientProcess, WorkerContext
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import Completion, broken
 from lab.workloads.values import body_of, value_of
+
+IDLE_POLL_S: Final = 0.1
 
 
 async def send_loop(process: ClientProcess, load_clock: LoadClock, schedule: Iterator[Op], intended_zero: int) -> None:
@@ -22,6 +25,8 @@ async def send_loop(process: ClientProcess, load_clock: LoadClock, schedule: Ite
             continue
         if not await load_clock.until(op.at_ns):
             return
+        if load_clock.is_idle:
+            continue
         value = value_of(process.context.run, process.thread, op.counter)
         await send_one(process, op.f, await process.routed_queue(op.queue), value, intended=intended_zero + op.at_ns)
 
@@ -29,8 +34,12 @@ async def send_loop(process: ClientProcess, load_clock: LoadClock, schedule: Ite
 async def send_late(process: ClientProcess, load_clock: LoadClock, queue: Queue) -> None:
     """Send one message with a client that starts during the load."""
     at_ns = process.context.plan.load.late_at.ns
-    if at_ns >= load_clock.joined_ns and await load_clock.until(at_ns):
-        await send_one(process, "send", queue, value_of(process.context.run, process.thread, 0), client="late")
+    if at_ns < load_clock.joined_ns or not await load_clock.until(at_ns):
+        return
+    while load_clock.is_idle:
+        if not await load_clock.rest(IDLE_POLL_S):
+            return
+    await send_one(process, "send", queue, value_of(process.context.run, process.thread, 0), client="late")
 
 
 async def send_one(process: ClientProcess, f: str, queue: Queue, value: str, **extras: object) -> Completion:

@@ -147,6 +147,8 @@ class TransactionLoop:
                 continue
             if not await clock.until(op.at_ns):
                 return
+            if clock.is_idle:
+                continue
             try:
                 inputs = await self._prepared()
             except TimeoutError:

@@ -63,7 +63,7 @@ class Answer:
 def answer_about(run):
     """Judge a run that has ended, and store its verdict."""
     folder = run.folder
-    merge_journals(folder, run.sizes)
+    merge_journals(folder, run.recording.sizes)
     history = load_history(folder.history, folder=folder.path)
     facts = gather(history, folder.path)
     with mock.patch("checkers.judgement.gather", return_value=facts):  # they are needed below, too

@@ -12,7 +12,7 @@ from unittest import mock
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from lab.plans.planfile import write_plan
 from lab.recording.rundir import RunDir
-from lab.run.runner import Run
+from lab.run.planned_run import Run
 from lab.show import Silent
 from lab.systems.files.api import NotStored
 from lab.workloads.handling import handle
@@ -24,7 +24,7 @@ from tests.model.transaction_system import FILE_ENDING
 
 USERS_OF_THREADS = ("node_calls", "connection", "consumers", "transactors")
 SHORTCUTS = {
-    "lab.run.runner.log_workers": lambda *_, **__: None,
+    "lab.run.planned_run.log_workers": lambda *_, **__: None,
     "lab.systems.files.system_file.SystemFile.method_mistakes": lambda *_: [],
     "lab.systems.files.system_file.SystemFile.error_text": lambda _, error, *__, **___: type(error).__name__,
     "lab.systems.files.adapter.refused_faults": lambda *_: dict.fromkeys(kinds_with(Need.HAND_OVER), "no such method"),
@@ -84,8 +84,7 @@ def recorded_plan(scenario, checked, out):
         calls_in_virtual_time(),
         contextlib.closing(Run(checked, folder, Silent(), 0.0, infrastructure, infrastructure.workers)) as run,
     ):
-        run.record.phase = _noting_load(run.record.phase, infrastructure.broker)
-        run._progress = lambda: None  # nobody reads the status line
+        run.recording.record.phase = _noting_load(run.recording.record.phase, infrastructure.broker)
         run.go()
         return run, infrastructure.broker.finish()
 

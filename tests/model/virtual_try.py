@@ -10,7 +10,6 @@ import json
 import sys
 import time
 from dataclasses import dataclass
-from functools import partial
 from types import SimpleNamespace
 from unittest import mock
 
@@ -21,7 +20,6 @@ from lab.background.server import Server
 from lab.background.trial import Application, checked_trial, try_program
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE
-from lab.recording.journal import Journal
 from lab.run.testcluster import TestCluster
 from lab.show import Silent
 from tests.model.application import TOPIC, Programs
@@ -85,7 +83,6 @@ class _Background:
         modules = [name for name in sys.modules if name.startswith("lab.background.")]
         return {
             **{f"{name}.time": virtual for name in modules if vars(sys.modules[name]).get("time") is time},
-            "lab.background.server.Journal": partial(Journal, clock=clock),
             "lab.background.trial.Cluster": self._cluster,
             "lab.background.cluster.start_cluster": self._start,
             "lab.background.cluster.ask": self._ask,
@@ -102,7 +99,7 @@ class _Background:
         self._infrastructure.processes.is_over = True
         self._infrastructure.abandon()
         if self._server is not None:
-            self._server._journal.close()
+            self._server._run.recording.journal.close()
             self._nodes.system._library_log.close()
 
     def _peer_addresses(self, pid):

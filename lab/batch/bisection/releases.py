@@ -11,6 +11,7 @@ from lab.plans.plan import Plan
 from lab.plans.spellings import plain_version
 from lab.recording.rundir import RunDir
 from lab.stored.settings import stored_plan
+from lab.stored.unplanned import refuse_unplanned
 from lab.systems.downloads.downloading import VERSION
 from lab.systems.fetching import published_releases
 from lab.systems.interface.changes import changes_of
@@ -21,6 +22,7 @@ from lab.systems.registry import product_of
 def plan_to_bisect(folder: RunDir) -> Plan:
     """Return the plan that repeats a stored run, with its seed and the version of its servers. Raises PlanError if
     other releases cannot take their place."""
+    refuse_unplanned(folder)
     plan = stored_plan(folder)
     if (download := product_of(plan).download()) is None:
         title = product_of(plan).title(plan)

@@ -15,17 +15,19 @@ LOOK_EVERY: Final = 20
 
 
 class LogTails:
-    """Reads the complete lines that are written from now on to the files of a folder that match glob patterns."""
+    """Reads the complete lines that are written from now on to the files of a folder that match glob patterns.
+    With ``from_start`` it also reads those that are there already."""
 
-    def __init__(self, folder: Path, patterns: Sequence[str]) -> None:
+    def __init__(self, folder: Path, patterns: Sequence[str], *, from_start: bool = False) -> None:
         self._folder = folder
         self._patterns = patterns
         self._files: dict[int, BinaryIO] = {}  # by inode, so that a renamed file is not read again
         self._incomplete_lines: dict[int, bytes] = {}
         self._calls = 0
         self._open_new_files()
-        for file in self._files.values():
-            file.seek(0, os.SEEK_END)
+        if not from_start:
+            for file in self._files.values():
+                file.seek(0, os.SEEK_END)
 
     def fresh(self) -> list[bytes]:
         """Return the lines since the last call; none for a node that was never started."""

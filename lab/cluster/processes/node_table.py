@@ -57,8 +57,8 @@ class NodeTable(ABC, Generic[Process]):
         return self._processes[spec.name].pid
 
     def nodes(self) -> Sequence[str]:
-        """Return all declared nodes, in the order of their declaration."""
-        return list(self._specs)
+        """Return all declared nodes, in the order of their declaration. Programs are none."""
+        return [name for name, spec in self._specs.items() if not spec.is_program]
 
     def pid(self, node: str) -> int | None:
         """Return the process id of the current or last incarnation."""

@@ -1,12 +1,11 @@
 """The load of a system file goes on after its time limit only as long as a late restart makes that necessary."""
 
 import asyncio
-from types import SimpleNamespace
 
 import pytest
 
+from lab.run.load_phase import acknowledged_sends
 from lab.run.overtime import Overtime
-from lab.run.runner import Run
 from lab.workers.messages import Progress
 from nemesis.fault import Action, Record, Verified
 
@@ -50,7 +49,7 @@ def test_weak_answers_do_not_end_the_overtime():
     def acknowledged():
         weak = int(100 * load.seconds)
         counts = Progress("client-0", load.acknowledged() + weak, 0, 0, weak, 0, 0, None)
-        return Run._acknowledged(SimpleNamespace(pool=SimpleNamespace(progress={counts.host: counts})))
+        return acknowledged_sends({counts.host: counts})
 
     overtime = Overtime(acknowledged, lambda: int(load.seconds * 1e9))
     overtime.note_healing(Record("f1", Action.HEAL, "kill", "slave", ("broker-a-1",), "", 0, Verified.TRUE, {}))

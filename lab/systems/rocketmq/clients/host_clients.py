@@ -142,7 +142,9 @@ class PopClients(OwnClients):
         if plan.load.workload == TRANSACTIONS:
             self._spawn(producing.keep_reachable(clocks.consuming))
         loops = [
-            producing.send_loop(self.process(thread), clocks.load, send_schedule(plan, seed, thread), clocks.zero_ns)
+            producing.send_loop(
+                self.process(thread), clocks.load, send_schedule(plan, seed, thread, self._overtime_ns), clocks.zero_ns
+            )
             for thread in senders
         ]
         await asyncio.gather(*loops)

@@ -104,6 +104,8 @@ class PopProducing(ABC):
                 continue
             if not await clock.until(op.at_ns):
                 return
+            if clock.is_idle:
+                continue
             value = value_of(context.run, process.thread, op.counter)
             is_transaction = self._load.workload == TRANSACTIONS
             f = "rollback" if is_transaction and rng.random() < ROLLBACK_SHARE else "send"

@@ -1,0 +1,69 @@
+"""The user's side of the load of a background cluster: starts and stops it, and has the run drained."""
+
+import contextlib
+import time
+from collections.abc import Callable, Mapping, Sequence
+from types import TracebackType
+from typing import Any, Final, Self
+
+from lab.errors import LabError, UnprovenError
+from lab.show import Show
+
+Ask = Callable[[Mapping[str, Any]], dict[str, Any]]
+WAIT_S: Final = 60.0
+POLL_S: Final = 0.05
+
+
+class Load:
+    """The lab's own producers and consumers on a cluster. The end of a `with` block calls `stop`."""
+
+    def __init__(self, ask: Ask) -> None:
+        self._ask = ask
+
+    @property
+    def acknowledged(self) -> int:
+        """How many sends were acknowledged so far. The clients report that four times a second."""
+        return int(self._ask({"do": "sends"})["acknowledged"])
+
+    def wait_for(self, acknowledged: int, *, timeout: float = WAIT_S) -> None:
+        """Wait until so many more sends are acknowledged. Raises UnprovenError after the timeout."""
+        before, deadline = self.acknowledged, time.monotonic() + timeout
+        while (count := self.acknowledged - before) < acknowledged:
+            if time.monotonic() >= deadline:
+                raise UnprovenError(f"only {count} of {acknowledged} sends were acknowledged within {timeout:g} s")
+            time.sleep(POLL_S)
+
+    def stop(self) -> None:
+        """Let the producers be idle; the consumers go on. If all faults are healed, this first waits until the cluster
+        acknowledges sends again, or has had its time for that."""
+        self._ask({"do": "stop-load"})
+
+    def resume(self) -> None:
+        """Let the producers send again."""
+        self._ask({"do": "load"})
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+        if error is None:
+            self.stop()
+        elif isinstance(error, Exception):
+            with contextlib.suppress(LabError):  # the test's own error is the one to report
+                self._ask({"do": "load", "idle": True})
+
+
+def drain_cluster(ask: Ask, show: Show, unplanned: Sequence[str] = ()) -> dict[str, int]:
+    """Have the load ended, all faults healed and all messages read back, and show the progress of that.
+
+    Returns the bytes that were written to each journal. ``unplanned`` has a clause for each thing in the run that no
+    plan can say. Raises SetupError if the recording could not be completed.
+    """
+    while True:
+        answer = ask({"do": "drain", "unplanned": list(unplanned)})
+        for line in answer["lines"]:
+            show.line(line)
+        if answer["is_over"]:
+            sizes: dict[str, int] = answer["sizes"]
+            return sizes
+        show.progress(answer["progress"])

@@ -1,0 +1,42 @@
+"""Carries out `lab down` for a cluster with load: drain, stop, and verdict."""
+
+import contextlib
+from functools import partial
+from pathlib import Path
+
+from lab.background.control_socket import ask, wait_for_end
+from lab.background.driven_load import drain_cluster
+from lab.commands.background_cluster import still_running_text
+from lab.commands.run_and_judge import verdict_output
+from lab.errors import ExitCode, LabError
+from lab.recording.rundir import RunDir
+from lab.run.judging_phase import judge_recording
+from lab.show import show_for
+from lab.stored.index_page import write_index
+from lab.stored.settings import stored_plan
+
+
+def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -> tuple[ExitCode, str]:
+    """Drain the run of a background cluster, stop the cluster, and return the verdict as `lab run` does.
+
+    Raises SetupError if the recording is incomplete; the cluster is stopped then, too. After Ctrl-C the drain goes on
+    in the background, and another call takes it up.
+    """
+    with contextlib.closing(show_for()) as show:
+        try:
+            sizes = drain_cluster(partial(ask, folder), show)
+        except LabError:
+            with contextlib.suppress(LabError):
+                _stop(folder)
+            raise
+        _stop(folder)
+        plan = stored_plan(folder)
+        verdict = judge_recording(folder, sizes, plan.judge.remove, show)
+        write_index(out)
+        if others := still_running_text(out):
+            show.line(others.strip())
+    return verdict_output(verdict, folder, plan, as_json=as_json, verbose=verbose)
+
+
+def _stop(folder: RunDir) -> None:
+    wait_for_end(int(ask(folder, {"do": "down"})["pid"]))

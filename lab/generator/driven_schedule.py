@@ -1,0 +1,103 @@
+"""Turns the faults that a person or a program has injected under load into a plan that repeats them. Pure.
+
+Each step counts its time from the last injection or healing before it, so that the order stays when a node takes
+longer to start in the next run.
+"""
+
+import math
+from dataclasses import dataclass
+from typing import Final
+
+from msgspec.structs import replace
+
+from lab.generator.recorded_schedule import rounded_duration
+from lab.plans.duration import Duration
+from lab.plans.fault_tables import FaultStep, Nemesis
+from lab.plans.plan import MIN_TIME_LIMIT, Plan
+from nemesis.effects import Effect
+from nemesis.vocabulary import effects_of
+
+ORDER_MARGIN_NS: Final = 500_000_000
+"""A healing has a fixed distance from its own injection. If it followed another step more closely than this, it could
+overtake that step in the next run."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Anchor:
+    """A point in time that a step can name, by the keys ``after`` and ``during``."""
+
+    after: str = ""
+    during: str = ""
+    at_ns: int
+
+
+class DrivenSchedule:
+    """The steps so far. All times are those of the history; the plan's time begins with the first call."""
+
+    def __init__(self) -> None:
+        self._steps: dict[str, FaultStep] = {}
+        self._begun_ns: dict[str, int] = {}
+        self._anchor: _Anchor | None = None
+        self._zero_ns = 0
+        self._added_ns = 0  # by which healings were made later
+
+    def note_zero(self, at_ns: int) -> None:
+        """Let the plan's time begin now, unless it has begun."""
+        if self._anchor is None:
+            self._anchor = _Anchor(at_ns=at_ns)
+            self._zero_ns = at_ns
+
+    def note_request(self, step: FaultStep, at_ns: int) -> None:
+        """Add a step that was asked for now. It needs an id, and gets its time here."""
+        self.note_zero(at_ns)
+        anchor = self._anchor
+        assert anchor is not None
+        delay = rounded_duration((at_ns - anchor.at_ns) / 1e9)
+        self._steps[step.id] = replace(step, at=delay, after=anchor.after, during=anchor.during)
+
+    def note_injection(self, step_id: str, at_ns: int) -> None:
+        """Take note that a step which can be healed has taken effect."""
+        self._begun_ns[step_id] = at_ns
+        self._anchor = _Anchor(during=step_id, at_ns=at_ns)
+
+    def note_completion(self, step_id: str, at_ns: int) -> None:
+        """Take note that a step which is never healed is done."""
+        self._anchor = _Anchor(after=step_id, at_ns=at_ns)
+
+    def note_healing(self, step_id: str, asked_ns: int, healed_ns: int) -> None:
+        """Take note of a healing that was asked for at one time, and was proven at the other."""
+        anchor, end_ns = self._anchor, asked_ns
+        if anchor is not None and anchor.during != step_id:
+            end_ns = max(asked_ns, anchor.at_ns + ORDER_MARGIN_NS)
+        self._added_ns += end_ns - asked_ns
+        lasting_s = max((end_ns - self._begun_ns[step_id]) / 1e9, 0.001)
+        self._steps[step_id] = replace(self._steps[step_id], lasting=rounded_duration(lasting_s))
+        self._anchor = _Anchor(after=step_id, at_ns=healed_ns)
+
+    def steps(self) -> tuple[FaultStep, ...]:
+        """Return all steps, in the order in which they were asked for."""
+        return tuple(self._steps.values())
+
+    def load_end_ns(self, drain_begin_ns: int) -> int:
+        """Return when the load was stopped for good: at the beginning of the drain, or by a last step that is idle."""
+        last = self._final_idle_step()
+        return drain_begin_ns if last is None else self._begun_ns[last.id]
+
+    def repeating_plan(self, plan: Plan, first_leader: str, drain_begin_ns: int) -> Plan:
+        """Return the plan of the cluster with these steps in place of its own, and with a load that is as long."""
+        steps = tuple(step for step in self._steps.values() if step is not self._final_idle_step())
+        length_s = (self.load_end_ns(drain_begin_ns) + self._added_ns - self._zero_ns) / 1e9
+        return replace(
+            plan,
+            text="",
+            fault=steps,
+            nemesis=Nemesis(first_leader=first_leader),
+            time_limit=max(MIN_TIME_LIMIT, Duration.seconds(math.ceil(length_s) + 1)),
+            judge=replace(plan.judge, expect=""),
+        )
+
+    def _final_idle_step(self) -> FaultStep | None:
+        """Return the step that has stopped the load, if nothing has happened since."""
+        last = None if self._anchor is None else self._steps.get(self._anchor.during)
+        is_final = last is not None and last is self.steps()[-1] and effects_of(last.kind).has(Effect.STOPS_LOAD)
+        return last if is_final else None

@@ -1,0 +1,99 @@
+"""The third phase of a run: heals all faults, reads every message back, and records the evidence that is left on the
+nodes. `lab.run.drain` has the rules of the reading."""
+
+from collections.abc import Callable
+
+from lab.errors import SetupError
+from lab.run.drain import READY_POLL_S, DrainPhase, Outcome, drain_bounds
+from lab.run.drain_reporting import PhaseRecordingWorkers, ShownSteps
+from lab.run.drain_target import DrainTarget
+from lab.run.lab_journal import thinned
+from lab.run.load_phase import WORKER_READY_S, LoadPhase
+from lab.run.run_recording import RunRecording
+from lab.run.store_evidence import store_evidence
+from lab.run.testcluster import TestCluster
+from lab.workers.messages import JournalSize, ReportJournalSize
+
+
+async def drain_run(
+    load: LoadPhase, recovering_s: float, *, has_hit_stores: bool, before_end: Callable[[], None] = lambda: None
+) -> None:
+    """End the load, and complete the recording. Raises SetupError if a worker hangs or has died.
+
+    The cluster has had ``recovering_s`` to recover since the last healing. ``has_hit_stores`` says whether a fault has
+    acted on a store; the proof that the messages lay there may stop all nodes. ``before_end`` may write further events.
+    """
+    cluster, recording = load.cluster, load.recording
+    _record_samples(load)
+    outcome = await _read_back(load, recovering_s)
+    await load.observers.stop()
+    await _record_consumer_group(cluster, recording, outcome)
+    _record_logs(cluster, recording)
+    if cluster.system.declaration.stores_need_evidence and has_hit_stores:
+        cluster.stop_supervising()
+        recording.ignore_exits()  # the nodes may be started with empty stores, which is no part of the run
+        recording.record.note("stores", await store_evidence(cluster, recording.run_id))
+    recording.sizes |= await _journal_sizes(load)
+    before_end()
+    recording.record.phase("drain-end")
+
+
+def _record_samples(load: LoadPhase) -> None:
+    """Record what the nodes and the workers have used of the machine."""
+    recording = load.recording
+    for value in thinned(load.cluster.folder.metrics, recording.journal.start_ns):
+        clients = load.thread_numbers(value["node"])
+        recording.record.note("node-samples", {**value, "clients": clients} if clients else value)
+
+
+async def _read_back(load: LoadPhase, recovering_s: float) -> Outcome:
+    cluster, plan, record = load.cluster, load.cluster.plan, load.recording.record
+    assert load.scheduler is not None, "the load has begun"
+    load.show.line("load ends; now all faults are healed, the cluster gets ready, and all messages are read back")
+    claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
+    record.differences(claims.differences)
+    rules = DrainPhase(
+        cluster.topology,
+        drain_bounds(plan.drain, cluster.system.declaration, recovering_s),
+        DrainTarget(cluster, load.scheduler, record, load.waits),
+        PhaseRecordingWorkers(load.pool, plan, record),
+        ShownSteps(record, load.show),
+        consumes=plan.load.consumes,
+        consuming_removes=cluster.system.abilities.consuming_removes,
+        held_back=cluster.system.abilities.held_back,
+        limits=[limit.setting for limit in claims.limits],
+        clock=cluster.clock,
+        waits=load.waits,
+        poll_s=plan.poll_pause_s(READY_POLL_S),
+    )
+    return await rules.run()
+
+
+async def _record_consumer_group(cluster: TestCluster, recording: RunRecording, outcome: Outcome) -> None:
+    """Record what the brokers know of the consumer group in the end."""
+    consumer_groups = cluster.system.abilities.consumer_groups
+    if consumer_groups is None or not cluster.plan.load.consumes:
+        return
+    if state := await consumer_groups.final_state(cluster, outcome.sentinels):
+        recording.record.note("group-final", state)
+
+
+def _record_logs(cluster: TestCluster, recording: RunRecording) -> None:
+    """Record the lines that the nodes must never log, and the elections that their logs report."""
+    declaration, record = cluster.system.declaration, recording.record
+    record.patterns(cluster.folder, cluster.supervisor.nodes(), declaration.log_patterns, declaration.log_files)
+    if (logs := cluster.system.abilities.election_logs) is None:
+        return
+    for group in cluster.topology.groups:
+        for node in (*group.nodes, *group.spares):
+            for value in logs.events(node, recording.journal.start_ns, cluster.supervisor.starts.get(node, ())):
+                record.note("election", value)
+
+
+async def _journal_sizes(load: LoadPhase) -> dict[str, int]:
+    """Return how many bytes each worker has written. A journal that is shorter when it is read was damaged."""
+    load.pool.send(ReportJournalSize())
+    try:
+        return {journal.host: journal.size for journal in await load.pool.collect(JournalSize, WORKER_READY_S)}
+    except TimeoutError as error:
+        raise SetupError(f"{error}, and nothing was judged: run again") from None

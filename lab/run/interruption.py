@@ -1,0 +1,77 @@
+"""Ends a run early.
+
+The first Ctrl-C stops the load, then the lab heals, drains and judges as usual, for a few seconds at most. Then, or at
+a second one, it takes everything down at once. SIGTERM does the same.
+"""
+
+import asyncio
+import contextlib
+import signal
+from collections.abc import Iterator
+from typing import Any, Final
+
+from lab.errors import SetupError
+from lab.run.load_phase import LoadPhase
+
+INTERRUPTED_DRAIN_S: Final = 8.0  # a healthy cluster is healed and read back in this time
+SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
+
+
+class Interruption:
+    """The reaction of one run to signals, and to an error that makes the rest of it pointless."""
+
+    def __init__(self, load: LoadPhase) -> None:
+        self._load = load
+        self.has_come = False  # whether a signal has arrived
+        self._has_given_up = False
+        self._failure: SetupError | None = None
+        self._task: asyncio.Task[Any] | None = None
+
+    @contextlib.contextmanager
+    def watching(self) -> Iterator[None]:
+        """Handle the signals while the present task runs the block. If the lab gives up, the block ends early."""
+        loop = asyncio.get_running_loop()
+        self._task = asyncio.current_task()
+        for number in SIGNALS:
+            loop.add_signal_handler(number, self._interrupt)
+        try:
+            yield
+        except asyncio.CancelledError:
+            if self._failure is not None:
+                raise self._failure from None
+            if not self._has_given_up:
+                raise
+        finally:
+            self._task = None
+            for number in SIGNALS:
+                loop.remove_signal_handler(number)
+
+    def fail(self, error: SetupError) -> None:
+        """End the block of `watching` at once with this error."""
+        if self._task is not None:
+            self._failure = error
+            self._task.cancel()
+
+    def _interrupt(self) -> None:
+        if self.has_come:
+            self._give_up("interrupted again")
+            return
+        self.has_come = True
+        load = self._load
+        load.recording.record.phase("interrupted")
+        load.stop()
+        if load.scheduler is None:
+            self._give_up("interrupted before the load")
+            return
+        load.show.line(
+            f"interrupted: healing and draining for up to {INTERRUPTED_DRAIN_S:g} s, then judging what there is "
+            "(again to stop at once)"
+        )
+        asyncio.get_running_loop().call_later(INTERRUPTED_DRAIN_S, self._give_up, "the drain is not over")
+
+    def _give_up(self, reason: str) -> None:
+        """End the run without waiting for the cluster, unless it is being taken down already."""
+        if self._task is not None:
+            self._has_given_up = True
+            self._load.show.line(f"{reason}: taking everything down")
+            self._task.cancel()

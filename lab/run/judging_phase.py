@@ -1,0 +1,31 @@
+"""The last phase of a run: merges the journals into the history, and lets the checkers judge it."""
+
+import shlex
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from lab.errors import InterruptedJudgingError
+from lab.recording.merge import merge_journals, remove_journals
+from lab.recording.rundir import RunDir
+from lab.show import Show
+
+if TYPE_CHECKING:
+    from checkers.verdict import Verdict
+
+
+def judge_recording(folder: RunDir, sizes: Mapping[str, int], without: Sequence[str], show: Show) -> "Verdict":
+    """Return the verdict of a run whose recording is complete, and write its history, verdict.json and report.html.
+
+    ``sizes`` has the bytes that each writer reported for its journal, and ``without`` the checks that the plan removes.
+    Raises SetupError for a damaged journal.
+    """
+    from lab.run.judging import judge_run  # imported late, because numpy and the templates would delay the start
+
+    try:
+        show.line(f"judging {merge_journals(folder, sizes)} events")
+        remove_journals(folder)
+        return judge_run(folder, without)
+    except KeyboardInterrupt:
+        raise InterruptedJudgingError(
+            f"interrupted while the run was judged; its recording stays: lab report {shlex.quote(str(folder.path))}"
+        ) from None

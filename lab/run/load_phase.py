@@ -1,0 +1,258 @@
+"""The second phase of a run: the lab's clients send and consume while faults are injected.
+
+A plan, a program or a person decides which faults come and when the load ends. This module is what they all share.
+"""
+
+import dataclasses
+from collections.abc import Awaitable, Callable, Mapping
+from functools import partial
+from typing import Final
+
+from lab.errors import SetupError
+from lab.generator.threads import threads_of
+from lab.run.fault_scheduler import FaultScheduler
+from lab.run.observers import Observers, name_server_addresses
+from lab.run.overtime import Overtime
+from lab.run.progress_line import ProgressLine, leaders_of
+from lab.run.refused_load import RefusalWatch
+from lab.run.run_recording import RunRecording
+from lab.run.send_watch import JournalSends
+from lab.run.store_aging import age_stores
+from lab.run.testcluster import TestCluster
+from lab.run.waits import Waits
+from lab.show import Show, Silent
+from lab.workers.idle_producers import WorkerProducers
+from lab.workers.levers import NodesAndWorkers
+from lab.workers.messages import Begin, Guarantees, Joined, JoinGroup, Progress, Ready
+from lab.workers.pool import WorkerPool
+from lab.workers.worker import WorkerSpec
+from lab.workloads.clients import ClientsFactory
+from lab.workloads.load_clock import LoadClock
+from lab.workloads.outcomes import Guarantee
+from nemesis.fault import Record, Verified
+from nemesis.flaws import LeverFlaw, with_flawed_levers
+from nemesis.world import World
+
+WORKER_READY_S: Final = 20.0  # without the start of a client library that has a limit of its own
+BEGIN_DELAY_NS: Final = 5_000_000
+
+
+def worker_specs(
+    cluster: TestCluster, recording: RunRecording, clients: ClientsFactory, overtime_ns: int
+) -> list[WorkerSpec]:
+    """Return the spec of the worker on each client host. Their schedules last ``overtime_ns`` beyond the plan's."""
+    threads = threads_of(cluster.plan, cluster.topology)
+    return [
+        WorkerSpec(
+            host=host,
+            address=cluster.hosts.address(host),
+            plan=cluster.plan,
+            run=recording.run_id,
+            seed=cluster.seed,
+            start_ns=recording.journal.start_ns,
+            threads=threads,
+            name_servers=name_server_addresses(cluster),
+            folder=cluster.folder,
+            enter=partial(cluster.hosts.enter, host),
+            clients=clients,
+            clock=cluster.clock,
+            overtime_ns=overtime_ns,
+        )
+        for host in cluster.topology.clients
+    ]
+
+
+def acknowledged_sends(progress: Mapping[str, Progress]) -> int:
+    """Return how many sends were acknowledged, by the newest report of each worker. Weak answers do not count."""
+    return sum(worker.ok - worker.weak for worker in progress.values())
+
+
+class LoadPhase:
+    """The load of one run. Call `await_clients`, then `begin`, and in the end `drain_run`.
+
+    ``time_limit_ns`` is for the status line, and None if nobody knows when the load will end.
+    With ``is_open_ended``, the load goes on after the last healing for as long as the system may take to recover.
+    ``on_refusal`` gets the error if the cluster refuses all sends before any fault.
+    """
+
+    def __init__(
+        self,
+        cluster: TestCluster,
+        recording: RunRecording,
+        pool: WorkerPool,
+        show: Show,
+        *,
+        time_limit_ns: int | None,
+        is_open_ended: bool,
+        on_refusal: Callable[[SetupError], None],
+    ) -> None:
+        declaration = cluster.system.declaration
+        self.cluster = cluster
+        self.recording = recording
+        self.pool = pool
+        self.show = show
+        self.threads = threads_of(cluster.plan, cluster.topology)
+        self.observers = Observers(cluster, recording, show)
+        self.waits = Waits(cluster.clock)
+        self.clock = LoadClock(0, cluster.clock)
+        self.gates: Mapping[str, float] = {}  # those of the meta event
+        self.scheduler: FaultScheduler | None = None  # from `begin` on
+        self.refusals = RefusalWatch(pool.progress.values, cluster.clock.monotonic)
+        self._on_refusal = on_refusal
+        self._line = ProgressLine(time_limit_ns, declaration.words.leader, is_claimed=declaration.leaders_are_claimed)
+        self._overtime = Overtime(
+            self.acknowledged, cluster.clock.monotonic_ns, declaration.recover_s if is_open_ended else None
+        )
+        cluster.client_pids = pool.pids
+        cluster.roles.client_state = pool.state
+        cluster.roles.client_received = pool.received_on
+        cluster.guarantees.on_change = self._send_guarantees
+
+    def acknowledged(self) -> int:
+        """Return how many sends were acknowledged so far."""
+        return acknowledged_sends(self.pool.progress)
+
+    def first_acknowledgement_ns(self) -> int | None:
+        """Return when the first send was acknowledged, in the time of the history; None if none was."""
+        times_ns = (worker.first_ack_ns for worker in self.pool.progress.values())
+        return min((time_ns for time_ns in times_ns if time_ns is not None), default=None)
+
+    # --- the beginning
+
+    async def await_clients(self, clients: ClientsFactory) -> None:
+        """Wait until the workers are ready and their consumers have joined the group. Raises SetupError."""
+        try:
+            await self.pool.collect(Ready, WORKER_READY_S + clients.start_s)
+            if join_s := clients.join_s:
+                self.pool.send(JoinGroup(join_s))
+                if not all(answer.ok for answer in await self.pool.collect(Joined, join_s + WORKER_READY_S)):
+                    self.show.line(f"the consumers are not ready after {join_s:g} s; the load begins without them")
+        except TimeoutError as error:
+            raise SetupError(f"not ready: {error}") from None
+
+    def record_client_threads(self) -> None:
+        """Record which client threads run on each host, so that the checks know whom a fault of a host has hit."""
+        threads = {host: self.thread_numbers(host) for host in self.cluster.topology.clients}
+        self.recording.record.note("client-threads", threads)
+
+    def thread_numbers(self, host: str) -> list[int]:
+        """Return the numbers of the client threads on a host; none for the host of a node."""
+        return [thread.number for thread in self.threads.on(host)]
+
+    def world(self) -> World:
+        """Return what faults act on under load: the cluster and the lab's clients."""
+        cluster, plan = self.cluster, self.cluster.plan
+        world = cluster.world(self.recording.journal.now)
+        sends = JournalSends([cluster.folder.journal(host) for host in self.pool.hosts])
+        processes = NodesAndWorkers(world.processes, self.pool)
+        world = dataclasses.replace(world, processes=processes, sends=sends, producers=WorkerProducers(self.pool))
+        world.ledger.skips_missed = plan.nemesis.skip_missed
+        return with_flawed_levers(world, [LeverFlaw(flaw) for flaw in plan.lever_flaws])
+
+    def first_leader(self) -> str:
+        """Return the node that leads the first group by the last answers; empty if there is none."""
+        views = self.cluster.last_views(self.cluster.topology.groups[0])
+        return next((node for node, view in views.items() if view.leads), "")
+
+    def begin(self, scheduler: FaultScheduler, *, is_idle: bool = False) -> None:
+        """Let the clients begin, and record the nodes' states from now on. ``scheduler`` injects the faults.
+
+        With ``is_idle`` its first step stops the load, so not a single message is sent, unless the stores must age.
+        """
+        begin_ns = self.cluster.clock.monotonic_ns() + BEGIN_DELAY_NS
+        self.scheduler = scheduler
+        self.clock = LoadClock(begin_ns, self.cluster.clock)
+        self.pool.on_progress = self._take_progress
+        self.pool.on_trouble = self.stop  # without all clients of the plan the run cannot be judged
+        self.recording.record.phase("load-begin")  # written before the first operation, however slow the machine is
+        is_idle = is_idle and not self.cluster.plan.aging.is_wanted
+        self.pool.send(Begin(begin_ns, self.cluster.guarantees.by_address(), is_idle=is_idle))
+        self.observers.start_polling()
+
+    async def age_stores(self) -> None:
+        """Wait until the load has aged the stores, if the plan asks for that."""
+        if self.cluster.plan.aging.is_wanted:
+            self._line.is_aging = True
+            await age_stores(self.cluster, self.clock, self.acknowledged, self.waits, self.recording.record, self.show)
+            self._line.is_aging = False
+
+    # --- for the scheduler of faults
+
+    def note_healing(self, record: Record) -> None:
+        """Take note of a healing that has just ended; the acknowledgements that a verdict needs count from it."""
+        self._overtime.note_healing(record)
+
+    async def replace_destroyed(self, record: Record) -> None:
+        """After a permanent fault, start an empty slave in place of each destroyed node whose group has a master."""
+        if record.verified is not Verified.TRUE:
+            return
+        await self.clock.rest(self.cluster.plan.cluster.replace_after.s)
+        returning = () if self.scheduler is None else self.scheduler.open
+        for replacement in await self.cluster.operator.replace_destroyed(returning):
+            self.report_operator(replacement)
+
+    def report_operator(self, done: str) -> None:
+        """Record and show what the lab has done in place of an operator."""
+        self.recording.record.note("replace", done)
+        self.show.line(done)
+
+    # --- the end
+
+    def stop(self) -> None:
+        """End every wait on the load's clock. The clients go on until the drain begins."""
+        self.clock.stopped.set()
+
+    def renew_clock(self) -> None:
+        """Replace the stopped clock by one that runs, so that the load can go on after its faults were stopped."""
+        self.clock = LoadClock(self.clock.begin, self.cluster.clock)
+
+    async def await_gates(self) -> None:
+        """Wait until enough sends were acknowledged after the last healing, or the cluster has had its time for it."""
+        await self._overtime.wait(self.clock, self.gates, len(self.cluster.topology.groups), self.waits)
+
+    async def run_overtime(
+        self, faults: Awaitable[object], await_recovery: Callable[[LoadClock], Awaitable[object]] | None = None
+    ) -> float:
+        """Go on until the ``faults`` are done and, if all are healed, the cluster has recovered; then stop.
+
+        Returns for how many seconds the load has gone on without a fault and with the same running processes.
+        """
+        cluster = self.cluster
+        self._line.is_overtime = True
+        await faults
+        healed_s = cluster.clock.monotonic()
+        processes = cluster.running_nodes()
+        if self.scheduler is not None and not self.scheduler.open:
+            if await_recovery is not None:
+                await await_recovery(self.clock)
+            await self.await_gates()
+        self.stop()
+        self._line.is_overtime = False
+        is_calm = processes.keys() >= set(cluster.topology.brokers) and processes == cluster.running_nodes()
+        return cluster.clock.monotonic() - healed_s if is_calm else 0.0
+
+    # --- inside
+
+    def _send_guarantees(self, by_address: Mapping[str, Guarantee]) -> None:
+        self.pool.send(Guarantees(dict(by_address)))
+
+    def _take_progress(self) -> None:
+        self._stop_if_refused()
+        if not isinstance(self.show, Silent):
+            self._show_progress()
+
+    def _stop_if_refused(self) -> None:
+        if self.scheduler is None or self.scheduler.has_begun or self.clock.stopped.is_set():
+            return
+        error = self.refusals.error()
+        if error is not None:
+            self.stop()
+            self._on_refusal(error)
+
+    def _show_progress(self) -> None:
+        cluster = self.cluster
+        statuses = self.recording.present_statuses()
+        leaders = leaders_of(cluster.topology.groups, statuses, cluster.supervisor.running_pids())
+        faults = () if self.scheduler is None else self.scheduler.open_specs
+        line = self._line.render(self.clock.now(), self.pool.progress.values(), leaders, faults)
+        self.show.progress(" · ".join(filter(None, (self.waits.render(), line))))

@@ -1,0 +1,243 @@
+"""Takes a cluster through the phases of a run as a plan directs: its faults at their times, and its time limit.
+
+Client workers are forked before the lab has an event loop or a long-lived thread; the nodes start at the same time.
+"""
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+
+import msgspec
+
+from lab.errors import SetupError
+from lab.generator.faults import fault_schedule, with_leader
+from lab.infrastructure import Infrastructure
+from lab.plan_checks.checked_plan import CheckedPlan
+from lab.plans.planfile import write_plan
+from lab.recording.phases import Phase, PhaseMeter
+from lab.recording.rundir import RunDir
+from lab.run.drain_phase import drain_run
+from lab.run.fault_scheduler import FaultRecorder, FaultScheduler
+from lab.run.interruption import Interruption
+from lab.run.load_phase import LoadPhase, worker_specs
+from lab.run.log_file import log_workers
+from lab.run.meta_event import meta_value
+from lab.run.run_recording import RunRecording
+from lab.run.service_watch import ServiceWatch
+from lab.run.start_phase import record_late_groups, record_missing_kernel_settings, record_odd_settings, start_nodes
+from lab.run.store_evidence import hits_stores
+from lab.run.system_copy import with_copied_system_file
+from lab.run.testcluster import TestCluster
+from lab.show import Live, Plain, Show
+from lab.systems import product_of
+from lab.workers.pool import WorkerPool
+from lab.workloads.clients import ClientsFactory
+from nemesis.effects import Effect
+from nemesis.targets import names_clients
+
+
+@dataclass(slots=True)
+class Timings:
+    """When the parts of a run were finished, in seconds since the run was requested."""
+
+    started: float = 0.0  # the cluster serves and the load begins
+    first_ack: float | None = None
+    load_ended: float = 0.0
+    drained: float = 0.0
+    down: float = 0.0
+    tear_down: float = 0.0  # the duration of taking down the cluster
+    judged: float = 0.0
+
+
+class Run:
+    """One run of a plan in progress. ``began`` is when it was requested, by `time.monotonic`. ``before_end`` may write
+    the last events of the history."""
+
+    def __init__(
+        self,
+        checked: CheckedPlan,
+        folder: RunDir,
+        show: Show,
+        began: float,
+        infrastructure: Infrastructure | None = None,
+        pool: WorkerPool | None = None,
+        before_end: Callable[[], None] = lambda: None,
+    ) -> None:
+        self.plan = plan = checked.plan
+        self.folder = folder
+        self.show = show
+        self.timings = Timings()
+        self._began = began
+        self._before_end = before_end
+        self._meter = None if plan.simulated else PhaseMeter(began)
+        self._faults = fault_schedule(plan, checked.seed)
+        self.cluster = cluster = TestCluster(checked, folder, infrastructure=infrastructure)
+        self.recording = RunRecording(cluster, awaits_meta=True)
+        if isinstance(show, Plain | Live):  # like the times in the run's report
+            show.count_from(self.recording.journal.start_ns / 1e9, cluster.clock.monotonic)
+        self._load = LoadPhase(
+            cluster,
+            self.recording,
+            pool or WorkerPool(cluster.clock),
+            show,
+            time_limit_ns=plan.time_limit.ns,
+            is_open_ended=plan.is_open_ended,
+            on_refusal=self._fail,
+        )
+        self._interruption = Interruption(self._load)
+        self._closed = False
+
+    def go(self) -> None:
+        """Fork the workers, then run the event loop until the drain is over."""
+        cluster = self.cluster
+        record_missing_kernel_settings(cluster, self.recording.record, self.show)
+        log_workers(self.folder.log, forked=not self.plan.simulated)
+        clients = cluster.system.clients(self.show.line)
+        specs = worker_specs(cluster, self.recording, clients, product_of(self.plan).overtime_ns)
+        may_restart = any(fault.effects.has(Effect.ENDS_PROCESS) for fault in self._faults if names_clients(fault.spec))
+        self._load.pool.fork(specs, may_restart=may_restart)
+        cluster.infrastructure.run(self._run_in_loop(clients))
+
+    @property
+    def interrupted(self) -> bool:
+        """Whether the operator ended the run early."""
+        return self._interruption.has_come
+
+    def close(self) -> None:
+        """Take down everything that is left. May be called twice."""
+        if self._closed:
+            return
+        self._closed = True
+        try:
+            self._load.pool.close()
+            self.recording.close()
+            self.cluster.infrastructure.abandon()
+        finally:
+            self.timings.down = self._elapsed_s()
+            self._end_phase(Phase.DRAIN)
+            self.show.close()
+
+    def store_phases(self) -> None:
+        """Write phases.json, when the run is judged. A simulated run has none, since it depends only on its plan."""
+        if self._meter is not None:
+            self._meter.end(Phase.JUDGING)
+            with contextlib.suppress(OSError):  # no verdict depends on it
+                self.folder.phases.write_bytes(msgspec.json.encode(self._meter.phases))
+
+    # --- inside the loop
+
+    async def _run_in_loop(self, clients: ClientsFactory) -> None:
+        try:
+            with self._interruption.watching():
+                await self._start(clients)
+                recovering_s = await self._run_load()
+                await drain_run(
+                    self._load, recovering_s, has_hit_stores=hits_stores(self.plan), before_end=self._before_end
+                )
+                self.timings.drained = self._elapsed_s()
+        finally:
+            self._end_phase(Phase.DRAIN)  # while the nodes still report their CPU time
+            self._note_first_acknowledgement()
+            before = time.monotonic()
+            self.recording.ignore_exits()
+            await self.cluster.close()
+            self._load.pool.close()
+            self.timings.tear_down = time.monotonic() - before
+
+    async def _start(self, clients: ClientsFactory) -> None:
+        cluster, load = self.cluster, self._load
+        self.show.line(f"starting {cluster.topology.size_text()}")
+        load.pool.listen()
+        try:
+            await start_nodes(cluster, self.recording, lambda: self._end_phase(Phase.START))
+        except asyncio.CancelledError:  # the recording of an interrupted start has its first event, too
+            self._record_meta()
+            raise
+        self._record_meta()
+        await record_odd_settings(cluster, self.recording.record, self.show)
+        await load.await_clients(clients)
+        if any(names_clients(fault.spec) for fault in self._faults):
+            load.record_client_threads()
+        await load.observers.start_monitoring()
+
+    def _record_meta(self) -> None:
+        meta = meta_value(self.cluster, self.recording.run_id, self.cluster.seed, len(self._load.threads))
+        self._load.gates = meta["gates"]
+        self.recording.record.meta(meta)
+        record_late_groups(self.cluster, self.recording.record)
+
+    async def _run_load(self) -> float:
+        """Run the load with the plan's faults. Returns for how long the cluster has been recovering at its end."""
+        plan, load = self.plan, self._load
+        service = None
+        if plan.awaits_service:
+            service = ServiceWatch(self.cluster, lambda: load.pool.progress.values(), load.report_operator)
+        scheduler = self._make_scheduler(service)
+        self._end_phase(Phase.TOPICS)
+        load.begin(scheduler, is_idle=any(fault.begins_idle for fault in self._faults))
+        self.timings.started = self._elapsed_s()
+        aging = "until the stores have aged, and then " if plan.aging.is_wanted else ""
+        self.show.line(f"load begins: {plan.load.rate} sends/s {aging}for {plan.time_limit}")
+        await load.age_stores()
+        faults = asyncio.get_running_loop().create_task(self._run_faults(scheduler))
+        faults.add_done_callback(lambda _: self._end_phase(Phase.FAULTS))
+        recovering_s = await self._end_load(faults, service)
+        self._end_phase(Phase.RECOVERY)
+        self.timings.load_ended = self._elapsed_s()
+        return recovering_s
+
+    def _make_scheduler(self, service: ServiceWatch | None) -> FaultScheduler:
+        load = self._load
+        return FaultScheduler(
+            with_leader(self._faults, self.plan.nemesis.first_leader, load.first_leader()),
+            load.world(),
+            FaultRecorder(self.recording.journal, self.folder.faults),
+            after_permanent=load.replace_destroyed,
+            say=self.show.line,
+            after_healing=load.note_healing,
+            service=service,
+            may_begin=lambda _: load.refusals.hold_fault(load.clock),
+        )
+
+    async def _run_faults(self, scheduler: FaultScheduler) -> None:
+        """Carry out the plan's faults. Adaptive ones are stored as a plan that repeats them."""
+        load = self._load
+        if not self.plan.nemesis.adaptive:
+            await scheduler.run(load.clock)
+            return
+        from lab.run.adaptive_faults import AdaptiveFaults  # imported late, since few runs need it
+
+        faults = AdaptiveFaults(self.cluster, scheduler, load.clock, load.acknowledged, load.gates, load.waits)
+        await faults.run()
+        repeating_plan = faults.schedule(with_copied_system_file(self.plan, self.folder))
+        self.folder.schedule.write_text(write_plan(repeating_plan), "utf-8")
+
+    async def _end_load(self, faults: Awaitable[None], service: ServiceWatch | None) -> float:
+        """Wait for the time limit, for the injections and healings that are under way, and for any overtime. Return
+        for how long that overtime has had no fault and the same running processes."""
+        load = self._load
+        is_whole = await load.clock.until(self.plan.time_limit.ns)
+        if not is_whole or not self.plan.is_open_ended:
+            load.stop()
+            if not is_whole or not product_of(self.plan).overtime_ns:
+                await faults
+                return 0.0
+            load.renew_clock()
+        return await load.run_overtime(faults, None if service is None else service.recovery)
+
+    def _fail(self, error: SetupError) -> None:
+        self._interruption.fail(error)
+
+    def _note_first_acknowledgement(self) -> None:
+        first_ns = self._load.first_acknowledgement_ns()
+        if first_ns is not None and not self.plan.simulated:
+            self.timings.first_ack = (self.recording.journal.start_ns + first_ns) / 1e9 - self._began
+
+    def _end_phase(self, phase: Phase) -> None:
+        if self._meter is not None:
+            self._meter.end(phase)
+
+    def _elapsed_s(self) -> float:
+        return time.monotonic() - self._began

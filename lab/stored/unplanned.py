@@ -1,0 +1,28 @@
+"""The reasons why the plan in a run's folder does not repeat the run. Only experiments in Python can have any."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from checkers.safe_files import read_regular, replace_file
+from checkers.text.escaping import visible_line
+from lab.errors import PlanError
+from lab.recording.rundir import RunDir
+
+
+def write_unplanned(folder: RunDir, reasons: Sequence[str]) -> None:
+    """Store what a run did that no plan can say, each as a clause; nothing is written without a reason."""
+    if reasons:
+        replace_file(folder.unplanned, msgspec.json.encode(list(dict.fromkeys(reasons))))
+
+
+def refuse_unplanned(folder: RunDir) -> None:
+    """Raise PlanError with the stored reasons if the run's plan would repeat only a part of it."""
+    if not folder.unplanned.exists():
+        return
+    try:
+        reasons = msgspec.json.decode(read_regular(folder.unplanned, folder.path), type=list[str])
+    except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
+        reasons = [f"{folder.unplanned.name} says so, but cannot be read"]
+    listed = "".join(f"\n  {visible_line(reason)}" for reason in reasons)
+    raise PlanError(f"no plan can repeat {folder.path}, so run its Python code again:{listed}")

@@ -1,0 +1,49 @@
+"""The step idle: the lab's producers send nothing for a while."""
+
+from __future__ import annotations
+
+from nemesis.fault import Done, Proof, UnsupportedError
+from nemesis.world import Producers, World
+
+
+class Idle:
+    """Stops the load until it is healed. The sends that are due meanwhile are left out, and are not made up for."""
+
+    kind = "idle"
+    permanent = False
+
+    def __init__(self, asked: str) -> None:
+        self.asked = asked
+        self._id = ""
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """Tell the producers to begin no further send. Raises UnsupportedError without the lab's own load."""
+        self._id = fault_id
+        hosts = _producers(world).stop(fault_id)
+        return Done(tuple(hosts), "the producers send nothing", world.now_ns())
+
+    async def prove_injected(self, world: World) -> Proof:
+        """Every host that runs has got the order."""
+        return await _confirmation(world)
+
+    async def heal(self, world: World) -> Done:
+        """Let the producers go on, unless another step keeps them idle."""
+        if world.producers is None:
+            return Done((), "nothing to heal", world.now_ns())
+        hosts = world.producers.resume(self._id)
+        return Done(tuple(hosts), "the producers send again" if hosts else "another step stays", world.now_ns())
+
+    async def prove_healed(self, world: World) -> Proof:
+        """Every host that runs has got the order."""
+        return Proof.of(True) if world.producers is None else await _confirmation(world)
+
+
+def _producers(world: World) -> Producers:
+    if world.producers is None:
+        raise UnsupportedError("idle: the lab's own clients do not run in this cluster")
+    return world.producers
+
+
+async def _confirmation(world: World) -> Proof:
+    silent_hosts = await _producers(world).silent_hosts()
+    return Proof.of(False, reason=f"{', '.join(silent_hosts)} did not confirm it") if silent_hosts else Proof.of(True)
