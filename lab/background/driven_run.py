@@ -131,6 +131,8 @@ class DrivenRun:
         cluster, recording = self._cluster, self.recording
         if rate is not None:
             cluster.change_rate(rate)
+        if not self._meta:  # `lab up` has not asked for a recording
+            self.begin_recording()
         clients = await asyncio.to_thread(cluster.system.clients, self._show.line)  # it may compile them
         load = self._load = LoadPhase(
             cluster,
@@ -162,14 +164,13 @@ class DrivenRun:
         """Return the meta event of the recording's beginning, completed by what is known only now. The faults of the
         cluster's plan are not played, so none is expected."""
         cluster = self._cluster
-        meta = self._meta or self.begin_recording()
-        return meta | {
+        return self._meta | {
             "run": self.recording.run_id,
             "threads": len(threads_of(cluster.plan, cluster.topology)),
             "rate": float(cluster.plan.load.rate),
             "time_limit_ns": 0,
             "expected_faults": {},
-            "started": {**meta["started"], "command": typed_command},
+            "started": {**self._meta["started"], "command": typed_command},
         }
 
     def _write_meta(self) -> None:
