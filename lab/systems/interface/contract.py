@@ -16,6 +16,7 @@ from checkers.claims import Claims
 from lab.infrastructure import Clock, NodeProcesses, NodeSpec
 from lab.plans.plan import Plan
 from lab.plans.topology import Group, Queue
+from lab.systems.interface.pending import PendingMessages
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.interface.words import Words
 from lab.workloads.client_process import Sentinel
@@ -378,6 +379,9 @@ class Abilities:
     describe_topics: Callable[[str], Awaitable[Mapping[str, str]]] | None = None
     """Returns the topics of applications that one broker knows; none if it does not answer. Each has the reason if a
     read would not return all messages that it has had, and else an empty string."""
+    pending: Callable[[str], Awaitable[list[PendingMessages]]] | None = None
+    """Returns what each consumer group of a topic may still get, whoever has created the group. An empty list means
+    that the brokers know no such group. Raises TopicUnreadError if they do not tell."""
     guide: Callable[[], ProgramGuide] | None = None
     """Returns what users' programs must know about the started cluster."""
     habits: Callable[[bytes, bytes], Sequence[Habit]] | None = None

@@ -1,0 +1,62 @@
+"""What the brokers know of the messages that a consumer group has not acknowledged. Pure."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from typing import Final
+
+GROUPS_MAX: Final = 200
+"""A topic with more consumer groups is not answered for, since any group that was left out might have a message."""
+RANGES_MAX: Final = 1000
+"""A group with more ranges gets one for each queue instead."""
+
+
+@dataclass(frozen=True, slots=True)
+class PendingRange:
+    """Consecutive positions of one queue, counted as in the messages that the ability ``read_topic`` returns."""
+
+    partition: str  # `StoredMessage.group`
+    first: int
+    end: int | None = None  # one more than the last; None includes all later messages, also those not yet sent
+    queue_id: int | None = None  # that of `StoredMessage.details`, where a group of brokers has several queues
+
+    def includes(self, partition: str, position: int, queue_id: int | None = None) -> bool:
+        """Return whether a message is in this range. Without its ``queue_id``, any queue of the partition counts."""
+        is_other_queue = None not in (queue_id, self.queue_id) and queue_id != self.queue_id
+        if partition != self.partition or is_other_queue:
+            return False
+        return self.first <= position and (self.end is None or position < self.end)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PendingMessages:
+    """The messages of one topic that one consumer group may still get."""
+
+    group: str  # the consumer group; the topic's name where all consumers of a queue form one group
+    held: int | None  # how many are delivered and not acknowledged; None if the broker cannot tell
+    unacknowledged: int  # the held and the undelivered ones; never too few, and too many only without `is_exact`
+    redelivery_s: float | None = None  # the group's longest timer for delivering a held message again, if it has one
+    ranges: tuple[PendingRange, ...] | None = None  # no message outside of these is pending; None if they are unknown
+    is_exact: bool = False  # False: `ranges` and `unacknowledged` may include messages that the group will never get
+
+    def may_include(self, partition: str, position: int, queue_id: int | None = None) -> bool:
+        """Return whether the group may still get a message that was stored before the brokers were asked. False is
+        certain. True is certain only with `is_exact` and `ranges`."""
+        if not self.unacknowledged:
+            return False
+        return self.ranges is None or any(one.includes(partition, position, queue_id) for one in self.ranges)
+
+
+def bounded(pending: PendingMessages) -> PendingMessages:
+    """Return the same, or with more than RANGES_MAX ranges a superset that has one range for each queue."""
+    if pending.ranges is None or len(pending.ranges) <= RANGES_MAX:
+        return pending
+    return replace(pending, ranges=_one_range_per_queue(pending.ranges), is_exact=False)
+
+
+def _one_range_per_queue(ranges: Iterable[PendingRange]) -> tuple[PendingRange, ...]:
+    widest: dict[tuple[str, int | None], PendingRange] = {}
+    for one in ranges:
+        known = widest.get((one.partition, one.queue_id), one)
+        end = None if known.end is None or one.end is None else max(known.end, one.end)
+        widest[one.partition, one.queue_id] = replace(one, first=min(known.first, one.first), end=end)
+    return tuple(widest.values())
