@@ -19,7 +19,7 @@ from lab.interpreter import python_command
 from lab.plans.topology import PROXY_PORT
 from lab.systems.rocketmq.apache.jvm_programs import java_program
 from lab.systems.rocketmq.apache.release import ReleaseMissing, resolve
-from lab.systems.rocketmq.own_nodes import CLUSTER
+from lab.systems.rocketmq.node_calls import CLUSTER
 from nodes.proxy import INSTALL_ADVICE, is_installed
 
 ROUNDS: Final = 3

@@ -8,7 +8,7 @@ from lab.systems.interface.changes import later_plans
 from lab.systems.registry import product_of
 from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.claims import claims_of
-from lab.systems.rocketmq.own_nodes import PythonSystem
+from lab.systems.rocketmq.node_calls import RocketMQNodes
 from lab.systems.rocketmq.setting_values import resolved
 from nemesis.restarting import Change, Reported
 
@@ -28,7 +28,7 @@ def weakest_plan(plan: Plan) -> Plan:
 class NodeChanges:
     """Implements `lab.systems.interface.contract.Changes`."""
 
-    def __init__(self, topology: Topology, nodes: PythonSystem) -> None:
+    def __init__(self, topology: Topology, nodes: RocketMQNodes) -> None:
         self._topology = topology
         self._nodes = nodes
 

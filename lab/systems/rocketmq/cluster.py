@@ -24,6 +24,7 @@ from lab.systems.rocketmq.description import description
 from lab.systems.rocketmq.dump import ReplicaLogs
 from lab.systems.rocketmq.elections import ElectionFeed
 from lab.systems.rocketmq.group_calls import RocketMQGroups
+from lab.systems.rocketmq.node_calls import RocketMQNodes
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.systems.rocketmq.promotion import SlavePromotion
 from lab.systems.rocketmq.proxies import APACHE_STARTS, prepare_proxy
@@ -40,7 +41,7 @@ WORDS: Final = Words("master", "slave", "epoch", position="offset", acknowledgem
 DLEDGER_WORDS: Final = replace(WORDS, leader="leader", follower="follower", term="term")
 
 
-def nodes_of(plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> PythonSystem:
+def nodes_of(plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> RocketMQNodes:
     """Return the calls to the plan's nodes: brokerlab's own, or those of a release in the plan's mode."""
     if plan.cluster.system != ROCKETMQ:
         return PythonSystem(plan, topology, folder, hosts)

@@ -2,7 +2,7 @@
 
 from lab.plans.plan import Plan
 from lab.systems.interface.contract import View
-from lab.systems.rocketmq.own_nodes import PythonSystem
+from lab.systems.rocketmq.node_calls import RocketMQNodes
 from nemesis.broker_groups import ABSENT, READ_ONLY, WRITABLE
 from nodes.client.routes import PERM_WRITE
 
@@ -10,7 +10,7 @@ from nodes.client.routes import PERM_WRITE
 class RocketMQGroups:
     """Implements `lab.systems.interface.contract.GroupCalls`."""
 
-    def __init__(self, plan: Plan, nodes: PythonSystem) -> None:
+    def __init__(self, plan: Plan, nodes: RocketMQNodes) -> None:
         self._load = plan.load
         self._nodes = nodes
 

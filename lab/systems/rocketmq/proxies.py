@@ -9,7 +9,7 @@ from typing import Final
 from lab.infrastructure import NodeSpec
 from lab.plans.plan import ROCKETMQ, Plan
 from lab.plans.topology import PROXY_PORT, property_text
-from lab.systems.rocketmq.own_nodes import CLUSTER
+from lab.systems.rocketmq.node_calls import CLUSTER
 from lab.systems.rocketmq.own_releases import node_command
 from nodes.differences import STRICT_KEY
 

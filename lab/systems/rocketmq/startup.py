@@ -6,7 +6,7 @@ from typing import Final
 from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.topology import Group, Topology, groups_of_faults
 from lab.systems.interface.contract import Startup
-from lab.systems.rocketmq.own_nodes import PythonSystem
+from lab.systems.rocketmq.node_calls import RocketMQNodes
 from lab.systems.rocketmq.views import count_caught_up
 from nemesis.effects import Effect
 
@@ -16,7 +16,7 @@ SIMULATED_TOPICS_AT_ONCE: Final = 20
 """A broker registers such topics together, which costs less. Real servers get one at a time, as from an operator."""
 
 
-async def set_up(plan: Plan, topology: Topology, nodes: PythonSystem, startup: Startup) -> None:
+async def set_up(plan: Plan, topology: Topology, nodes: RocketMQNodes, startup: Startup) -> None:
     """Return when clients can send and slaves follow. Raises SetupError at the time limit."""
     topics, topic = Topics(plan, nodes), plan.load.topic
     is_appointed = plan.cluster.mode == MASTER_SLAVE  # else groups elect, or a controller appoints
@@ -49,12 +49,12 @@ async def set_up(plan: Plan, topology: Topology, nodes: PythonSystem, startup: S
             await startup.wait(f"the slaves of {group.name} did not connect to their master")
 
 
-async def _elected_leader(nodes: PythonSystem, group: Group) -> str:
+async def _elected_leader(nodes: RocketMQNodes, group: Group) -> str:
     statuses = await asyncio.gather(*map(nodes.status, group.nodes))
     return next((status.node for status in statuses if status is not None and status.master and status.serving), "")
 
 
-async def _is_followed(nodes: PythonSystem, group: Group) -> bool:
+async def _is_followed(nodes: RocketMQNodes, group: Group) -> bool:
     status = await nodes.status(group.master)
     return status is not None and status.serving and count_caught_up(status) >= len(group.slaves)
 
@@ -63,7 +63,7 @@ class Topics:
     """Creates the run's topics on the leaders of groups: first the unused ones, which are only there as metadata, then
     those with a type and the consumer groups of POP consumers, then that of the load."""
 
-    def __init__(self, plan: Plan, system: PythonSystem) -> None:
+    def __init__(self, plan: Plan, system: RocketMQNodes) -> None:
         self._load = plan.load
         self._more = plan.cluster.more_topics
         self._at_once = SIMULATED_TOPICS_AT_ONCE if plan.simulated else 1

@@ -9,7 +9,7 @@ from typing import Final
 from lab.infrastructure import Hosts
 from lab.plans.topology import Topology
 from lab.systems.interface.contract import StoredMessage, TopicUnknownError, TopicUnreadError
-from lab.systems.rocketmq.own_nodes import CLUSTER, PythonSystem
+from lab.systems.rocketmq.node_calls import CLUSTER, RocketMQNodes
 from nemesis.world import LeverError
 from nodes.broker.topic_names import system_topics
 from nodes.client.admin import AdminClient
@@ -34,7 +34,7 @@ DETAILS: Final = tuple(
 class Topics:
     """Implements `Emptying`, and the abilities ``read_topic`` and ``list_topics``."""
 
-    def __init__(self, topology: Topology, hosts: Hosts, nodes: PythonSystem) -> None:
+    def __init__(self, topology: Topology, hosts: Hosts, nodes: RocketMQNodes) -> None:
         self._topology = topology
         self._hosts = hosts
         self._nodes = nodes

@@ -112,7 +112,7 @@ def test_slaves_are_given_the_topic_only_if_the_faults_await_the_cluster(fault, 
 
     monkeypatch.setattr(system, "release_of", lambda plan: Release("5.3.3", tmp_path))
     monkeypatch.setattr(system, "METADATA_POLL_S", 0)
-    monkeypatch.setattr(system.PythonSystem, "create_topic", create)
+    monkeypatch.setattr(system.RocketMQNodes, "create_topic", create)
     monkeypatch.setattr(Slave, "_knows", knows)
     kill = {"kind": "kill:leader", "at": "0s", "for": "1s", **fault}
     nodes = Slave(

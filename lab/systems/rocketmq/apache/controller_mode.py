@@ -22,7 +22,7 @@ from lab.systems.rocketmq.apache.property_keys import APPOINTED, translated
 from lab.systems.rocketmq.apache.system import RocketMQSystem, delayed_of
 from lab.systems.rocketmq.calls import NodeStatus
 from lab.systems.rocketmq.description import RELEASE_SLACK_S, failover_s
-from lab.systems.rocketmq.own_nodes import CLUSTER, READ_TIMEOUT_S
+from lab.systems.rocketmq.node_calls import CLUSTER, READ_TIMEOUT_S
 from lab.systems.rocketmq.send_ok import send_ok_guarantee
 from lab.systems.rocketmq.setting_values import name_server_settings, values_of
 from nemesis.world import LeverError

@@ -1,6 +1,6 @@
 """Apache RocketMQ as a system under test: a release's name servers and brokers run as JVMs on the lab's hosts.
 
-Its wire protocol is that of brokerlab's own nodes, so the lab sends the same requests. What RocketMQ does not report is
+The requests that it has in common with brokerlab's own nodes are in `node_calls`. What RocketMQ does not report is
 observed from outside. The log and the queue index are read from the store's files. The end that a slave reports counts
 as acknowledged. A replication connection is visible in the kernel's table of the master's host. The lab itself counts
 terms, because master/slave groups have none.
@@ -11,7 +11,7 @@ import errno
 import re
 import socket
 import struct
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Final, ParamSpec, TypeVar
@@ -21,14 +21,22 @@ from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology
 from lab.recording.rundir import RunDir
 from lab.systems.downloads.class_archives import ClassArchive
+from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.apache.jvm_programs import compiler_options, java_program
 from lab.systems.rocketmq.apache.property_keys import translated
 from lab.systems.rocketmq.apache.release import Release, java, release_of
 from lab.systems.rocketmq.apache.store_files import StoreFiles
 from lab.systems.rocketmq.calls import Assigned, LogPattern, LogPiece, NodeStatus, queue_of
-from lab.systems.rocketmq.own_nodes import CLUSTER, DELAYED, OPEN_TRANSACTIONS, READ_TIMEOUT_S, PythonSystem, answer_of
+from lab.systems.rocketmq.node_calls import (
+    CLUSTER,
+    DELAYED,
+    OPEN_TRANSACTIONS,
+    READ_TIMEOUT_S,
+    RocketMQNodes,
+    answer_of,
+)
 from lab.systems.rocketmq.send_ok import copies_of
-from lab.systems.rocketmq.setting_values import name_server_settings, settings_of, values_of
+from lab.systems.rocketmq.setting_values import name_server_settings, resolved, settings_of, values_of
 from nemesis.world import LeverError, ProofTimeouts
 from nodes.client.pull_protocol import pull_request
 from nodes.client.queues import MessageQueue
@@ -65,10 +73,11 @@ TYPED_TOPICS_HINT: Final = (
     "slaves of this release fail to copy topics if one has a message type; "
     "set cluster.replicas = 1 or cluster.topic_on_slaves = false"
 )
+NO_ELECTIONS: Final = "a group of a master and its slaves holds no elections"
 READY_S: Final = 240.0  # eight JVMs that start at once on two busy cores
 
 
-class RocketMQSystem(PythonSystem):
+class RocketMQSystem(RocketMQNodes):
     """The adapter for a release of Apache RocketMQ in master/slave mode."""
 
     name: str = "rocketmq"
@@ -176,8 +185,10 @@ class RocketMQSystem(PythonSystem):
     # --- requests
 
     def _compared_keys(self, node: str) -> set[str]:
-        """Add all keys of the node's file, since a release ignores a value that it cannot read."""
-        return super()._compared_keys(node) | self._settings(node).keys()
+        """Return the declared settings and all keys of the node's file, since a release ignores a value that it cannot
+        read."""
+        declared = read_back.declared_keys(resolved(self.plan_of(node)), self.role_of(node))
+        return {*declared, *self._settings(node)}
 
     async def reported_version(self, node: str) -> tuple[str, list[str]]:
         """Return the version in a broker's runtime information. A name server tells none."""
@@ -299,9 +310,10 @@ class RocketMQSystem(PythonSystem):
             await self.committed(leader, load.group, load.topic, 0)
 
     async def held_back(self, master: NodeStatus) -> list[str]:
-        """Count open transactions and timers, too. A broker reads its queue of half messages in order and appends the
-        open ones again, so all transactions have ended when it has read up to the end."""
-        node, reasons = master.node, await super().held_back(master)
+        """Count delayed messages, open transactions and timers. A broker reads its queue of half messages in order and
+        appends the open ones again, so all transactions have ended when it has read up to the end."""
+        node = master.node
+        reasons = [DELAYED.format(count=master.delayed)] if master.delayed else []
         if half_end := master.queues.get(f"{HALF_TOPIC}@0", {}).get("max", 0):
             unread = half_end - (await self.committed(node, HALF_READER, HALF_TOPIC, 0) or 0)
             reasons += [OPEN_TRANSACTIONS.format(count=f"up to {unread}", node=node)] if unread > 0 else []
@@ -317,6 +329,22 @@ class RocketMQSystem(PythonSystem):
     async def change_role(self, node: str, part: Assigned) -> str:
         """Raise LeverError: a master/slave broker of RocketMQ reads its role only at its start."""
         raise LeverError(f"{node} can become {part.role} by a restart only; set cluster.promote_by = restart")
+
+    async def add_member(self, leader: str, node: str) -> str:
+        """Raise LeverError: a master and its slaves have no membership."""
+        raise LeverError(f"{leader} cannot add {node}: {NO_ELECTIONS}")
+
+    async def remove_member(self, leader: str, node: str) -> str:
+        """Raise LeverError: a master and its slaves have no membership."""
+        raise LeverError(f"{leader} cannot remove {node}: {NO_ELECTIONS}")
+
+    async def hand_over(self, leader: str, node: str) -> str:
+        """Raise LeverError: only an operator's promotion replaces a master."""
+        raise LeverError(f"{leader} cannot hand over to {node}: {NO_ELECTIONS}")
+
+    def elections(self, node: str, start_ns: int, starts: Sequence[int]) -> Iterator[dict[str, Any]]:
+        """Return no events, since a master is not elected."""
+        return iter(())
 
     async def read_log(self, node: str, offset: int) -> LogPiece | None:
         """Read the log from the broker's files, up to the end that the broker reports."""
