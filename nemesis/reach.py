@@ -42,7 +42,7 @@ def check_reach(
         fault.links_among(hosts, roles, rng)
     elif isinstance(fault, Hold):
         fault.pairs_among(hosts, roles, rng)
-    elif not effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP):
+    elif not effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP, Effect.STOPS_LOAD):
         targets = [roles[node] for node in resolve(word, roles, rng)]
         _check_targets(fault, effects, word, targets)
         needs_store = effects.has(Effect.LOSES_STORE) and not all_have_stores

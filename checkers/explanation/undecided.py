@@ -87,7 +87,7 @@ def _injection_doubt(facts: Facts, window: Window) -> tuple[str, str]:
 def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     """Yield faults that are not proven to have had an effect: the cluster cannot be said to have survived them."""
     doubts: dict[tuple[tuple[str, str], str], list[str]] = {}
-    for window in facts.windows:
+    for window in (*facts.windows, *facts.idle.steps):
         if not window.injected.holds or not window.targets:
             doubts.setdefault((_injection_doubt(facts, window), window.title), []).append(at(window.inject_begin))
         elif window.no_effect and not facts.history.meta.skip_missed:
@@ -104,7 +104,8 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     if not all(roll.is_complete or roll.skipped for roll in ended):
         return  # that is why later faults did not come
     for kind, expected in sorted(facts.history.meta.expected_faults.items()):
-        count = sum(1 for window in facts.windows if kind in (window.kind, window.family) and not window.roll)
+        steps = (*facts.windows, *facts.idle.steps)
+        count = sum(1 for window in steps if kind in (window.kind, window.family) and not window.roll)
         count += sum(roll.kind == kind for roll in ended)
         if count < expected and not facts.span.interrupted:
             yield f"The plan has {expected} × {kind}, of which {count or 'none'} came. A run that lasts longer decides."

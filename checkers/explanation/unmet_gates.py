@@ -10,7 +10,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
-from checkers.checks.soundness.history_sound import last_change, send_groups, unanswered_outside_faults
+from checkers.checks.soundness.history_sound import last_change, send_groups, unanswered_outside_faults, warm_up_end
 from checkers.facts.client_waits import SECOND, ClientWaits
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
@@ -74,10 +74,10 @@ def _advice(facts: Facts, gate: str, scope: str, required: float) -> tuple[str, 
     if gate == "recovered_send_ok":
         return _usual_outcome(facts, scope, (last_change(facts) or 0, span.load_end), required), _LONGER_RUN
     is_warm_up = gate == "warm_send_ok"
-    end = min(window.inject_begin for window in facts.windows) if is_warm_up else span.load_end
+    end = min(warm_up_end(facts), span.load_end) if is_warm_up else span.load_end
     if outcome := _usual_outcome(facts, scope, (0, end), required):
         return outcome, "A run in which the brokers acknowledge them decides."
-    if is_warm_up:
+    if is_warm_up and end < span.load_end:
         return "", "A fault that comes later decides."
     acknowledged = int(np.count_nonzero(facts.promised & (facts.history.sends.sentinel == 0)))
     if gate == "deliveries" and acknowledged >= required:

@@ -14,6 +14,7 @@ from checkers.facts.client_absences import cluster_faults
 from checkers.facts.deliveries_under_way import caught_by_fault_of_consumer
 from checkers.facts.drain import Doubt, Drain, judge_drain, promises, queue_scopes, split_queue
 from checkers.facts.fault_windows import Phases, Window, phases, windows
+from checkers.facts.idle_time import IdleTime, idle_time
 from checkers.facts.node_answers import NodeAnswers
 from checkers.facts.observations import Observed, observe
 from checkers.facts.queue_logs import QueueLogs, queue_logs
@@ -69,12 +70,14 @@ class Facts:
     retention: Retention = _NOT_GIVEN  # programs of earlier releases do not give it; it is derived then
     answers: NodeAnswers = field(init=False)
     cluster_windows: tuple[Window, ...] = field(init=False)  # without the faults that only take clients away
+    idle: IdleTime = field(init=False)
 
     def __post_init__(self) -> None:
         if self.retention is _NOT_GIVEN:
             object.__setattr__(self, "retention", judge_retention(self.history, self.windows, self.drain, self.logs))
         object.__setattr__(self, "answers", NodeAnswers(self.history, self.observed))
         object.__setattr__(self, "cluster_windows", cluster_faults(self.history, self.windows))
+        object.__setattr__(self, "idle", idle_time(self.history, self.span))
 
     def queue_name(self, queue: int) -> str:
         """Return a queue's name. Queues that occur only in replica dumps have one, too."""

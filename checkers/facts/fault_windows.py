@@ -305,7 +305,19 @@ def _effect_begin(value: Mapping[str, Any], asked: int, done: int) -> int:
 
 
 def windows(history: History, span: Phases) -> tuple[Window, ...]:
-    """Pair the events of the nemesis into fault windows, in order of their injection.
+    """Return the faults in the order of their injection."""
+    return tuple(step for step in _steps(history, span) if not step.has_only(Effect.STOPS_LOAD))
+
+
+def idle_steps(history: History, span: Phases) -> tuple[Window, ...]:
+    """Return the steps that only stop the load, in their order. They do nothing to the cluster, and are no faults."""
+    if not any(_recorded_effects(_value(event)) == {Effect.STOPS_LOAD} for event in history.nemesis):
+        return ()
+    return tuple(step for step in _steps(history, span) if step.has_only(Effect.STOPS_LOAD))
+
+
+def _steps(history: History, span: Phases) -> tuple[Window, ...]:
+    """Pair the events of the nemesis into windows, in order of their injection.
 
     An injection whose end was never reported counts as unproven, and its end as uncertain until the load ended. The
     same holds for a healing that was begun and never reported.

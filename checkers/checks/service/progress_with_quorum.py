@@ -174,7 +174,7 @@ def _recording_doubts(facts: Facts) -> Iterator[str]:
         yield "the run does not name its client hosts and name servers, so nobody knows who could be served"
     if count := facts.observed.unreadable.get("membership", 0):
         yield f"{count} membership events could not be read"
-    silent = facts.span.load_end - _last_send(facts)
+    silent = facts.idle.loaded_ns(_last_send(facts), facts.span.load_end)
     if silent > 2 * meta.operation_timeout_ns + meta.progress.window_s * 1e9:
         yield f"nobody sent anything in the last {silent / 1e9:.1f} s of the load"
 

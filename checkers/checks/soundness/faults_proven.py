@@ -20,6 +20,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
 from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_windows import Proof, Window, skipped_faults, wanted_faults
+from checkers.facts.idle_time import sends_despite
 from checkers.facts.observations import as_strings
 from checkers.facts.restarts import Roll, rolls
 from checkers.facts.serving_conditions import answers_across_cut, answers_to_clients, answers_while_down, surely_down
@@ -51,6 +52,10 @@ def check_fault_proof(facts: Facts) -> Record:
         _missed_data(facts, findings, window)
         _without_effect(facts, findings, window)
         _judge_healing(facts, findings, window)
+    for step in facts.idle.steps:
+        _judge_injection(facts, findings, step)
+        _sends_while_idle(facts, findings, step)
+        _judge_healing(facts, findings, step)
     _heals_without_injection(facts, findings)
     _idle_consumers(facts, findings)
     _without_risk(facts, findings)
@@ -77,6 +82,15 @@ def _has_tested(window: Window) -> bool:
     return window.injected.holds and not window.no_effect
 
 
+def _sends_while_idle(facts: Facts, findings: Findings, step: Window) -> None:
+    """Report an idle step that counts as proven, and during which the producers went on."""
+    if step.injected.holds and len(invoked := sends_despite(facts.history, step)):
+        since = seconds_text(step.inject_end)
+        text = f"{step.title} ({step.id}) counts as proven from {since} on, but {len(invoked)} sends began during it"
+        ops = tuple(sorted({*step.ops, int(invoked[0])}))
+        findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=ops, core=ops, fault=step.id))
+
+
 def _without_effect(facts: Facts, findings: Findings, window: Window) -> None:
     """Report a fault whose healing found that it has tested nothing. Where faults may be skipped, it is one of them."""
     if window.no_effect:
@@ -100,7 +114,8 @@ def _without_risk(facts: Facts, findings: Findings) -> None:
 def _proven_by_kind(facts: Facts) -> Counter[str]:
     """Count the faults that are proven and hit something, both by their kind and by their family. A roll counts
     once, and only at its end."""
-    proven = (window for window in facts.windows if window.injected.holds and window.targets and not window.roll)
+    steps = (*facts.windows, *facts.idle.steps)
+    proven = (window for window in steps if window.injected.holds and window.targets and not window.roll)
     whole_rolls = Counter(roll.kind for roll in rolls(facts.history) if roll.is_complete or _is_skipped(facts, roll))
     return whole_rolls + Counter(word for window in proven for word in {window.kind, window.family})
 

@@ -223,7 +223,7 @@ def _activity(facts: Facts, findings: Findings) -> None:
         f"at most {gates.info_ratio:.0%} may",
     )  # fmt: skip
     kinds: dict[str, int] = {}
-    for window in facts.windows:
+    for window in (*facts.windows, *facts.idle.steps):
         if window.injected.holds:
             for word in {window.kind, window.family}:
                 kinds[word] = kinds.get(word, 0) + 1
@@ -255,7 +255,7 @@ def _load_marks(facts: Facts, findings: Findings) -> None:
     if outside := int(np.count_nonzero(early | (begun > span.load_end))):
         findings.doubt(f"{outside} sends began outside the load as the history marks it")
     meta = facts.history.meta
-    silent = span.load_end - int(begun.max(initial=0))
+    silent = facts.idle.loaded_ns(int(begun.max(initial=0)), span.load_end)
     if len(begun) and meta.gate_values().send_ok > 0 and silent > 2 * meta.operation_timeout_ns + SILENT_NS:
         findings.doubt(f"nobody sent anything in the last {silent / 1e9:.1f} s of the load")
 
@@ -306,25 +306,44 @@ def send_groups(facts: Facts) -> Int:
     return np.where(facts.send_queue >= 0, of_queue[facts.send_queue], -1)
 
 
+def warm_up_end(facts: Facts) -> int:
+    """Return when the first fault came that the load had to precede; NEVER without one.
+
+    No send can precede the faults that come before the load's first message, nor those that overlap them.
+    """
+    idle_faults_end = -1
+    for window in facts.windows:
+        if window.inject_begin >= max(facts.idle.first_load, idle_faults_end):
+            return window.inject_begin
+        idle_faults_end = max(idle_faults_end, window.heal_end if window.heal_seen else window.inject_end)
+    return int(NEVER)
+
+
+def recovers_while_idle(facts: Facts) -> bool:
+    """Tell whether the load was idle from the end of the last fault on, so that only the drain shows the recovery."""
+    last = last_change(facts)
+    return last is not None and facts.idle.fills(last, facts.span.load_end)
+
+
 class _Gate(Protocol):
     def __call__(self, name: str, actual: float, required: float, *, at_most: bool = False, message: str) -> None: ...
 
 
 def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
-    """Apply the gates before the first fault, inside each, and after the last heal."""
+    """Apply the gates before the first fault, inside each, and after the last heal. None asks for sends in idle time."""
     if not facts.windows:
         return
     history, gates = facts.history, facts.history.meta.gate_values()
     sends = history.sends
     when = history.events.time[sends.invoked]
-    first = min(window.inject_begin for window in facts.windows)
-    last = last_change(facts)
+    first = warm_up_end(facts)
+    last = None if recovers_while_idle(facts) else last_change(facts)
     group_of = send_groups(facts)
     for number, name in enumerate(sorted(history.meta.groups)):
         mine = good & (group_of == number)
         is_late = added_at(facts, name) > 0  # such a group must show as many sends, but cannot before the first fault
         before = int(np.count_nonzero(mine if is_late else mine & (when < first)))
-        period = "after its addition" if is_late else "before the first fault"
+        period = "after its addition" if is_late else "in all" if first == NEVER else "before the first fault"
         gate(
             f"warm_send_ok {name}", before, gates.warm_send_ok,
             message=f"{period} only {before} sends to {name} were {history.meta.words.acknowledged}; "
@@ -339,6 +358,8 @@ def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
             )  # fmt: skip
     waits = ClientWaits(facts)
     for window in facts.cluster_windows:
+        if facts.idle.contains(window):
+            continue
         inside = waits.under_way(window)
         if inside < gates.attempts_per_fault:
             inside = max(inside, waits.held_back(window))

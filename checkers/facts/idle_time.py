@@ -1,0 +1,115 @@
+"""When the lab's producers were told to send nothing: before the load began, and during the steps that stop it.
+
+Such a step is no fault. Nobody asks for the service meanwhile, so idle time counts neither as downtime nor as uptime.
+All times are nanoseconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import numpy as np
+
+from checkers.facts.fault_windows import Phases, Window, idle_steps
+from checkers.history.columns import NEVER, History, Int, Mask
+
+Span = tuple[int, int]
+
+BRIEF_LOAD_NS: Final = 1_000_000_000
+"""A fault and an idle step that are planned for the same instant may begin or end so far apart."""
+UNDER_WAY_NS: Final = 100_000_000
+"""A client that runs in a process of its own may record a send so long after it got the order for it."""
+
+
+@dataclass(frozen=True, slots=True)
+class IdleTime:
+    """The `steps` that stopped the load, and the sorted and disjoint `spans` in which it was idle. The first span
+    begins with the history and ends when the first send may begin."""
+
+    steps: tuple[Window, ...] = ()
+    spans: tuple[Span, ...] = ((0, 0),)
+
+    @property
+    def first_load(self) -> int:
+        """When the producers were first allowed to send; the end of the load if they never were."""
+        return self.spans[0][1]
+
+    def covers(self, instant: int) -> bool:
+        """Tell whether the load was idle at an instant."""
+        return any(begin <= instant < end for begin, end in self.spans)
+
+    def overlaps(self, begins: Int, ends: Int) -> Mask:
+        """Mark the spans that have some idle time."""
+        return self.load_times(ends) - self.load_times(begins) < ends - begins
+
+    def load_times(self, instants: Int) -> Int:
+        """Return the instants on a clock that stands still during idle time. NEVER stays as it is."""
+        times = instants.astype(np.int64)
+        for begin, end in self.spans:
+            times -= np.clip(instants, begin, end) - begin
+        return np.where(instants == NEVER, NEVER, times)
+
+    def idle_ns(self, begin: int, end: int) -> int:
+        """Return how much of a span was idle."""
+        return sum(max(0, min(end, until) - max(begin, since)) for since, until in self.spans)
+
+    def loaded_ns(self, begin: int, end: int) -> int:
+        """Return how much of a span was not idle."""
+        return max(0, end - begin) - self.idle_ns(begin, end)
+
+    def loaded_spans(self, begin: int, end: int) -> list[Span]:
+        """Return the parts of a span that were not idle."""
+        resumes = [0, *(until for _, until in self.spans)]
+        stops = [*(since for since, _ in self.spans), int(NEVER)]
+        parts = ((max(begin, since), min(end, until)) for since, until in zip(resumes, stops, strict=True))
+        return [(since, until) for since, until in parts if since < until]
+
+    def fills(self, begin: int, end: int) -> bool:
+        """Tell whether a span was idle, apart from an instant at its ends."""
+        if end <= begin:
+            return self.covers(begin)
+        return self.loaded_ns(begin, end) < min(BRIEF_LOAD_NS, self.idle_ns(begin, end))
+
+    def contains(self, fault: Window) -> bool:
+        """Tell whether a fault was in effect only during idle time, so that no send can have met it."""
+        return self.fills(fault.inject_end, fault.heal_begin)
+
+
+def idle_time(history: History, span: Phases) -> IdleTime:
+    """Return the idle time of a run. A step that is not proven makes no time idle."""
+    steps = idle_steps(history, span)
+    spans = [(step.inject_end, min(step.heal_end, span.load_end)) for step in steps if step.injected.holds]
+    first_stop = min((begin for begin, _ in spans), default=0)
+    begins_idle = first_stop <= _load_send_times(history).min(initial=NEVER)
+    opening = (0, min(max(span.load_begin, first_stop if begins_idle else 0), span.load_end))
+    return IdleTime(steps, _merged(opening, spans))
+
+
+def _load_send_times(history: History) -> Int:
+    sends = history.sends
+    times: Int = history.events.time[sends.invoked[sends.sentinel == 0]]
+    return times
+
+
+def _merged(opening: Span, later: Sequence[Span]) -> tuple[Span, ...]:
+    merged = [opening]
+    for begin, end in sorted(later):
+        if begin <= merged[-1][1]:
+            merged[-1] = (merged[-1][0], max(merged[-1][1], end))
+        elif begin < end:
+            merged.append((begin, end))
+    return tuple(merged)
+
+
+def sends_despite(history: History, step: Window) -> Int:
+    """Return the invocations of the sends that became due after all hosts had confirmed an idle step, and began before
+    its healing. A send that was due earlier may still begin, for example as a part of a transaction."""
+    sends = history.sends
+    reports = (history.time_of(index) for index in step.ops)
+    confirmed = min((time for time in reports if time >= step.inject_end), default=step.inject_end)
+    is_due_later = history.intended_times() > confirmed + UNDER_WAY_NS
+    is_inside = is_due_later & (history.events.time[sends.invoked] < step.heal_begin)
+    invoked: Int = sends.invoked[is_inside & (sends.sentinel == 0)]
+    return invoked
