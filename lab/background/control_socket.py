@@ -24,8 +24,8 @@ PEER: Final = struct.Struct("iII")
 """struct ucred: process id, user id and group id of the peer of a unix socket."""
 LINE_MAX: Final = 4 * 1024 * 1024
 """The largest command in bytes. A command may contain the whole environment of a program."""
-OF_LOAD: Final = ("load", "stop-load", "drain")
-"""The commands that start, stop and drain the lab's own load."""
+OF_LOAD: Final = ("load", "recovery", "stop-load", "drain")
+"""The commands that start, await, stop and drain the lab's own load."""
 
 
 def ask(folder: RunDir, command: Mapping[str, Any]) -> dict[str, Any]:

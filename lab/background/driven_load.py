@@ -12,6 +12,7 @@ from lab.show import Show
 Ask = Callable[[Mapping[str, Any]], dict[str, Any]]
 WAIT_S: Final = 60.0
 POLL_S: Final = 0.05
+COUNT_LAG_S: Final = 0.3
 
 
 class Load:
@@ -25,13 +26,24 @@ class Load:
         """How many sends were acknowledged so far. The clients report that four times a second."""
         return int(self._ask({"do": "sends"})["acknowledged"])
 
-    def wait_for(self, acknowledged: int, *, timeout: float = WAIT_S) -> None:
-        """Wait until so many more sends are acknowledged. Raises UnprovenError after the timeout."""
-        before, deadline = self.acknowledged, time.monotonic() + timeout
+    def wait(self, seconds: float = 0.0, *, acknowledged: int = 0, timeout: float = WAIT_S) -> None:
+        """Let the load run for so many seconds, and until so many more sends are acknowledged. Raises UnprovenError if
+        those are missing after the timeout."""
+        began = time.monotonic()
+        if acknowledged:
+            time.sleep(COUNT_LAG_S)  # the count then includes all that was acknowledged before this call
+        before, deadline = self.acknowledged, began + timeout
+        time.sleep(max(0.0, began + seconds - time.monotonic()))
         while (count := self.acknowledged - before) < acknowledged:
             if time.monotonic() >= deadline:
                 raise UnprovenError(f"only {count} of {acknowledged} sends were acknowledged within {timeout:g} s")
             time.sleep(POLL_S)
+
+    def wait_for_recovery(self) -> None:
+        """Wait as a plan's key ``await_recovery`` does: until no send fails any more, consumers get messages, and all
+        replicas have caught up. Raises UnprovenError if that takes longer than the system may need."""
+        if not self._ask({"do": "recovery"})["has_recovered"]:
+            raise UnprovenError("the cluster has not recovered in time; judge() tells what is wrong")
 
     def stop(self) -> None:
         """Let the producers be idle; the consumers go on. If all faults are healed, this first waits until the cluster

@@ -22,6 +22,7 @@ from lab.run.log_file import log_workers
 from lab.run.meta_event import meta_value
 from lab.run.overtime import LONGEST_S, POLL_S, needed_sends
 from lab.run.run_recording import RunRecording
+from lab.run.service_watch import ServiceWatch
 from lab.run.start_phase import record_late_groups, record_missing_kernel_settings, record_odd_settings, start_nodes
 from lab.run.system_copy import with_copied_system_file
 from lab.run.testcluster import TestCluster
@@ -119,9 +120,19 @@ class DrivenRun:
     async def stop_load(self, command: Mapping[str, Any]) -> Answer:
         """Let the load be idle, after it has shown whether the cluster recovers from the last healing."""
         if self._drain is None:
-            await self._await_recovery()
+            await self._await_gates()
             await self.faults.stop_load()
         return {}
+
+    async def await_recovery(self, command: Mapping[str, Any]) -> Answer:
+        """Wait until all clients are served and all replicas are level, and return whether that came in time. The next
+        step of the plan waits for the same."""
+        self.refuse_after_drain()
+        load = self._required_load()
+        service = ServiceWatch(self._cluster, self._pool.progress.values, load.report_operator)
+        has_recovered = await service.recovery(load.clock)
+        self.faults.schedule.note_recovery(self.recording.journal.now())
+        return {"has_recovered": has_recovered}
 
     async def count_sends(self, command: Mapping[str, Any]) -> Answer:
         """Return how many sends were acknowledged so far."""
@@ -133,7 +144,7 @@ class DrivenRun:
             cluster.change_rate(rate)
         if not self._meta:  # `lab up` has not asked for a recording
             self.begin_recording()
-        clients = await asyncio.to_thread(cluster.system.clients, self._show.line)  # it may compile them
+        clients = cluster.system.clients(self._show.line)
         load = self._load = LoadPhase(
             cluster,
             recording,
@@ -191,7 +202,7 @@ class DrivenRun:
         if self._failure is not None:
             raise self._failure
 
-    async def _await_recovery(self) -> None:
+    async def _await_gates(self) -> None:
         if not self.faults.scheduler.open:
             await self._required_load().await_gates()
 
@@ -229,7 +240,7 @@ class DrivenRun:
         if self._failure is not None:
             raise self._failure
         await self.faults.end_waiting()
-        await self._await_recovery()
+        await self._await_gates()
         load.stop()
         now_ns = self.recording.journal.now()
         load_begin_ns = load.clock.begin - self.recording.journal.start_ns

@@ -95,6 +95,7 @@ class Server:
             **self._faults,
             "heal": self._heal,
             "load": run.begin_load,
+            "recovery": run.await_recovery,
             "stop-load": run.stop_load,
             "start": self._programs.start,
             "end": self._programs.end,

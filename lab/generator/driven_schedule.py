@@ -4,6 +4,7 @@ Each step counts its time from the last injection or healing before it, so that 
 longer to start in the next run.
 """
 
+import dataclasses
 import math
 from dataclasses import dataclass
 from typing import Final
@@ -29,6 +30,7 @@ class _Anchor:
     after: str = ""
     during: str = ""
     at_ns: int
+    awaits_recovery: bool = False
 
 
 class DrivenSchedule:
@@ -53,7 +55,9 @@ class DrivenSchedule:
         anchor = self._anchor
         assert anchor is not None
         delay = rounded_duration((at_ns - anchor.at_ns) / 1e9)
-        self._steps[step.id] = replace(step, at=delay, after=anchor.after, during=anchor.during)
+        self._steps[step.id] = replace(
+            step, at=delay, after=anchor.after, during=anchor.during, await_recovery=anchor.awaits_recovery
+        )
 
     def note_injection(self, step_id: str, at_ns: int) -> None:
         """Take note that a step which can be healed has taken effect."""
@@ -73,6 +77,12 @@ class DrivenSchedule:
         lasting_s = max((end_ns - self._begun_ns[step_id]) / 1e9, 0.001)
         self._steps[step_id] = replace(self._steps[step_id], lasting=rounded_duration(lasting_s))
         self._anchor = _Anchor(after=step_id, at_ns=healed_ns)
+
+    def note_recovery(self, at_ns: int) -> None:
+        """Take note that the experiment has waited for the cluster's recovery until now. The next step does so, too,
+        in place of waiting for the time that it took."""
+        if self._anchor is not None:
+            self._anchor = dataclasses.replace(self._anchor, at_ns=at_ns, awaits_recovery=True)
 
     def steps(self) -> tuple[FaultStep, ...]:
         """Return all steps, in the order in which they were asked for."""

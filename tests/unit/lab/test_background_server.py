@@ -12,6 +12,8 @@ import pytest
 from lab.background.control_socket import ask, newest_cluster
 from lab.background.server import Server, _private_socket
 from lab.errors import PlanError, SetupError
+from lab.infrastructure import MACHINE_CLOCK
+from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir
 from lab.systems.interface.contract import Abilities
 from nemesis.world import ProofTimeouts
@@ -21,7 +23,10 @@ from tests.unit.nemesis.fake_world import HOSTS, FakeWorld
 class FakeCluster:
     """A simulated cluster. It records whether a fault was still being injected when the cluster was closed."""
 
-    def __init__(self):
+    def __init__(self, folder):
+        self.folder = folder
+        self.plan = Plan()
+        self.clock = MACHINE_CLOCK
         self.fake = FakeWorld()
         self.fake.world = replace(self.fake.world, patience=ProofTimeouts())
         self.topology = SimpleNamespace(hosts=HOSTS, groups=(), sites=(), target_names=())
@@ -45,7 +50,7 @@ class FakeCluster:
 
         self.fake.elections.next = wait
 
-    async def open(self):
+    async def open(self, on_started):
         pass
 
     async def close(self):
@@ -70,7 +75,7 @@ def test_a_cluster_is_taken_down_while_somebody_breaks_it(tmp_path):
             writer.close()
 
     async def story():
-        cluster = FakeCluster()
+        cluster = FakeCluster(folder)
         serving = asyncio.create_task(Server(cluster, folder).run())
         while not folder.socket.exists():  # whoever speaks to it looks for its socket
             assert not serving.done(), serving.result()
@@ -103,7 +108,7 @@ def test_a_cluster_obeys_its_own_user_and_root_alone(tmp_path, monkeypatch):
     folder.journals.mkdir()
 
     async def story():
-        serving = asyncio.create_task(Server(FakeCluster(), folder).run())
+        serving = asyncio.create_task(Server(FakeCluster(folder), folder).run())
         while not folder.socket.exists():  # noqa: ASYNC110 - whoever speaks to it looks for its socket
             await asyncio.sleep(0)
         errors = []

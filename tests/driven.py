@@ -1,0 +1,59 @@
+"""A background cluster of our own nodes in virtual time, with the lab's own server, phases and judging."""
+
+import asyncio
+import contextlib
+import json
+
+from lab.background.driven_load import drain_cluster
+from lab.background.server import Server
+from lab.errors import PlanError
+from lab.plan_checks.checked_plan import check_plan
+from lab.plans.planfile import build_plan, write_plan
+from lab.recording.rundir import UP, RunDir
+from lab.run.judging_phase import judge_recording
+from lab.run.testcluster import TestCluster
+from lab.show import Silent
+from lab.simulation.infrastructure import SimulatedInfrastructure
+
+
+class DrivenCluster:
+    """Takes the commands of the control socket as calls. Virtual time passes only during them."""
+
+    def __init__(self, tables, out):
+        checked = check_plan(build_plan({**tables, "simulated": True}, "the test's plan"))
+        self.folder = RunDir.create(out, UP)
+        self.folder.write_plan(write_plan(checked.plan))
+        self._simulation = SimulatedInfrastructure(checked.plan, checked.topology, self.folder, checked.seed)
+        self._nodes = TestCluster(checked, self.folder, infrastructure=self._simulation)
+        self._server = Server(self._nodes, self.folder, pool=self._simulation.workers)
+        self._server.prepare_workers()
+        self._result_of(self._server._open())
+        self.do("record")
+
+    def do(self, word, /, **arguments):
+        return self._ask({"do": word, **arguments})
+
+    def wait(self, seconds):
+        self._result_of(asyncio.sleep(seconds))
+
+    def judge(self, unplanned=()):
+        return judge_recording(self.folder, drain_cluster(self._ask, Silent(), unplanned), (), Silent())
+
+    def close(self):
+        self._result_of(self._server._run.close())
+        self._result_of(self._nodes.close())
+        self._server._run.recording.journal.close()
+        self._simulation.abandon()
+
+    def _ask(self, command):
+        answer = self._result_of(self._server._answer(command))
+        if "error" in answer:
+            raise PlanError(answer["error"])
+        return json.loads(json.dumps(answer))
+
+    def _result_of(self, coroutine):
+        return self._simulation.clock.run(self._simulation._lab, coroutine)
+
+
+def driven_cluster(tables, out):
+    return contextlib.closing(DrivenCluster(tables, out))
