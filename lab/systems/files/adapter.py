@@ -33,6 +33,7 @@ from lab.systems.files.description import description
 from lab.systems.files.group_progress import GroupProgress
 from lab.systems.files.library_log import LibraryLog
 from lab.systems.files.node_calls import NodeCalls
+from lab.systems.files.pending import FilePending
 from lab.systems.files.plan_checks import fault_refusal
 from lab.systems.files.programs import node_spec, program_of, refused_faults
 from lab.systems.files.system_file import CallFailedError, system_file_of
@@ -93,6 +94,7 @@ class SystemOfFile:
         self.declaration = self._declaration()
         programs = FilePrograms(file, plan, self._call, self.brokers)
         changes = FileChanges(file, topology, self._calls, self._call, self._version_of)
+        groups = FilePending(file, len(topology.brokers), self.connection, self._group_name)
         self.abilities = Abilities(
             replicas=self if file.has("replica") and not self.promise.why_no_replica else None,
             promotion=self if file.has("promote") else None,
@@ -107,6 +109,7 @@ class SystemOfFile:
             has_topic_kinds=file.declared.topic_kind is not None,
             read_topic=self._read_topic,
             describe_topics=programs.describe_topics if file.has("topics") else None,
+            pending=groups.pending if file.has("pending") else None,
             guide=programs.guide,
             habits=programs.habits if file.has("habits") else None,
             sending=FileSending(self.connection, self._group_name),

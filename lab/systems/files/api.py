@@ -281,6 +281,20 @@ class Delivery:
     receipt: Any = None  # whatever the file needs in `Consumer.acknowledge`
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pending:
+    """The messages of a topic that one consumer group may still get."""
+
+    group: str  # its name; the topic's name if all consumers of a queue form one group
+    unacknowledged: int  # how many these are, delivered or not; if in doubt, count a message
+    held: int | None = None  # how many of them are delivered; None if the server cannot tell
+    redelivery_s: float | None = None  # the group's longest timer for delivering a held message again, if it has one
+    ranges: Sequence[tuple[int, int, int | None]] | None = None
+    """Where they are, if the server can tell. Each range has a partition's number, the first `Stored.position`, and one
+    more than the last, or None for all later ones. A message outside of all ranges counts as acknowledged."""
+    is_exact: bool = False  # True if `unacknowledged` and `ranges` include no message that the group will never get
+
+
 class NotStored(Exception):
     """Raised by `Client.send` and `Transactor.commit`: the messages are certainly not stored, and never will be. If one
     appears, the run is invalid."""

@@ -16,6 +16,7 @@ Entry = tuple[int, bytes]
 CONNECT_S: Final = 10.0
 READ_S: Final = 20.0
 STORED_S: Final = 120.0
+PENDING_S: Final = 10.0
 CLOSE_S: Final = 5.0
 SEND_GRACE_S: Final = 1.0  # after its timeout, in case the library does not end a send
 READ_BATCH: Final = 256
@@ -125,6 +126,11 @@ class Connection:
         if not isinstance(messages, list) or not all(map(_is_stored, messages)):
             raise self._file.wrong_result(client.stored, messages, "a list of Stored, with bytes as bodies")
         return messages
+
+    async def pending(self, topic: str) -> object:
+        """Return the unchecked result of the system's pending(), which needs the client's host but not the client."""
+        system: Any = self._file.system
+        return await self._call(system.pending, lambda: as_list(system.pending(self._nodes, topic)), PENDING_S)
 
     async def read_all(
         self, topic: str, partition: int = 0, message_bytes: int = 1, last: int | None = None

@@ -9,7 +9,18 @@ from typing import Protocol
 
 from lab.plans.aging_table import AgingSign
 from lab.settings.declared import Declarations
-from lab.systems.files.api import Consumer, MessageSystem, Mode, Node, Role, Settings, Stored, Transactor, Words
+from lab.systems.files.api import (
+    Consumer,
+    MessageSystem,
+    Mode,
+    Node,
+    Pending,
+    Role,
+    Settings,
+    Stored,
+    Transactor,
+    Words,
+)
 from lab.systems.interface.programs import Habit, ProgramGuide
 
 
@@ -147,6 +158,12 @@ class OptionalMethods(Protocol):
     def topics(self, node: Node) -> Mapping[str, str]:
         """Return all topics, each with the reason why it cannot be read in full, or with an empty string. The lab looks
         there for the keys that a program's topic lacks."""
+        ...
+
+    def pending(self, nodes: Sequence[Node], topic: str) -> Iterable[Pending]:
+        """Return a `Pending` for each consumer group of a topic, whoever has created it. Raise an exception unless it
+        is certain that these are all. This runs on a client host for at most 10 s, and is repeated with each broker as
+        the first of ``nodes`` until a call succeeds."""
         ...
 
     def delete_topics(self, node: Node) -> None:

@@ -70,6 +70,7 @@ OPTIONAL_METHODS: Final = {
     "features": ("node",),
     "finalize": ("node",),
     "topics": ("node",),
+    "pending": ("nodes", "topic"),
     "guide": ("nodes",),
     "habits": ("settings", "sent", "received"),
     "consumer": ("nodes", "topic", "group", "name"),
@@ -91,7 +92,7 @@ PARTITION_METHODS: Final = ("replica", "send", "ends", "read")
 LATER_NAMES: Final = (
     "step_down", "why_unsupported", "features", "finalize", "coordinates", "begin_checkpoint",
     "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
-    "habits", "transactor", "in_mode", "aging_signs",
+    "habits", "transactor", "in_mode", "aging_signs", "pending",
 )  # fmt: skip
 """A file for an earlier release may use these names for something else. They count only with the right arguments."""
 SWITCHES: Final = {"positions": True, "resends": False, "partitioned": False, "leaders": True, "other_settings": False}

@@ -33,7 +33,8 @@ class PendingMessages:
 
     group: str  # the consumer group; the topic's name where all consumers of a queue form one group
     held: int | None  # how many are delivered and not acknowledged; None if the broker cannot tell
-    unacknowledged: int  # the held and the undelivered ones; never too few, and too many only without `is_exact`
+    unacknowledged: int
+    """The held and the undelivered ones, and never too few. A count of offsets includes the markers of transactions."""
     redelivery_s: float | None = None  # the group's longest timer for delivering a held message again, if it has one
     ranges: tuple[PendingRange, ...] | None = None  # no message outside of these is pending; None if they are unknown
     is_exact: bool = False  # False: `ranges` and `unacknowledged` may include messages that the group will never get
@@ -44,6 +45,11 @@ class PendingMessages:
         if not self.unacknowledged:
             return False
         return self.ranges is None or any(one.includes(partition, position, queue_id) for one in self.ranges)
+
+
+def too_many_groups(topic: str, count: int) -> str:
+    """Return why a topic with so many consumer groups is not answered for; nothing if it is."""
+    return f"{topic} has {count} consumer groups; the lab follows at most {GROUPS_MAX}" if count > GROUPS_MAX else ""
 
 
 def bounded(pending: PendingMessages) -> PendingMessages:

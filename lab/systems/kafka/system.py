@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
-from lab.systems.files.api import Node, NoSuchTopic, Program, Promise, Role, Settings, Status, Words
+from lab.systems.files.api import Node, NoSuchTopic, Pending, Program, Promise, Role, Settings, Status, Words
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.kafka import programs, reassignment, topics, zookeeper
 from lab.systems.kafka.clients import Client as Client
@@ -19,6 +19,7 @@ from lab.systems.kafka.clients import Member, client_settings, java_client, opti
 from lab.systems.kafka.features import FINALIZED, METADATA_VERSION, feature_levels, raise_all_features
 from lab.systems.kafka.java.clients import JavaMember, JavaTransactor
 from lab.systems.kafka.modes import MODES
+from lab.systems.kafka.pending import pending_messages
 from lab.systems.kafka.promise import promise_of
 from lab.systems.kafka.protocol import active_controller, controlling_broker, coordinator, names_by_id, node_id
 from lab.systems.kafka.read_back import reported_settings
@@ -64,6 +65,9 @@ class System:
 
     def topics(self, node: Node) -> dict[str, str]:
         return {name: "" for name in topics.all_topics(node) if not name.startswith("__")}
+
+    def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:
+        return pending_messages(nodes, topic)
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         return programs.guide(options(nodes), programs.server_deviations(nodes[0].settings))

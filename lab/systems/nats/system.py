@@ -15,6 +15,7 @@ import nats.errors
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.systems.files.api import (
     Node,
+    Pending,
     Program,
     Promise,
     Settings,
@@ -26,6 +27,7 @@ from lab.systems.nats import programs
 from lab.systems.nats.clients import Client, Consumer, join_group, open_client
 from lab.systems.nats.connections import CLIENT_PORT, connect, monitoring, request
 from lab.systems.nats.options import checked_values, stream_config
+from lab.systems.nats.pending import pending_messages
 from lab.systems.nats.promise import promise_of
 from lab.systems.nats.read_back import reported_settings
 from lab.systems.nats.servers import SYSTEM_LOGIN, server_program, why_unsupported
@@ -81,6 +83,9 @@ class System:
         async with await connect(node) as connection:
             names = [str(stream.config.name) for stream in await connection.jetstream(timeout=3).streams_info()]
         return {name: "" for name in names if not name.startswith(("KV_", "OBJ_"))}  # those are buckets
+
+    async def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:
+        return await pending_messages(nodes[0], topic)
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         addresses = [f"{node.address}:{node.access.get('port', CLIENT_PORT)}" for node in nodes]

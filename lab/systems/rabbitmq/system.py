@@ -16,7 +16,7 @@ import aio_pika
 from lab.plans.aging_table import ROLLED_FILE, AgingSign
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Node, NoSuchTopic, Program, Promise, Settings, Status, Words
+from lab.systems.files.api import Node, NoSuchTopic, Pending, Program, Promise, Settings, Status, Words
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.rabbitmq import (
     empty_node,
@@ -34,6 +34,7 @@ from lab.systems.rabbitmq.application_queues import DELETE_ALL, TOPICS, WHY_INCO
 from lab.systems.rabbitmq.checks import check
 from lab.systems.rabbitmq.clients import CONNECTION_OPTIONS, PREFETCH_MAX, Client, Consumer
 from lab.systems.rabbitmq.modes import MODES
+from lab.systems.rabbitmq.pending import pending_messages
 from lab.systems.rabbitmq.policies import Policy, is_quorum
 from lab.systems.rabbitmq.promise import ELECTION_S, promise_of, stays_split_after
 from lab.systems.rabbitmq.queue_state import CLASSIC_STATUS, MIRRORED_STATUS, QUORUM_STATUS
@@ -113,6 +114,9 @@ class System:
         """A node counts only what its own channels have consumed, and only since its start."""
         queues = self.ask(node, f"Host = {erlang.binary(self.virtual_host)}, {TOPICS}")
         return {name: WHY_INCOMPLETE[facts.index(True)] if any(facts) else "" for name, *facts in queues}
+
+    def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:
+        return [pending_messages(self, nodes[0], self.virtual_host, topic)]
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         deviations = self.values(nodes[0].settings).deviations()

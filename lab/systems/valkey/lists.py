@@ -5,6 +5,7 @@ worker returns the jobs of those whose heartbeat has expired.
 """
 
 import time
+from collections.abc import Iterable
 from typing import Any, Final
 
 from lab.systems.files.api import Delivery
@@ -86,11 +87,18 @@ def why_incomplete(server: Any, kind: str = LIST) -> str:
 
     The server counts commands since its start, including those of scripts and of its master, but not by key.
     """
-    statistics = server.info("commandstats")
-    for command in map(bytes.decode, REMOVALS[kind]):
-        if statistics.get(f"cmdstat_{command.lower()}", {}).get("calls"):
-            return f"a client has called {command}, which takes jobs out of a {kind}"
+    if command := first_called(server, REMOVALS[kind]):
+        return f"a client has called {command}, which takes jobs out of a {kind}"
     return "the server has evicted keys by its maxmemory-policy" if evicted_keys(server) else ""
+
+
+def first_called(server: Any, commands: Iterable[bytes]) -> str:
+    """Return the first of these commands that the server has executed since its start; nothing if there is none."""
+    statistics = server.info("commandstats")
+    for command in map(bytes.decode, commands):
+        if statistics.get(f"cmdstat_{command.lower()}", {}).get("calls"):
+            return command
+    return ""
 
 
 def _processing_prefix(topic: str) -> bytes:

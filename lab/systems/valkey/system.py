@@ -18,6 +18,7 @@ from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import (
     Node,
+    Pending,
     Program,
     Promise,
     Role,
@@ -47,6 +48,7 @@ from lab.systems.valkey.manual_failover import masters_in, write_role
 from lab.systems.valkey.modes import MODES, WITHOUT_SENTINELS
 from lab.systems.valkey.node_values import discoverable, login_of
 from lab.systems.valkey.options import checked_values, number
+from lab.systems.valkey.pending import pending_messages
 from lab.systems.valkey.promise import election_s, promise_of
 from lab.systems.valkey.read_back import reported_settings
 from lab.systems.valkey.servers import node_program, version_in_use, why_unsupported
@@ -119,6 +121,10 @@ class System:
             schedules = dict.fromkeys(schedules_of(server), why_incomplete(server, SORTED_SET))
         queues = dict.fromkeys([*lists, *(self._topics if reason else ())], reason)
         return queues | schedules | dict.fromkeys(streams, "")
+
+    def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:
+        with contextlib.closing(self.client(nodes)) as client:
+            return pending_messages(client.server, topic)
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         changed = {name: value.text for name, value in nodes[0].settings.resolved(DECLARED).deviations().items()}

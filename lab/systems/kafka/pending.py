@@ -1,0 +1,82 @@
+"""Asks for the committed offsets of all consumer groups that read a topic."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException
+from confluent_kafka.admin import AdminClient
+
+from lab.systems.files.api import Node, Pending
+from lab.systems.kafka.clients import options
+from lab.systems.kafka.protocol import log_ends
+
+OFFSETS_TOPIC: Final = "__consumer_offsets"
+REQUEST_S: Final = 4
+
+Commits = Mapping[str, Mapping[int, int]]
+"""The committed offsets of one group, by topic and partition."""
+
+
+def pending_messages(nodes: Sequence[Node], topic: str) -> list[Pending]:
+    """Return the state of each group that reads a topic, or may do so."""
+    admin = AdminClient(options(nodes))
+    names = _group_names(admin)
+    descriptions = admin.describe_consumer_groups(names, request_timeout=REQUEST_S) if names else {}
+    commits = {name: _commits(admin, name) for name in names}
+    readers = [name for name in names if may_read(topic, commits[name], _assignments(descriptions[name].result()))]
+    ends = log_ends(nodes, topic)
+    return [group_pending(name, commits[name].get(topic, {}), ends) for name in readers]
+
+
+def may_read(topic: str, commits: Commits, assignments: Sequence[set[str]]) -> bool:
+    """Return whether a group may read a topic, given the topics that each of its members is assigned. Nothing shows
+    the topics of a group during a rebalance, or of one whose members have died before their first commit."""
+    if topic in commits or any(topic in topics for topics in assignments):
+        return True
+    return not any(assignments) if assignments else not commits
+
+
+def group_pending(group: str, committed: Mapping[int, int], ends: Sequence[int]) -> Pending:
+    """Return the state of a group, given its offset and the log's end for each partition.
+
+    Without an offset inside of the log, auto.offset.reset decides where a member begins. The brokers do not know that
+    setting, so the whole partition may be pending.
+    """
+    ranges, count, is_exact = [], 0, True
+    for partition, end in enumerate(ends):
+        first = committed.get(partition)
+        if first is None or first > end:
+            first = 0
+            is_exact = is_exact and end == 0
+        ranges.append((partition, first, None))
+        count += end - first
+    return Pending(group=group, unacknowledged=count, ranges=ranges, is_exact=is_exact)
+
+
+def _group_names(admin: Any) -> list[str]:
+    """Each broker lists only the groups that it coordinates, so a group without a coordinator would be left out."""
+    offsets_topic = admin.list_topics(timeout=REQUEST_S).topics.get(OFFSETS_TOPIC)
+    if offsets_topic and any(partition.leader < 0 for partition in offsets_topic.partitions.values()):
+        raise LookupError(f"a partition of {OFFSETS_TOPIC} has no leader")
+    listing = admin.list_consumer_groups(request_timeout=REQUEST_S).result()
+    if listing.errors:
+        raise KafkaException(listing.errors[0])
+    return sorted({group.group_id for group in listing.valid})
+
+
+def _commits(admin: Any, group: str) -> Commits:
+    answers = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)], request_timeout=REQUEST_S)
+    commits: dict[str, dict[int, int]] = {}
+    for row in answers[group].result().topic_partitions:
+        if row.error:
+            raise KafkaException(row.error)
+        if row.offset >= 0:
+            commits.setdefault(row.topic, {})[row.partition] = row.offset
+    return commits
+
+
+def _assignments(description: Any) -> list[set[str]]:
+    return [
+        {row.topic for row in member.assignment.topic_partitions} if member.assignment else set()
+        for member in description.members
+    ]

@@ -1,0 +1,36 @@
+"""Asks a queue's own process how many of its messages are not acknowledged. The statistics would be seconds old."""
+
+from typing import Final
+
+from lab.systems.files.api import Node, Pending
+from lab.systems.rabbitmq import erlang
+from lab.systems.rabbitmq.clients import Servers
+from lab.systems.rabbitmq.queue_state import CLASSIC_COUNTS, QUORUM_COUNTS
+
+DEAD_LETTERING_QUEUES: Final = """
+[element(4, amqqueue:get_name(Queue)) || Queue <- rabbit_amqqueue:list(Host),
+  rabbit_queue_type_util:args_policy_lookup(<<"dead-letter-exchange">>, fun erlang:min/2, Queue) =/= undefined,
+  amqqueue:get_type(Queue) =/= rabbit_stream_queue]"""
+
+
+def pending_messages(system: Servers, node: Node, virtual_host: str, topic: str) -> Pending:
+    """Return the state of a queue, whose consumers form one group.
+
+    Applications delay a retry in another queue, which dead-letters the message back. So the messages of all such queues
+    may be pending, too. They are counted before and after the topic, since a message may move either way meanwhile.
+    """
+    names = system.ask(node, f"Host = {erlang.binary(virtual_host)}, {DEAD_LETTERING_QUEUES}")
+    others = [name for name in names if name != topic]
+    before = sum(sum(_counts(system, node, name)) for name in others)
+    ready, held = _counts(system, node, topic)
+    after = sum(sum(_counts(system, node, name)) for name in others)
+    may_return = max(before, after)
+    return Pending(group=topic, unacknowledged=ready + held + may_return, held=held, is_exact=not may_return)
+
+
+def _counts(system: Servers, node: Node, queue: str) -> tuple[int, int]:
+    """Return how many messages are ready, and how many are delivered. Raises LookupError for a queue that is down."""
+    counts = system.about_queue(node, queue, QUORUM_COUNTS, CLASSIC_COUNTS)
+    if len(counts) < 4:
+        raise LookupError(f"the queue {queue} does not run")
+    return counts[0], counts[1]

@@ -1,0 +1,122 @@
+"""Asks a master which entries of a stream, or how many jobs of a list, are not acknowledged."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Any, Final
+
+from lab.systems.files.api import Pending
+from lab.systems.valkey.connections import keys_of_type
+from lab.systems.valkey.lists import first_called
+from lab.systems.valkey.programs import MOVES, POPS_OF_LISTS
+
+PAGE: Final = 1000
+HELD_MAX: Final = 100_000
+"""The most pending entries of a group that are listed. With more, the answer has no ranges."""
+CELERY_HELD: Final = "unacked"
+"""The hash in which Celery's workers keep the jobs that they have popped, of all queues."""
+
+EntryId = tuple[int, ...]
+
+
+def pending_messages(server: Any, topic: str) -> list[Pending]:
+    """Return the state of each group of a stream, or of the workers of a list. A list vanishes with its last job, so a
+    topic without a key counts as a list. Raises LookupError for any other type."""
+    kind = server.type(topic).decode()
+    if kind == "stream":
+        return _stream_groups(server, topic)
+    if kind not in ("list", "none"):
+        raise LookupError(f"the lab reads only streams and lists, and {topic} is a {kind}")
+    return [_list_workers(server, topic)]
+
+
+def _stream_groups(server: Any, topic: str) -> list[Pending]:
+    """An entry goes from undelivered to held to acknowledged. Asking in that order misses none that is pending."""
+    groups = server.xinfo_groups(topic)
+    held = [server.xpending_range(topic, group["name"], "-", "+", HELD_MAX) for group in groups]
+    entries = list(_entry_ids(server, topic)) if groups else []
+    return [
+        group_pending(group, {entry_id(row["message_id"]) for row in rows}, entries)
+        for group, rows in zip(groups, held, strict=True)
+    ]
+
+
+def group_pending(group: Mapping[str, Any], held: Collection[EntryId], entries: Iterable[EntryId]) -> Pending:
+    """Return the state of a group, given its row of XINFO GROUPS, the ids of XPENDING and those of the whole stream.
+    An entry's position is its rank in the stream. A held entry that was deleted cannot be delivered again."""
+    name = group["name"].decode(errors="replace")
+    last_delivered = entry_id(group["last-delivered-id"])
+    held_positions, undelivered_positions = [], []
+    for position, entry in enumerate(entries, 1):
+        if entry in held:
+            held_positions.append(position)
+        elif entry > last_delivered:
+            undelivered_positions.append(position)
+    if len(held) >= HELD_MAX:
+        count = max(group["pending"], len(held))
+        return Pending(group=name, unacknowledged=count + len(undelivered_positions), held=count)
+    positions = sorted([*held_positions, *undelivered_positions])
+    return Pending(
+        group=name,
+        unacknowledged=len(positions),
+        held=len(held_positions),
+        ranges=_ranges(positions),
+        is_exact=True,
+    )
+
+
+def entry_id(text: bytes) -> EntryId:
+    """Return the two numbers of an id, which order the entries."""
+    return tuple(map(int, text.split(b"-")))
+
+
+def _entry_ids(server: Any, topic: str) -> Iterator[EntryId]:
+    start = b"-"
+    while entries := server.xrange(topic, min=start, count=PAGE):
+        yield from (entry_id(name) for name, _ in entries)
+        if len(entries) < PAGE:  # a producer could keep this going
+            return
+        start = b"(" + entries[-1][0]
+
+
+def _ranges(positions: Iterable[int]) -> list[tuple[int, int, int]]:
+    """Return the runs of consecutive numbers among rising positions, as ranges of partition 0."""
+    ranges: list[tuple[int, int, int]] = []
+    for position in positions:
+        continues_last = bool(ranges) and ranges[-1][2] == position
+        first = ranges.pop()[1] if continues_last else position
+        ranges.append((0, first, position + 1))
+    return ranges
+
+
+def _list_workers(server: Any, topic: str) -> Pending:
+    """Count all lists at one instant. Raises RuntimeError if a job may have moved into a list that was not counted."""
+    names = sorted({topic, *keys_of_type(server, "list")})
+    transaction = server.pipeline()
+    for name in names:
+        transaction.llen(name)
+    lengths = dict(zip(names, transaction.execute(), strict=True))
+    if not set(keys_of_type(server, "list")) <= set(names):
+        raise RuntimeError(f"a worker has moved jobs while those of {topic} were counted")
+    stashed = server.hlen(CELERY_HELD) if server.type(CELERY_HELD) == b"hash" else 0
+    only_pops = bool(first_called(server, POPS_OF_LISTS)) and not first_called(server, MOVES)
+    return list_pending(topic, lengths, stashed, only_pops=only_pops)
+
+
+def list_pending(topic: str, lengths: Mapping[str, int], stashed: int, *, only_pops: bool) -> Pending:
+    """Return the state of a list's workers, given the length of every list and of Celery's hash.
+
+    The server does not know which list is a processing list, so its name decides. Any other list may be one, too,
+    unless the server has seen pops and no move.
+    """
+    others = {name: length for name, length in lengths.items() if name != topic}
+    held = sum(length for name, length in others.items() if _is_processing_list(name, topic))
+    unclear = stashed if only_pops else stashed + sum(others.values()) - held
+    return Pending(
+        group=topic,
+        unacknowledged=lengths[topic] + held + unclear,
+        held=None if unclear else held,
+        is_exact=not unclear,
+    )
+
+
+def _is_processing_list(name: str, topic: str) -> bool:
+    return name == "processing" or any(name.startswith(f"{topic}{mark}processing") for mark in ":-_.")
