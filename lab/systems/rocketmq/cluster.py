@@ -96,6 +96,7 @@ class RocketMQ:
             election_logs=None if is_appointed else self,
             read_topic=topics.read,
             list_topics=topics.names,
+            pending=topics.pending,
             guide=self._guide,
             emptying=topics,
             odd_settings=nodes.unlike,

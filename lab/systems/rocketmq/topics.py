@@ -9,7 +9,9 @@ from typing import Final
 from lab.infrastructure import Hosts
 from lab.plans.topology import Topology
 from lab.systems.interface.contract import StoredMessage, TopicUnknownError, TopicUnreadError
+from lab.systems.interface.pending import PendingMessages
 from lab.systems.rocketmq.node_calls import CLUSTER, RocketMQNodes
+from lab.systems.rocketmq.pending import pending_messages
 from nemesis.world import LeverError
 from nodes.broker.topic_names import system_topics
 from nodes.client.admin import AdminClient
@@ -32,7 +34,7 @@ DETAILS: Final = tuple(
 
 
 class Topics:
-    """Implements `Emptying`, and the abilities ``read_topic`` and ``list_topics``."""
+    """Implements `Emptying`, and the abilities ``read_topic``, ``list_topics`` and ``pending``."""
 
     def __init__(self, topology: Topology, hosts: Hosts, nodes: RocketMQNodes) -> None:
         self._topology = topology
@@ -60,6 +62,12 @@ class Topics:
             topics = await AdminClient(client).topics()
         return [topic for topic in topics if topic not in system and not topic.startswith("%")]
 
+    async def pending(self, topic: str) -> list[PendingMessages]:
+        """Return what each consumer group of a topic may still get. Raises TopicUnreadError."""
+        broker_groups = [group.name for group in self._topology.groups]
+        async with self._client(TopicUnreadError) as client:
+            return await pending_messages(client, broker_groups, topic, self._delayed)
+
     async def remember(self, leaders: Sequence[str]) -> None:
         """See `Emptying`."""
         async with self._client(LeverError) as client:
@@ -78,6 +86,12 @@ class Topics:
                 for group in await admin.consumer_groups(address):
                     if group not in self._first_groups:
                         await admin.delete_group(address, group, clean_offset=True)
+
+    async def _delayed(self, address: str) -> int:
+        status = await self._nodes.status(self._nodes.node_at(address))
+        if status is None or not status.master or status.delayed is None:
+            raise TopicUnreadError(f"{address} does not tell as master how many messages are delayed")
+        return status.delayed
 
     @contextlib.asynccontextmanager
     async def _client(self, failure: type[Exception]) -> AsyncIterator[Client]:

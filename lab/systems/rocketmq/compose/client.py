@@ -4,9 +4,10 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
-from lab.systems.files.api import NeverComplete, NotStored, Stored
+from lab.systems.files.api import NeverComplete, NotStored, Pending, Stored
 from lab.systems.rocketmq.apache.system import HALF_READER, HALF_TOPIC, SCHEDULE_TOPIC, delayed_of, waiting_timers
 from lab.systems.rocketmq.clients.process import PRODUCER_GROUP
+from lab.systems.rocketmq.pending import pending_messages
 from nodes.client.client import Client as LibraryClient
 from nodes.client.config import ClientConfig
 from nodes.client.node_admin import NodeAdmin
@@ -85,7 +86,7 @@ class Client:
         admin, messages = NodeAdmin(self._library.call_ok), list[Stored]()
         await self._library.queries.refresh(topic)
         masters = await admin.cluster_info_at(self._library.names.current)
-        for number, group in enumerate(self._groups):
+        for group in self._groups:
             if (master := masters.brokers.get(group, {}).get(MASTER_ID)) is None:
                 raise RuntimeError(f"the name server knows no master of {group}")
             await self._check_nothing_waits(admin, group, master)
@@ -97,7 +98,7 @@ class Client:
                 results = await self._reader.read_all(row.queue, 0, row.max_offset, max_num=READ_BATCH)
                 if row.max_offset and results[-1].next_offset < row.max_offset:
                     raise RuntimeError(f"{row.queue} could not be read up to its end {row.max_offset}")
-                partition = row.queue.queue_id * len(self._groups) + number
+                partition = self._partition(group, row.queue.queue_id)
                 messages += [
                     Stored(one.body, (*one.keys, one.message_id, one.offset_message_id), partition, one.queue_offset)
                     for result in results
@@ -105,28 +106,47 @@ class Client:
                 ]
         return messages
 
+    async def pending(self, topic: str) -> list[Pending]:
+        """Return what each consumer group of a topic may still get, with the partitions of `stored`."""
+        groups = []
+        for one in await pending_messages(self._library, self._groups, topic, self._delayed):
+            ranges = None
+            if one.ranges is not None:
+                ranges = [(self._partition(at.partition, at.queue_id or 0), at.first, at.end) for at in one.ranges]
+            groups.append(Pending(group=one.group, unacknowledged=one.unacknowledged, ranges=ranges))
+        return groups
+
     async def close(self) -> None:
         """Close the connections."""
         await self._library.close()
 
     async def _check_nothing_waits(self, admin: NodeAdmin, group: str, master: str) -> None:
         """Raise RuntimeError while a master stores messages that are not in their topic yet."""
-        runtime, library = await admin.broker_runtime(master), self._library
-
-        async def number(code: RequestCode, topic: str, queue_id: int) -> int:
-            ext = {"topic": topic, "queueId": str(queue_id), "consumerGroup": HALF_READER, "setZeroIfNotFound": "false"}
-            answer = await library.call(master, request(code, ext))
-            if answer.code not in (ResponseCode.SUCCESS, ResponseCode.QUERY_NOT_FOUND, ResponseCode.TOPIC_NOT_EXIST):
-                raise RuntimeError(f"{group} does not tell what waits in {topic}: {answer.remark}")
-            return int(answer.ext.get("offset", 0))
-
-        levels = range(DELAY_LEVELS)
-        ends = await asyncio.gather(*(number(RequestCode.GET_MAX_OFFSET, SCHEDULE_TOPIC, level) for level in levels))
-        delayed = delayed_of(runtime, {f"{SCHEDULE_TOPIC}@{level}": {"max": ends[level]} for level in levels})
-        delayed += waiting_timers(runtime, await library.call(master, request(RequestCode.GET_TIMER_METRICS)))
-        if undecided := await number(RequestCode.GET_MAX_OFFSET, HALF_TOPIC, 0):
-            undecided -= await number(RequestCode.QUERY_CONSUMER_OFFSET, HALF_TOPIC, 0)
+        runtime = await admin.broker_runtime(master)
+        timers = await self._library.call(master, request(RequestCode.GET_TIMER_METRICS))
+        delayed = await self._delayed(master) + waiting_timers(runtime, timers)
+        if undecided := await self._offset(master, RequestCode.GET_MAX_OFFSET, HALF_TOPIC, 0):
+            undecided -= await self._offset(master, RequestCode.QUERY_CONSUMER_OFFSET, HALF_TOPIC, 0)
         counts = {"delayed messages": delayed, "open transactions": undecided}
         counts["bytes that are not indexed"] = int(runtime.get("dispatchBehindBytes", "0"))
         if waiting := [f"{count} {what}" for what, count in counts.items() if count > 0]:
             raise RuntimeError(f"{group} has {', '.join(waiting)}")
+
+    async def _delayed(self, master: str) -> int:
+        """Return how many messages wait in a master's queues of delay levels."""
+        runtime = await NodeAdmin(self._library.call_ok).broker_runtime(master)
+        levels = range(DELAY_LEVELS)
+        questions = (self._offset(master, RequestCode.GET_MAX_OFFSET, SCHEDULE_TOPIC, level) for level in levels)
+        ends = await asyncio.gather(*questions)
+        return delayed_of(runtime, {f"{SCHEDULE_TOPIC}@{level}": {"max": ends[level]} for level in levels})
+
+    async def _offset(self, master: str, code: RequestCode, topic: str, queue_id: int) -> int:
+        """Return the end of a queue, or how far the reader of half messages has come in it; 0 if there is none."""
+        ext = {"topic": topic, "queueId": str(queue_id), "consumerGroup": HALF_READER, "setZeroIfNotFound": "false"}
+        answer = await self._library.call(master, request(code, ext))
+        if answer.code not in (ResponseCode.SUCCESS, ResponseCode.QUERY_NOT_FOUND, ResponseCode.TOPIC_NOT_EXIST):
+            raise RuntimeError(f"{master} does not tell what waits in {topic}: {answer.remark}")
+        return int(answer.ext.get("offset", 0))
+
+    def _partition(self, group: str, queue_id: int) -> int:
+        return queue_id * len(self._groups) + self._groups.index(group)

@@ -13,7 +13,7 @@ from lab.plans.plan import DLEDGER, MASTER_SLAVE
 from lab.plans.topology import majority
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
-from lab.systems.files.api import Node, NoSuchTopic, Promise, Role, Status
+from lab.systems.files.api import Node, NoSuchTopic, Pending, Promise, Role, Status
 from lab.systems.interface.programs import ProgramGuide
 from lab.systems.rocketmq.apache import controller_port, raft_port
 from lab.systems.rocketmq.cluster import DLEDGER_WORDS, WORDS
@@ -109,6 +109,14 @@ class System:
         async with calls_with(self._access_key) as calls:
             runtime = await calls.admin.broker_runtime(self._address(node, node.name))
         return runtime["brokerVersionDesc"].removeprefix("V").replace("_", ".")
+
+    async def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:
+        """Ask the masters for the offsets of the topic's consumer groups."""
+        client = await self.client(nodes)
+        try:
+            return await client.pending(topic)
+        finally:
+            await client.close()
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         """Return the name servers and the access key, also as RocketMQ's starter for Spring Boot reads them."""
