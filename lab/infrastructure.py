@@ -68,6 +68,7 @@ class NodeSpec:
     drain_signal: Signals | None = None  # asks it to pass on its work and then to exit
     drain_s: float = 0.0  # how much longer than after SIGTERM that may take
     is_program: bool = False  # of a user or an operator: it is supervised like a node, and is no part of the cluster
+    output_fd: int | None = None  # takes the output in place of ``folder/stderr``; the process then has no input
 
 
 @dataclass(frozen=True, slots=True)

@@ -36,6 +36,7 @@ from nemesis import vocabulary
 from nemesis.block import Block
 from nemesis.broker_groups import AddGroup, RemoveGroup
 from nemesis.clock import Clock
+from nemesis.command import Command, CommandStep
 from nemesis.corrupt import Corrupt
 from nemesis.degraded_link import DegradedLink, Direction, parse_impairment
 from nemesis.disk import Disk
@@ -158,8 +159,11 @@ class FaultSpec:
         return unknown_word(self.text, "target", name, known)
 
 
-def parse(text: str, mask: Callable[[Mapping[str, str]], Mapping[str, str]] = dict) -> FaultSpec:
-    """Read a spec. ``mask`` returns the settings of a roll as its records may show them. Raises CatalogueError."""
+def parse(
+    text: str, mask: Callable[[Mapping[str, str]], Mapping[str, str]] = dict, command: Command | None = None
+) -> FaultSpec:
+    """Read a spec. ``mask`` returns the settings of a roll as its records may show them, and ``command`` is what a step
+    of that kind runs. Raises CatalogueError."""
     kind = kind_of(text)
     rest = text.strip()[len(kind) :].removeprefix(":")
     if kind in WORDS:
@@ -177,7 +181,7 @@ def parse(text: str, mask: Callable[[Mapping[str, str]], Mapping[str, str]] = di
             raise CatalogueError(f"{text}: {dependent[0]} belongs to a moment; add one, such as when=elected")
         if THAT_NODE in text:
             raise CatalogueError(f"{text}: {THAT_NODE} is the node of a moment; add one, such as when=catching-up")
-        return _parse_kind(_Request(text, kind, asked, options, after_s, option_text, mask))
+        return _parse_kind(_Request(text, kind, asked, options, after_s, option_text, mask, command))
     if effects_of(text).has(Effect.RESTARTS_PROCESS):
         raise CatalogueError(f"{text}: {kind} waits for a healthy cluster; let a fault during it wait for a moment")
     if kind == "add" and THAT_NODE in asked:
@@ -191,7 +195,7 @@ def parse(text: str, mask: Callable[[Mapping[str, str]], Mapping[str, str]] = di
     def make(node: str) -> Fault:
         named = asked.replace(f"isolate-{THAT_NODE}", f"isolate:{node}").replace(THAT_NODE, node)
         named_options = {key: value.replace(THAT_NODE, node) for key, value in options.items()}
-        return _parse_kind(_Request(text, kind, named, named_options)).fault()
+        return _parse_kind(_Request(text, kind, named, named_options, command=command)).fault()
 
     return dataclasses.replace(
         inner,
@@ -230,6 +234,7 @@ class _Request:
     after_s: float = 0.0  # how long after its election a target that waits is hit
     after_text: str = ""  # the option that says so
     mask: Callable[[Mapping[str, str]], Mapping[str, str]] = dict
+    command: Command | None = None
 
     @property
     def word(self) -> str:
@@ -339,6 +344,14 @@ def _parse_idle(request: _Request) -> FaultSpec:
     return request.spec(Idle, names=())
 
 
+def _parse_command(request: _Request) -> FaultSpec:
+    word = request.word
+    if any(part.rpartition("/")[2] in MOMENT_WORDS for part in word.split("+")):
+        raise CatalogueError(f"{request.text}: to wait for an election, add when=elected, and name {THAT_NODE}")
+    names = _names_in(request.text, word) if word else ()
+    return request.spec(lambda asked: CommandStep(asked, request.command, word=word), names=names)
+
+
 def _parse_add(request: _Request) -> FaultSpec:
     back, group = request.switch("back"), request.asked
     return request.spec(lambda _: Add(group, back=back), {}, (group,) if group else ())
@@ -440,6 +453,7 @@ _PARSERS: Final[Mapping[str, Callable[[_Request], FaultSpec]]] = {
     "add-group": lambda request: request.spec(lambda _: AddGroup(request.word), {}, (request.word,)),
     "remove-group": lambda request: request.spec(lambda _: RemoveGroup(request.word), {}, (request.word,)),
     "idle": _parse_idle,
+    "command": _parse_command,
 }
 """For each kind, the function that reads its options and builds it."""
 

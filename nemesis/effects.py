@@ -56,6 +56,8 @@ class Effect(StrEnum):
     """The nodes begin to use what their earlier version lacks, which excuses no failure of the service."""
     STOPS_LOAD = "stops-load"
     """The lab's producers begin no send. Nothing happens to the cluster, so this excuses nothing."""
+    RUNS_COMMAND = "runs-command"
+    """An operator's program runs once, and may act on any node. It excuses only the losses that its event names."""
 
 
 class Need(StrEnum):
@@ -87,6 +89,8 @@ class Need(StrEnum):
     """Name servers tell the clients which groups of brokers have the topic."""
     FINAL_STEP = "final-step"
     """An upgrade of the system ends with a step that raises the levels of its features."""
+    REAL_HOSTS = "real-hosts"
+    """Any program can run on the hosts."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
+from nemesis.command import CommandStep
 from nemesis.degraded_link import DegradedLink
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault, FaultError
@@ -42,6 +43,8 @@ def check_reach(
         fault.links_among(hosts, roles, rng)
     elif isinstance(fault, Hold):
         fault.pairs_among(hosts, roles, rng)
+    elif isinstance(fault, CommandStep):
+        fault.target_among(roles, rng)
     elif not effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP, Effect.STOPS_LOAD):
         targets = [roles[node] for node in resolve(word, roles, rng)]
         _check_targets(fault, effects, word, targets)

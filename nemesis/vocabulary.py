@@ -481,6 +481,14 @@ KINDS: Final = (
         "idle",
         effects=Effects.of(Effect.STOPS_LOAD),
     ),
+    Kind(
+        "command",
+        "an operator's program runs once on one of the hosts; a plan names it with the key run of [[fault]]",
+        "",
+        "it ends in time, with the expected exit code",
+        "command:leader",
+        effects=Effects.of(Effect.RUNS_COMMAND, Need.REAL_HOSTS, permanent=True),
+    ),
 )
 """All kinds of faults."""
 
@@ -571,6 +579,11 @@ MOMENTS: Final = {
 def kind_of(text: str) -> str:
     """The word that a spec begins with; options may follow it at once (``add,back=yes``)."""
     return text.strip().split(":")[0].split(",")[0]
+
+
+def target_of(text: str) -> str:
+    """Return the target that a spec names behind its kind; empty if it names none."""
+    return text.split(",")[0].partition(":")[2].strip()
 
 
 def kinds_with(*members: Effect | Need) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from nemesis.active_faults import ActiveFaults
 from nemesis.disk_levers import FIRST_JOURNALED_STATE as FIRST_JOURNALED_STATE
@@ -43,6 +43,9 @@ from nemesis.watching import Moment as Moment
 from nemesis.watching import Sends as Sends
 from nemesis.watching import Sighting as Sighting
 from nemesis.watching import Watch as Watch
+
+if TYPE_CHECKING:
+    from nemesis.command import Commands
 
 
 class LeverError(Exception):
@@ -393,6 +396,7 @@ class World:
     broker_groups: BrokerGroups | None = None  # None: no name servers tell which groups have the topic
     sends: Sends | None = None  # None: the load is not the lab's own
     producers: Producers | None = None  # None: likewise
+    commands: Commands | None = None  # None: no program can run on the hosts
 
 
 # Names of earlier releases, by which other programs import these classes.

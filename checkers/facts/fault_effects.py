@@ -31,6 +31,7 @@ class Effect(StrEnum):
     REMOVES_GROUP = "removes-group"
     FINALIZES_UPGRADE = "finalizes-upgrade"
     STOPS_LOAD = "stops-load"
+    RUNS_COMMAND = "runs-command"
 
 
 SILENCES: Final = (Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS)

@@ -6,6 +6,7 @@ and the nodes' own files keep such values, since they must run again.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 import shlex
@@ -48,6 +49,11 @@ _ROLL_OPTION: Final = "set"
 _ROLL_SETTINGS: Final = re.compile(r"""(?m)(?<![\w.-])set(?:=| = ")([^,\n]*?)(?=(?:["'] ?[\]}]?)?(?:,|$))""")
 _ROLL_SETTING: Final = re.compile(r"(?P<name>[\w.-]{1,200}) ?= ?(?P<value>.*?)(?=\+[\w.-]+=|$)")
 _TABLE_PREFIX: Final = re.compile(r"^(?:role\.[\w-]+\.|(?:broker|master|slave|namesrv|proxy|topic|client)\.)+")
+_COMMAND_KEY: Final = "run"
+_OPTION_NAME: Final = re.compile(r"[\w.-]+")
+_VARIABLE: Final = re.compile(r"\$\{\w+\}")
+_BEFORE_LOGIN: Final = ("auth", "auth-pass", "add_user", "change_password", "authenticate_user")
+"""The words of valkey-cli and rabbitmqctl that are followed by a name and a password."""
 _declared_names: Final[set[str]] = set()
 
 
@@ -83,6 +89,8 @@ def masked_tables(tables: Any, name: str = "") -> Any:
     """Return nested tables without their secret values. ``name`` is the key under which they stand."""
     if isinstance(tables, Mapping):
         return {key: masked_tables(value, str(key)) for key, value in tables.items()}
+    if _is_command(name, tables):
+        return type(tables)(masked_program_arguments(tables))
     if isinstance(tables, list | tuple):
         return type(tables)(masked_tables(value, name) for value in tables)
     if _is_secret_value(name, tables):
@@ -111,6 +119,10 @@ def masked_text(text: str, secrets: Collection[str] = ()) -> str:
 
 def masked_line(line: str) -> str:
     """Return a line of a plan, which may be mistyped, without all that follows the name of a secret setting."""
+    if command := re.fullmatch(rf"(\s*{_COMMAND_KEY}\s*=\s*)(\[.*\])\s*", line):
+        with contextlib.suppress(ValueError):
+            if _is_command(_COMMAND_KEY, argv := json.loads(command[2])):
+                return command[1] + json.dumps(masked_program_arguments(argv), ensure_ascii=False)
     for match in _SETTING_LINE.finditer(line):
         is_first = not line[: match.start()].strip(" \t\"'“")
         is_assigned = is_first or (match[2].strip() and not re.search("[\"']", line[: match.start()].partition("=")[2]))
@@ -148,12 +160,45 @@ def masked_arguments(words: Sequence[str]) -> list[str]:
     return shown
 
 
+def command_secrets(argv: Sequence[str]) -> set[str]:
+    """Return the secrets in the arguments of an operator's command."""
+    whole_words = {argv[place] for place in _secret_places(argv)}
+    return whole_words | {secret for word in argv for secret in _secrets(word, "")}
+
+
+def masked_program_arguments(argv: Sequence[str], secrets: Collection[str] = ()) -> list[str]:
+    """Return the arguments of an operator's command without their own secrets and these. The program's name stays."""
+    places = _secret_places(argv)
+    shown = [MASK if place in places else masked_text(word, secrets) for place, word in enumerate(argv)]
+    return [*argv[:1], *shown[1:]]
+
+
+def _secret_places(argv: Sequence[str]) -> set[int]:
+    """Return the arguments that are secret as a whole: in ``--password X``, ``CONFIG SET requirepass X``, and the
+    forms of the vendors' tools. One that only names a variable is no secret."""
+    is_redis_cli = bool(argv) and argv[0].endswith(("redis-cli", "valkey-cli"))
+    places = set()
+    for place in range(2, len(argv)):
+        word, before, second_before = argv[place], argv[place - 1], argv[place - 2]
+        follows_name = _OPTION_NAME.fullmatch(before) and _is_secret_value(before, word) and not word.startswith("-")
+        if before.lower() in _BEFORE_LOGIN and place + 1 < len(argv):  # the name of a user
+            continue
+        is_of_redis = is_redis_cli and (before == "-a" or word.startswith(">"))
+        if (follows_name or is_of_redis or second_before.lower() in _BEFORE_LOGIN) and not _VARIABLE.fullmatch(word):
+            places.add(place)
+    return places
+
+
 def _bare_name(name: str) -> str:
     return _TABLE_PREFIX.sub("", name.casefold())
 
 
 def _is_secret_value(name: str, value: object) -> bool:
     return is_secret(name) and value is not None and not _SWITCH.fullmatch(str(value))
+
+
+def _is_command(name: str, value: object) -> bool:
+    return name == _COMMAND_KEY and isinstance(value, list | tuple) and all(isinstance(word, str) for word in value)
 
 
 def _has_rules(name: str) -> bool:
@@ -168,6 +213,8 @@ def _secrets(value: Any, name: str) -> Iterator[str]:
     if isinstance(value, Mapping):
         for key, inner in value.items():
             yield from _secrets(inner, str(key))
+    elif _is_command(name, value):
+        yield from command_secrets(value)
     elif isinstance(value, list | tuple):
         for inner in value:
             yield from _secrets(inner, name)

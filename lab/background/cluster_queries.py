@@ -8,6 +8,7 @@ from lab.cluster.processes.machines import Machines
 from lab.run.local_infrastructure import LocalInfrastructure
 from lab.run.node_watch import USUAL_LOG_FILES
 from lab.run.observers import name_server_addresses
+from lab.run.program_variables import program_variables
 from lab.run.testcluster import TestCluster
 from nemesis.fault import FaultError
 from nemesis.targets import resolve
@@ -34,8 +35,7 @@ async def describe_host(cluster: TestCluster, host: str) -> Answer:
     process_folder = f"/proc/{os.getpid()}"
     abilities = cluster.system.abilities
     brokers = [cluster.address_of(node) for node in cluster.topology.brokers]
-    addresses = {"BROKERS": ",".join(brokers), **cluster.system.environment()}
-    environment = {**(abilities.guide().environment if abilities.guide else {}), **addresses}
+    environment = program_variables(cluster)
     machines = _machines(cluster)
     return {
         "namespace": f"{process_folder}/fd/{cluster.hosts.fd(host)}",
@@ -45,7 +45,7 @@ async def describe_host(cluster: TestCluster, host: str) -> Answer:
         "name_servers": list(name_server_addresses(cluster)),
         "brokers": brokers,
         "endpoints": environment.get("ROCKETMQ_ENDPOINTS", ""),
-        "environment": {name: value for name, value in environment.items() if value},
+        "environment": environment,
         "has_routes": abilities.routes is not None,
         "sends": abilities.sending is not None,
         "empties": abilities.emptying is not None,

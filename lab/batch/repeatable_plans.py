@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from checkers.safe_files import read_regular
 from lab.batch.smaller_plans import written_out
+from lab.errors import PlanError
 from lab.plans.plan import FaultStep, Plan
 from lab.plans.planfile import build_plan, read_plan
 from lab.recording.rundir import RunDir
@@ -55,6 +56,8 @@ def repeatable_plan(folder: RunDir, plan: Plan | None = None) -> Plan:
     if plan.nemesis.adaptive:
         schedule = build_plan(read_plan(folder.schedule, folder.path), str(folder.schedule))
         # Only the faults are taken from this file: the programs that a user has agreed to run are those of the plan.
+        if any(step.run is not None for step in schedule.fault):
+            raise PlanError(f"{folder.schedule} has a command, which no adaptive run writes; nothing was run")
         plan = replace(
             plan, fault=schedule.fault, nemesis=schedule.nemesis, time_limit=schedule.time_limit, judge=schedule.judge
         )

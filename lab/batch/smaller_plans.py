@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from checkers.text.formatting import many
 from lab.generator.faults import FaultPlan, fault_schedule, written_fault
+from lab.plans.command_keys import command_keys
 from lab.plans.duration import NS_PER_S, Duration
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from lab.plans.topology import topology_of
@@ -37,6 +38,7 @@ def written_out(plan: Plan, seed: int) -> Plan:
             lasting=None if fault.heal_ns is None else Duration(fault.heal_ns - fault.at_ns),
             after=fault.after,
             during=fault.during,
+            **command_keys(fault.command),
         )
         for fault in fault_schedule(plan, seed)
     ]

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from lab.errors import PlanError
+from lab.plans.command_keys import command_of
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import OF_DISKS, REACTIONS
 from lab.plans.fault_tables import spec_of as spec_of
@@ -14,6 +15,7 @@ from lab.plans.plan import FaultStep, Plan
 from lab.plans.synonyms import nearest
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import CatalogueError, effects_of, kind_of, parse
+from nemesis.command import Command
 from nemesis.effects import Effect, Effects
 
 QUIET_SHARE: Final = 0.2  # part of the load phase that stays without faults at its beginning, and again at its end
@@ -44,6 +46,7 @@ class FaultPlan:
     until: str = ""
     await_service_ns: int | None = None
     await_recovery: bool = False
+    command: Command | None = None  # of the kind command
 
     @property
     def kind(self) -> str:
@@ -87,6 +90,7 @@ def written_fault(plan: Plan, number: int, earlier: dict[str, FaultPlan]) -> lis
         until=step.until,
         await_recovery=step.await_recovery,
         await_service_ns=None if step.await_service is None else step.await_service.ns,
+        command=command_of(step),
     )
     turns = again(first, None if step.every is None else step.every.ns)
     if step.until:
@@ -152,7 +156,15 @@ def with_leader(faults: tuple[FaultPlan, ...], assumed: str, actual: str) -> tup
         return faults
     swapped = {assumed: actual, actual: assumed}
     names = re.compile(rf"(?<![\w-])({re.escape(assumed)}|{re.escape(actual)})(?![\w-])")
-    return tuple(replace(fault, spec=names.sub(lambda name: swapped[name[0]], fault.spec)) for fault in faults)
+
+    def renamed(text: str) -> str:
+        return names.sub(lambda name: swapped[name[0]], text)
+
+    def renamed_fault(fault: FaultPlan) -> FaultPlan:
+        command = fault.command and replace(fault.command, host=renamed(fault.command.host))
+        return replace(fault, spec=renamed(fault.spec), command=command)
+
+    return tuple(map(renamed_fault, faults))
 
 
 def again(fault: FaultPlan, every_ns: int | None) -> list[FaultPlan]:

@@ -5,6 +5,7 @@ from typing import Final
 
 from lab.plan_checks.adaptive import adaptive_mistakes
 from lab.plan_checks.cluster_shape import wrong_ephemeral_roles, wrong_sites
+from lab.plan_checks.commands import wrong_commands
 from lab.plan_checks.demands import unmeasured_demands
 from lab.plan_checks.faults import impossible_faults
 from lab.plan_checks.simulation import not_simulated
@@ -35,6 +36,7 @@ CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
     "topic and group names": refused_names,
     "adaptive faults": adaptive_mistakes,
     "faults": impossible_faults,
+    "commands": wrong_commands,
     "simulation": not_simulated,
 }
 """All checks that need nothing but the plan, the most basic first.

@@ -23,6 +23,7 @@ REAL_RUNS: Final = "it needs a real run, as `lab run` makes by default and `lab 
 UNMET_NEEDS: Final[Mapping[Need, str]] = {
     Need.RESOURCE_LIMITS: "simulated nodes share no CPU and no memory",
     Need.PORT_FILTER: "the simulated network cuts whole hosts only",
+    Need.REAL_HOSTS: NO_PROGRAMS,
 }
 """The needs of faults that a simulation cannot meet, with the reason."""
 REAL_FLAWS: Final = frozenset(flaw.value for flaw in (*DEGRADING_FLAWS, Flaw.KEEP_CLOSED))

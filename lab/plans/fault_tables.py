@@ -6,9 +6,11 @@ from msgspec import Meta, Struct, field
 
 from lab.plans.duration import Duration
 from lab.plans.key_doc import Setting, key_doc
+from nemesis.command import DEFAULT_TIMEOUT_S, TARGET_HOST, Removal
 from nemesis.effects import Effect, Need
 from nemesis.vocabulary import effects_of
 
+ANY_EXIT_CODE: Final = "any"
 FAILOVER: Final = "failover"
 SERVICE: Final = "service"
 DISK_USE: Final = "disk-use"
@@ -79,6 +81,46 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         bool,
         key_doc("when it is due, it first waits until no send fails any more and all replicas have caught up", True),
     ] = False
+    run: Annotated[
+        tuple[str, ...] | None,
+        key_doc(
+            "kind command: the program and its arguments, in which ${NAME} stands for a "
+            "[variable](../plans.md#commands)",
+            ["valkey-cli", "-h", "${TARGET_HOST}", "BGSAVE"],
+            without="a command needs it",
+        ),
+    ] = None
+    host: Annotated[
+        str | None,
+        key_doc(
+            f"kind command: the host on which it runs; {TARGET_HOST} is that of the target node",
+            "client-2",
+            without="the first client host",
+        ),
+    ] = None
+    exit_code: Annotated[
+        int | str | None,
+        key_doc(
+            f"kind command: the expected exit code, or {ANY_EXIT_CODE}; another makes the run unknown", 1, without="0"
+        ),
+    ] = None
+    timeout: Annotated[
+        Duration | None,
+        key_doc(
+            "kind command: it is killed after this time, which makes the run unknown",
+            "2m",
+            without=f"{DEFAULT_TIMEOUT_S:g}s",
+        ),
+    ] = None
+    may_remove: Annotated[
+        str | None,
+        key_doc(
+            f"kind command: the messages whose loss it excuses: {Removal.CONSUMED} (handled when it ends) or "
+            f"{Removal.ALL} (sent until it ends)",
+            Removal.CONSUMED.value,
+            without=Removal.NOTHING.value,
+        ),
+    ] = None
 
 
 class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Protocol
 
 from checkers.facts.restarts import ROLL
+from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_tables
 from lab.generator.faults import FaultPlan
 from lab.plans.fault_tables import REACTIONS
@@ -145,7 +146,7 @@ class FaultScheduler:
         self._make = make or make_fault
         self._after_permanent = after_permanent
         self._after_healing = after_healing
-        self._say = say or (lambda _: None)
+        self._say: Callable[[str], None] = lambda line: None if say is None else say(visible_line(line))
         self._open: list[FaultRun] = []
         self._open_steps: list[FaultRun] = []  # of rolls, which heal them by themselves
         self._is_stopped: Callable[[], bool] = lambda: False
@@ -367,7 +368,7 @@ class FaultScheduler:
 
 def make_fault(fault: FaultPlan) -> Fault:
     """Return the nemesis' fault for a fault of the plan."""
-    return catalogue.parse(fault.spec, masked_tables).fault()
+    return catalogue.parse(fault.spec, masked_tables, fault.command).fault()
 
 
 def _proof(record: Record) -> str:

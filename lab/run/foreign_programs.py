@@ -3,10 +3,11 @@
 Plans are passed on between people: a run's folder contains its plan, and `lab replay` runs that plan again.
 """
 
+import shlex
 from collections.abc import Iterator
 
 from checkers.text.escaping import visible_line
-from checkers.text.passwords import masked_text
+from checkers.text.passwords import masked_program_arguments, masked_text
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import OWN_MONITOR, Plan, names_folder
 from lab.systems import product_of
@@ -29,11 +30,20 @@ def _sentences(plan: Plan, *, watched: bool) -> Iterator[str]:
     monitor, load = plan.monitor, plan.load
     if watched and monitor.command not in ("", OWN_MONITOR):
         frequency = "once, and it stays" if monitor.stays else f"every {monitor.every}"
-        has_inner_command = "$(" in monitor.command or "`" in monitor.command  # no mask may hide one
-        shown = monitor.command if has_inner_command else masked_text(monitor.command)
+        shown = monitor.command if _has_inner_command(monitor.command) else masked_text(monitor.command)
         yield f"the plan runs a command of its own, {frequency}: {shown}"
+    for step in plan.fault:
+        if step.run is not None:
+            hides_code = any(_has_inner_command(word) for word in step.run)
+            shown = shlex.join(step.run if hides_code else masked_program_arguments(step.run))
+            yield f"the plan runs a command of its own, as a step: {shown}"
     if watched and monitor.webhook:
         yield f"the plan accepts alerts from other machines at {monitor.webhook}"
     yield from (f"the plan runs {program}" for program in product_of(plan).foreign_programs(plan))
     if watched and load.client == "java" and load.client_version and names_folder(load.client_version):
         yield f"the plan runs the client in the folder {load.client_version}"
+
+
+def _has_inner_command(text: str) -> bool:
+    """Return whether a shell would run a part of this text, which no mask may hide."""
+    return "$(" in text or "`" in text

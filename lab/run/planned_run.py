@@ -156,6 +156,8 @@ class Run:
             self._record_meta()
             raise
         self._record_meta()
+        if cluster.commands is not None:
+            cluster.commands.check(self._faults)
         await record_odd_settings(cluster, self.recording.record, self.show)
         await load.await_clients(clients)
         if any(names_clients(fault.spec) for fault in self._faults):

@@ -23,6 +23,7 @@ from lab.recording.randomness import random_stream
 from lab.recording.rundir import RunDir
 from lab.run.broker_groups import GroupOperator
 from lab.run.guarantees import SendGuarantees
+from lab.run.host_commands import HostCommands
 from lab.run.local_infrastructure import LocalInfrastructure
 from lab.run.members import Members
 from lab.run.node_watch import USUAL_LOG_FILES, NodeWatch
@@ -87,6 +88,9 @@ class TestCluster:
         self._membership = None if membership is None else Members(self, self.roles, self.guarantees, membership)
         self.operator = Operator(self, self.roles, self.guarantees, self._membership)
         self.restarts = NodeRestarts(self, self.roles, self._membership, folder, self.is_supervised)
+        self.commands: HostCommands | None = None  # None where no program can run on the hosts
+        if isinstance(self.infrastructure, LocalInfrastructure):
+            self.commands = HostCommands(self, self.infrastructure, folder.path / "tools")
         self.on_obstacles: Callable[[Sequence[str]], None] = lambda obstacles: None
         """Called with the reasons why nodes have not answered, while the lab waits for the cluster's start."""
         self._rng: random.Random = random_stream(checked.seed, "nemesis")
@@ -155,6 +159,7 @@ class TestCluster:
             watch=NodeWatch(self, self.roles, self.folder.node),
             restarts=self.restarts,
             broker_groups=None if group_calls is None else GroupOperator(self, self.roles, group_calls),
+            commands=self.commands,
         )
 
     def _zone_links(self) -> dict[Pair, Impairment]:

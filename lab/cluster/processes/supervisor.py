@@ -391,7 +391,8 @@ class Supervisor(NodeTable[NodeProcess]):
         def start() -> subprocess.Popen[bytes]:
             return subprocess.Popen(
                 ["setpriv", "--pdeathsig", "KILL", "--", *argv],
-                stdin=subprocess.PIPE,  # the node can notice that this pipe closes when the lab ends
+                # A node can notice that this pipe closes when the lab ends.
+                stdin=subprocess.PIPE if spec.output_fd is None else subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
                 start_new_session=True,
@@ -399,7 +400,7 @@ class Supervisor(NodeTable[NodeProcess]):
                 cwd=cwd,
             )
 
-        with open(spec.folder / "stderr", "ab") as output:
+        with open(spec.folder / "stderr" if spec.output_fd is None else os.dup(spec.output_fd), "ab") as output:
             if spec.uid:
                 other_user.hand_over(spec.folder, spec.uid, is_new=not self.incarnation(spec.name))
             if self.machines is not None:

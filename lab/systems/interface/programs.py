@@ -26,6 +26,8 @@ class ProgramGuide:
     """The servers' settings in which the lab differs from the vendor's defaults, with the lab's values."""
     early_start: str = ""
     """How a new consumer gets the messages from before its start, such as "set auto.offset.reset=earliest"."""
+    tools: Mapping[str, Sequence[str]] = field(default_factory=dict, repr=False)
+    """The vendor's tools of the release under test, for a plan's commands: each name with the command that runs it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -51,6 +51,13 @@ def node_program(node: Node) -> Program:
     return Program(argv, PORT, PING, before=before, beside=[[binary, state, "--sentinel"]])
 
 
+def tools(version: str) -> dict[str, list[str]]:
+    """Return the command-line client of a release under both of its names; nothing if the release has none."""
+    server = _binary(version)
+    client = server.with_name(server.name.replace("-server", "-cli"))
+    return {name: [str(client)] for name in ("valkey-cli", "redis-cli") if client.exists()}
+
+
 def why_unsupported(version: str, next_version: str) -> str:
     """Return a sentence if the vendor does not support going from one version to the other."""
     if is_redis(next_version) and not is_redis(version):

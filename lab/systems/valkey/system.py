@@ -51,7 +51,7 @@ from lab.systems.valkey.options import checked_values, number
 from lab.systems.valkey.pending import pending_messages
 from lab.systems.valkey.promise import election_s, promise_of
 from lab.systems.valkey.read_back import reported_settings
-from lab.systems.valkey.servers import node_program, version_in_use, why_unsupported
+from lab.systems.valkey.servers import node_program, tools, version_in_use, why_unsupported
 from lab.systems.valkey.settings import BLMOVE, BRPOP, DECLARED, RECEIVE, uses_list
 
 __all__ = ["Client", "Consumer", "System"]
@@ -130,7 +130,8 @@ class System:
         changed = {name: value.text for name, value in nodes[0].settings.resolved(DECLARED).deviations().items()}
         sentinels = [f"{address}:{SENTINEL_PORT}" for address in sentinels_of(nodes[0])]
         master = nodes[0].address if sentinels else self.master_for(nodes[0])
-        return programs.guide(f"{master}:{PORT}", {}, sentinels, "lab", changed)
+        guide = programs.guide(f"{master}:{PORT}", {}, sentinels, "lab", changed)
+        return replace(guide, tools=tools(nodes[0].version))
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
         return programs.habits(sent, has_replicas=settings.roles["broker"] > 1)

@@ -1,0 +1,120 @@
+"""Runs operators' commands on the hosts of a real cluster. The nodes' supervisor starts them, so none outlives it."""
+
+import contextlib
+import itertools
+import os
+import shlex
+import shutil
+import sys
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+from checkers.text.escaping import visible_line
+from checkers.text.passwords import command_secrets, masked_program_arguments, masked_text, secrets_in
+from lab.cluster.processes.output_pipe import OutputPipe
+from lab.errors import PlanError
+from lab.generator.faults import FaultPlan
+from lab.infrastructure import NodeExit, NodeSpec
+from lab.plans.planfile import plan_tables
+from lab.run.local_infrastructure import LocalInfrastructure
+from lab.run.program_variables import Invocation, StartedCluster, invocation
+from nemesis.command import TARGET_HOST, Command, CommandResult
+from nemesis.vocabulary import target_of
+from nemesis.world import LeverError
+
+OUTPUT_BYTES: Final = 8192
+"""So much of the end of a command's output is recorded."""
+
+
+class HostCommands:
+    """Implements `nemesis.command.Commands`. ``folder`` gets a script for each of the vendor's tools."""
+
+    def __init__(self, cluster: StartedCluster, infrastructure: LocalInfrastructure, folder: Path) -> None:
+        self._cluster = cluster
+        self._infrastructure = infrastructure
+        self._folder = folder.absolute()
+        self._numbers = itertools.count(1)
+
+    def check(self, faults: Iterable[FaultPlan]) -> None:
+        """Raise PlanError if the command of a step uses a variable that the started cluster lacks, or if its program
+        is missing."""
+        for fault in faults:
+            if fault.command is not None:
+                any_target = self._cluster.topology.brokers[0] if target_of(fault.spec) else ""
+                try:
+                    self._executable(invocation(self._cluster, fault.command.argv, any_target).argv[0])
+                except PlanError as error:
+                    raise PlanError(visible_line(f"the command {fault.id}: {error}")) from None
+
+    def search_path(self) -> str:
+        """Return PATH for commands: the vendor's tools of the release under test, the user's PATH, and the lab's own
+        commands."""
+        guide = self._cluster.system.abilities.guide
+        for name, argv in guide().tools.items() if guide else ():
+            if not (script := self._folder / name).exists():
+                self._folder.mkdir(exist_ok=True)
+                script.write_text(f'#!/bin/sh\nexec {shlex.join(argv)} "$@"\n', "utf-8")
+                script.chmod(0o700)
+        return os.pathsep.join((str(self._folder), os.environ.get("PATH", os.defpath), os.path.dirname(sys.executable)))
+
+    async def run(self, step_id: str, command: Command, target_node: str) -> CommandResult:
+        """See `Commands`."""
+        try:
+            call = invocation(self._cluster, command.argv, target_node)
+            executable = self._executable(call.argv[0])
+        except PlanError as error:
+            raise LeverError(str(error)) from None
+        host = self._host(command, target_node)
+        with OutputPipe(OUTPUT_BYTES) as output:
+            spec = NodeSpec(
+                name=f"command@{next(self._numbers)}",
+                host=host,
+                argv=(executable, *call.argv[1:]),
+                port=0,
+                folder=self._folder,
+                env={**os.environ, **call.variables, "PATH": self.search_path()},
+                whole_env=True,
+                is_program=True,
+                output_fd=output.write_fd,
+            )
+            ended = await self._run_process(spec, step_id, command.timeout_s)
+        secrets = self._secrets(call)
+        return CommandResult(
+            argv=tuple(masked_program_arguments(call.argv, secrets)),
+            host=host,
+            exit_code=None if ended is None else ended.code,
+            signal="SIGKILL" if ended is None else ended.signal or "",
+            timed_out=ended is None,
+            output=masked_text(output.text, secrets),
+            omitted_bytes=output.omitted_bytes,
+        )
+
+    async def _run_process(self, spec: NodeSpec, step_id: str, timeout_s: float) -> NodeExit | None:
+        """Return how the process has ended; None if it was killed at its time limit."""
+        supervisor = self._infrastructure.processes
+        try:
+            await supervisor.spawn(spec)
+            return await supervisor.wait_exit(spec.name, timeout_s)
+        except TimeoutError:
+            return None
+        finally:
+            with contextlib.suppress(LeverError):  # it has ended by itself
+                await supervisor.kill(spec.name, step_id)
+
+    def _host(self, command: Command, target_node: str) -> str:
+        host = target_node if command.host == TARGET_HOST else command.host or self._cluster.topology.clients[0]
+        if host not in self._cluster.hosts.names():
+            raise LeverError(f"no host is called {host or command.host}")
+        return host
+
+    def _executable(self, program: str) -> str:
+        executable = shutil.which(program, path=self.search_path())
+        if executable is None:
+            tools = ", ".join(sorted(script.name for script in self._folder.glob("*")))
+            hint = f"; the lab has {tools}" if tools and os.sep not in program else ""
+            raise PlanError(f"no executable program is called {program}{hint}")
+        return os.path.abspath(executable)
+
+    def _secrets(self, call: Invocation) -> set[str]:
+        return command_secrets(call.argv) | secrets_in(call.variables) | secrets_in(plan_tables(self._cluster.plan))

@@ -1,0 +1,158 @@
+"""The step command: runs an operator's program once, on one of the lab's hosts. Its exit code is the proof."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import TYPE_CHECKING, Final, Protocol
+
+from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.targets import resolve
+from nemesis.waiting import roles_for
+from nemesis.world import Role, RoleReport
+
+if TYPE_CHECKING:
+    import random
+
+    from nemesis.world import World
+
+TARGET_HOST: Final = "target"
+"""As the host of a command: that of its target node."""
+TARGET_VARIABLES: Final = ("TARGET_NODE", "TARGET_ADDRESS", "TARGET_HOST", "TARGET_PORT")
+DEFAULT_TIMEOUT_S: Final = 30.0
+_VARIABLE: Final = re.compile(r"\$(?P<escape>\$?)\{(?P<name>[^{}]*)\}")
+
+
+class Removal(StrEnum):
+    """The messages that a command may remove. The values stand in plans and histories."""
+
+    NOTHING = "nothing"
+    CONSUMED = "consumed"
+    """Those that every consumer group had handled when the command ended."""
+    ALL = "all"
+    """Those whose send had begun when the command ended."""
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A program with its arguments, in which ``${NAME}`` stands for a variable and ``$${NAME}`` for that very text."""
+
+    argv: tuple[str, ...]
+    host: str = ""  # a host's name or TARGET_HOST; by default the first client host
+    exit_code: int | None = 0  # the expected one; None accepts any
+    timeout_s: float = DEFAULT_TIMEOUT_S
+    may_remove: Removal = Removal.NOTHING
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CommandResult:
+    """How a command ended. Its texts are for the history, so they have no secrets."""
+
+    argv: tuple[str, ...]  # with the values of the variables
+    host: str
+    exit_code: int | None  # None if a signal ended it
+    signal: str = ""
+    timed_out: bool = False
+    output: str = ""  # the end of its standard output and error
+    omitted_bytes: int = 0  # of the output, before that end
+
+    def failure(self, command: Command) -> str:
+        """Return how this differs from what the command was to do; empty if it does not."""
+        if self.timed_out:
+            return f"did not end within {command.timeout_s:g} s"
+        if command.exit_code in (None, self.exit_code):
+            return ""
+        return f"ended with {self.ending}, and {command.exit_code} was expected"
+
+    @property
+    def ending(self) -> str:
+        """The exit code or the signal, in words."""
+        return self.signal or f"exit code {self.exit_code}"
+
+
+class Commands(Protocol):
+    """Runs programs on the hosts of a cluster."""
+
+    async def run(self, step_id: str, command: Command, target_node: str) -> CommandResult:
+        """Run a command until it ends or its time is over. ``target_node`` is empty if the step has no target. Raises
+        LeverError if it cannot be started."""
+        ...
+
+
+def variable_names(argv: Iterable[str]) -> list[str]:
+    """Return the names of the variables that these arguments use."""
+    return [match["name"] for word in argv for match in _VARIABLE.finditer(word) if not match["escape"]]
+
+
+def expanded_arguments(argv: Iterable[str], variables: Mapping[str, str]) -> tuple[str, ...]:
+    """Return the arguments with the values of their variables. Raises KeyError for an unknown name."""
+
+    def value(match: re.Match[str]) -> str:
+        return match[0][1:] if match["escape"] else variables[match["name"]]
+
+    return tuple(_VARIABLE.sub(value, word) for word in argv)
+
+
+class CommandStep:
+    """Runs a command for the one node that ``word`` means, or for none. Nothing undoes it."""
+
+    kind = "command"
+    permanent = True
+
+    def __init__(self, asked: str, command: Command | None, *, word: str) -> None:
+        self.asked = asked
+        self._command = command
+        self._word = word
+        self._failure = "was not run"
+
+    def target_among(self, roles: Mapping[str, RoleReport], rng: random.Random) -> str:
+        """Return the target node; empty if the step has none. Raises FaultError unless its word means one node."""
+        if not self._word:
+            return ""
+        names = resolve(self._word, roles, rng)
+        if len(names) > 1:
+            raise FaultError(f"{self._word} means {len(names)} nodes, and a command has one target")
+        if roles[names[0]].role is Role.CLIENT:
+            raise FaultError(f"the target of a command is a node; host = {names[0]!r} runs it on that host")
+        return names[0]
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """Run the command to its end. Raises FaultError, and LeverError if it cannot be started."""
+        if self._command is None:
+            raise FaultError("a command needs a program: write it as [[fault]] in a plan, with the key run")
+        if world.commands is None:
+            raise UnsupportedError("command: no program can run on the hosts of this cluster")
+        target = self.target_among(await roles_for(self._word, world), world.rng) if self._word else ""
+        begun_ns = world.now_ns()
+        result = await world.commands.run(fault_id, self._command, target)
+        self._failure = result.failure(self._command)
+        record = {
+            "argv": list(result.argv),
+            "host": result.host,
+            "exit_code": result.exit_code,
+            "expected_exit_code": self._command.exit_code,
+            "signal": result.signal,
+            "timed_out": result.timed_out,
+            "output": result.output,
+            "omitted_bytes": result.omitted_bytes,
+            "may_remove": self._command.may_remove.value,
+        }
+        outcome = self._failure or f"ended with {result.ending}"
+        what = f"{' '.join(result.argv)} on {result.host} {outcome}"
+        return Done((target,) if target else (), what, world.now_ns(), {"command": record}, t_begun_ns=begun_ns)
+
+    async def prove_injected(self, world: World) -> Proof:
+        """It has ended in time, and with the expected exit code."""
+        del world
+        return Proof.of(False, reason=self._failure) if self._failure else Proof.of(True)
+
+    async def heal(self, world: World) -> Done:
+        """Nothing to heal: only another command can undo it."""
+        return Done((), "nothing to heal: it is meant to last", world.now_ns())
+
+    async def prove_healed(self, world: World) -> Proof:
+        """Nothing was to be healed."""
+        del world
+        return Proof.of(True)
