@@ -44,6 +44,7 @@ class SentenceKind(StrEnum):
     CHECK = "check"  # a reason of a check
     CONSEQUENCES = "consequences"  # the checks that fail only because of the lost messages
     UNDECIDED_CHECKS = "undecided-checks"
+    IDLE = "idle"  # what the faults in idle time have tested
     WINDOW = "window"  # the sends in the windows before faults
     REDELIVERIES = "redeliveries"
     WEAKER_ANSWERS = "weaker-answers"

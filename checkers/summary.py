@@ -47,6 +47,9 @@ an outage at the healing and at the next fault (the state `censored`)."""
 ENDLESS_STALLS: Final = "stalls without an end"
 """The count in the record of progress-with-quorum of the stalls after which the service never came back."""
 
+IDLE_CELL: Final = "load was idle"
+"""Stands in a table of faults in place of a downtime that no client could have seen."""
+
 VERDICT_EXIT: Final = {"valid": ExitCode.VALID, "invalid": ExitCode.INVALID, "unknown": ExitCode.UNKNOWN}
 
 
@@ -247,6 +250,11 @@ def time_away(rto: Mapping[str, Any]) -> Interval:
     if rto.get("state") == RecoveryState.CENSORED and upper is not None and upper < rto.get("gap", 0):
         return lower, None  # the release measured a later, shorter outage
     return lower, upper
+
+
+def idle_suffix(rto: Mapping[str, Any]) -> str:
+    """Return what follows the length of an outage that may have gone on while the load was idle; else nothing."""
+    return f" + {rto['idle_s']:.1f} s idle" if rto.get("idle_s") else ""
 
 
 def outage_text(interval: Interval, digits: int = 2) -> str:

@@ -14,6 +14,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.crash_state_text import crash_state_text
+from checkers.explanation.idle_text import idle_texts
 from checkers.explanation.limit_explanations import eviction_text, removal_text
 from checkers.explanation.loss_consequences import is_open, separate_consequences
 from checkers.explanation.loss_evidence import Loss
@@ -109,6 +110,7 @@ def explain(
         *result[1:],
         *differences_of(facts.history),
         *(() if valid is Validity.INVALID else riskless_fault_sentences(facts)),
+        *(Sentence(SentenceKind.IDLE, text) for text in idle_texts(facts, valid)),
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,

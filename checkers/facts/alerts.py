@@ -91,7 +91,9 @@ def notices(all_alerts: Sequence[Alert], windows: Sequence[Window], span: Phases
             and (next_fault is None or alert.begin < next_fault)
         ]
         first = candidates[0] if candidates else None
-        result.append(Notice(window, first, _doubt(window, first, noticeable, all_alerts)))
+        is_unwatched = window.inject_end < span.load_begin
+        doubt = "it came before the monitoring began" if is_unwatched else _doubt(window, first, noticeable, all_alerts)
+        result.append(Notice(window, first, doubt))
     causeless = [
         alert
         for alert in all_alerts

@@ -45,7 +45,10 @@ class ClientWaits:
         limit_end = max(span.load_begin, aging_end(history)) + meta.time_limit_ns
         self.load_end = min(span.load_end, limit_end) if meta.time_limit_ns else last_send
         calm_end = min([self.load_end, *(window.inject_begin for window in facts.windows)])
-        managed = np.count_nonzero(self._begun < calm_end) * SECOND / max(calm_end - span.load_begin, SECOND)
+        if calm_end <= facts.idle.first_load:  # the first fault came before the first send
+            calm_end = self.load_end
+        calm_ns = facts.idle.loaded_ns(span.load_begin, calm_end)
+        managed = np.count_nonzero(self._begun < calm_end) * SECOND / max(calm_ns, SECOND)
         self.rate = float(min(managed, meta.rate or managed))
 
     def loaded_span(self, window: Window) -> Span:
@@ -74,8 +77,9 @@ class ClientWaits:
         return int(self.rate * sum(self._mean_wait_ns(self._sending, span) for span in spans) / SECOND)
 
     def busy_share(self, span: Span) -> float:
-        """Return the share of a span in which the average sending client waited for the answer to any operation."""
-        return self._mean_wait_ns(self._waits(self._facts.history.functions), span) / max(span[1] - span[0], 1)
+        """Return the share of the load in a span during which the average sending client waited for any answer."""
+        waits, parts = self._waits(self._facts.history.functions), self._facts.idle.loaded_spans(*span)
+        return sum(self._mean_wait_ns(waits, part) for part in parts) / max(self._facts.idle.loaded_ns(*span), 1)
 
     @cached_property
     def _pauses(self) -> tuple[Span, ...]:

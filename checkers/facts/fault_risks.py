@@ -69,7 +69,9 @@ class _Run:
 
     def _gap_of_cluster(self, window: Window) -> RiskGap | None:
         claims, sends = self._meta.claims, self._sends[window.id]
-        if self._first_send_ns > window.heal_end:
+        # A fault before the load's first message tests whether the cluster takes and keeps the later ones.
+        precedes_load = window.inject_end < self._facts.idle.first_load < self._facts.span.load_end
+        if self._first_send_ns > window.heal_end and not precedes_load:
             return RiskGap.NOTHING_SENT
         if self._misses_replicas(window):
             return RiskGap.NO_REPLICA
@@ -79,7 +81,7 @@ class _Run:
             return RiskGap.NO_SEND_HELD
         if _refused_writes(window) == 0 and not self._has_disturbed_sends(window):
             return RiskGap.NO_SPACE_NEEDED
-        if not claims.consuming_removes:
+        if not claims.consuming_removes or precedes_load:
             return None
         if claims.to_acknowledge_late and not claims.pops_singly:  # the backlog may be in the buffer of a library
             return None if self._has_unhandled() else RiskGap.REMOVED_BY_DELIVERY

@@ -43,15 +43,16 @@ def group_outages(
 ) -> list[GroupOutage]:
     """Return the groups that were down during a fault while the cluster was not. `by_group` has the sends to each
     group, and `last_send` is when the load's last send ended."""
-    found = []
+    found, idle = [], all_sends.idle
     for group, sends in by_group.items():
         begin, end = sends.longest_gap(period.begin, period.end, last_send)
         by_others = int(np.searchsorted(all_sends.done, end) - np.searchsorted(all_sends.done, begin, side="right"))
-        if end - begin < SHORTEST_NS or by_others < SENDS_PER_GROUP * max(1, len(by_group) - 1):
+        silent_ns = idle.loaded_ns(begin, end)
+        if silent_ns < SHORTEST_NS or by_others < SENDS_PER_GROUP * max(1, len(by_group) - 1):
             continue
-        fault_end = min(end, max(period.end, begin + SHORTEST_NS))
+        fault_end = min(end, max(period.end, idle.after_load(begin, SHORTEST_NS)))
         silent_from, silent_until = all_sends.longest_gap(begin, fault_end, last_send, is_cut=True)
-        if silent_until - silent_from < CLUSTER_SHARE * (fault_end - begin):
-            until_healed = fault.heal_seen and begin < fault.heal_begin < end
-            found.append(GroupOutage(group, round((end - begin) / 1e9, 3), by_others, until_healed))
+        if idle.loaded_ns(silent_from, silent_until) < CLUSTER_SHARE * idle.loaded_ns(begin, fault_end):
+            until_healed = fault.heal_seen and begin < fault.heal_begin < end and not idle.covers(fault.heal_begin)
+            found.append(GroupOutage(group, round(silent_ns / 1e9, 3), by_others, until_healed))
     return found

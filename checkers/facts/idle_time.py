@@ -7,7 +7,7 @@ All times are nanoseconds.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 import numpy as np
@@ -25,24 +25,28 @@ UNDER_WAY_NS: Final = 100_000_000
 
 @dataclass(frozen=True, slots=True)
 class IdleTime:
-    """The `steps` that stopped the load, and the sorted and disjoint `spans` in which it was idle. The first span
-    begins with the history and ends when the first send may begin."""
+    """The `steps` that stopped the load, and the sorted and disjoint `spans` in which it was idle."""
 
     steps: tuple[Window, ...] = ()
-    spans: tuple[Span, ...] = ((0, 0),)
+    spans: tuple[Span, ...] = ()
 
     @property
     def first_load(self) -> int:
         """When the producers were first allowed to send; the end of the load if they never were."""
-        return self.spans[0][1]
+        return self.next_load(0)
 
     def covers(self, instant: int) -> bool:
         """Tell whether the load was idle at an instant."""
-        return any(begin <= instant < end for begin, end in self.spans)
+        return self.next_load(instant) > instant
 
-    def overlaps(self, begins: Int, ends: Int) -> Mask:
-        """Mark the spans that have some idle time."""
-        return self.load_times(ends) - self.load_times(begins) < ends - begins
+    def is_idle_at(self, instants: Int) -> Mask:
+        """Mark the instants at which the load was idle."""
+        is_idle: Mask = np.searchsorted(np.ravel(self.spans), instants, side="right") % 2 == 1
+        return is_idle
+
+    def next_load(self, instant: int) -> int:
+        """Return the end of the idle span that has an instant; outside all spans, the instant itself."""
+        return next((end for begin, end in self.spans if begin <= instant < end), instant)
 
     def load_times(self, instants: Int) -> Int:
         """Return the instants on a clock that stands still during idle time. NEVER stays as it is."""
@@ -50,6 +54,33 @@ class IdleTime:
         for begin, end in self.spans:
             times -= np.clip(instants, begin, end) - begin
         return np.where(instants == NEVER, NEVER, times)
+
+    def history_times(self, load_times: Int) -> Int:
+        """Return the earliest instants at which the clock of `load_times` shows these values."""
+        times = load_times.astype(np.int64)
+        for begin, end in self.spans:
+            times += np.where((times > begin) & (load_times < NEVER), end - begin, 0)
+        return times
+
+    def after_load(self, instant: int, loaded_ns: int) -> int:
+        """Return when the load has run for so long since an instant."""
+        return max(instant, int(self.history_times(self.load_times(np.array([instant])) + loaded_ns)[0]))
+
+    def seconds(self, span: Span) -> float:
+        """Return the length of a span without its idle time; infinite if it ends at NEVER."""
+        return float("inf") if span[1] == NEVER else (span[1] - span[0] - self.idle_ns(*span)) / 1e9
+
+    def without_waits(self, begins: Int, ends: Int) -> IdleTime:
+        """Return the idle time in which none of these requests was under way. A client that waits does ask for the
+        service, whatever the producers were told."""
+        spans: list[Span] = []
+        for since, until in self.spans:
+            inside = (begins < until) & (ends > since)
+            for begin, end in sorted(zip(begins[inside].tolist(), ends[inside].tolist(), strict=True)):
+                spans += [(since, begin)] if since < begin else []
+                since = max(since, end)
+            spans += [(since, until)] if since < until else []
+        return replace(self, spans=tuple(spans))
 
     def idle_ns(self, begin: int, end: int) -> int:
         """Return how much of a span was idle."""
@@ -84,7 +115,7 @@ def idle_time(history: History, span: Phases) -> IdleTime:
     first_stop = min((begin for begin, _ in spans), default=0)
     begins_idle = first_stop <= _load_send_times(history).min(initial=NEVER)
     opening = (0, min(max(span.load_begin, first_stop if begins_idle else 0), span.load_end))
-    return IdleTime(steps, _merged(opening, spans))
+    return IdleTime(steps, _merged([opening, *spans]))
 
 
 def _load_send_times(history: History) -> Int:
@@ -93,10 +124,10 @@ def _load_send_times(history: History) -> Int:
     return times
 
 
-def _merged(opening: Span, later: Sequence[Span]) -> tuple[Span, ...]:
-    merged = [opening]
-    for begin, end in sorted(later):
-        if begin <= merged[-1][1]:
+def _merged(spans: Sequence[Span]) -> tuple[Span, ...]:
+    merged: list[Span] = []
+    for begin, end in sorted(spans):
+        if merged and begin <= merged[-1][1]:
             merged[-1] = (merged[-1][0], max(merged[-1][1], end))
         elif begin < end:
             merged.append((begin, end))

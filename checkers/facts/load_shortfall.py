@@ -68,22 +68,24 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     """Return the requested and the managed rate of sends, if the clients managed clearly less before the first fault.
 
     Before the first fault nothing but the machine, or brokers at their limit, holds clients back. `until` is an instant
-    from which on something else held them back.
+    from which on something else held them back. Idle time ends the measurement, too.
     """
-    history, span = facts.history, facts.span
+    history = facts.history
     rate, sends = history.meta.rate, history.sends
     if rate is None or rate <= 0 or history.meta.workload != "queue":
         return None
     begun = history.events.time[sends.invoked[sends.sentinel == 0]]
+    first_load = facts.idle.first_load
     ends = [int(begun.max(initial=0)), *(window.disturbs_from for window in facts.windows)]
+    ends += [since for since, _ in facts.idle.spans if since > first_load]
     calm_until = min(ends if until is None else [*ends, until])
-    seconds = (calm_until - span.load_begin) // SECOND
+    seconds = (calm_until - first_load) // SECOND
     if seconds < MIN_CALM_S:
         return None
-    managed = np.count_nonzero((begun >= span.load_begin) & (begun < span.load_begin + seconds * SECOND)) / seconds
+    managed = np.count_nonzero((begun >= first_load) & (begun < first_load + seconds * SECOND)) / seconds
     if managed >= MIN_SHARE * rate or _waited_for_silence(facts, calm_until):
         return None
-    return Shortfall(rate, float(managed), _bottleneck(facts, span.load_begin + SECOND, calm_until - SECOND))
+    return Shortfall(rate, float(managed), _bottleneck(facts, first_load + SECOND, calm_until - SECOND))
 
 
 def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:

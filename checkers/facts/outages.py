@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import accumulate
 from typing import Final
@@ -17,6 +17,7 @@ import numpy as np
 
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.idle_time import IdleTime
 from checkers.facts.send_answers import PROMISED, WEAKER
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import NEVER, Int, Mask
@@ -34,7 +35,8 @@ class Scope:
     (`send_answers.py`). `may_wait` is set for reads, which wait for messages without an outage. `is_complete` is set if
     the operations show all need for the service, so that there is no outage while none is under way. `due` has
     the time for which each operation was planned, or -1; the sends of one transaction or batch share it. `harmless` has
-    the ids of the faults that cannot begin an outage of this scope."""
+    the ids of the faults that cannot begin an outage of this scope. `idle` is the time in which nobody asked for the
+    service, which is no part of any length."""
 
     name: str
     begin: Int
@@ -44,6 +46,7 @@ class Scope:
     is_complete: bool = False
     due: Int | None = None
     harmless: frozenset[str] = frozenset()
+    idle: IdleTime = field(default_factory=IdleTime)
 
     def __len__(self) -> int:
         return len(self.begin)
@@ -85,7 +88,7 @@ class Scope:
         end = int(self.done[last]) if last < len(self.done) else last_send
         edges = np.concatenate([[since], self.done[first:last], [min(end, until) if is_cut else end]])
         edges = np.maximum.accumulate(edges)
-        longest = int(np.argmax(np.diff(edges)))
+        longest = int(np.argmax(np.diff(self.idle.load_times(edges))))
         return int(edges[longest]), int(edges[longest + 1])
 
 
@@ -161,7 +164,7 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
         last_success = int(edges[first_gap])
         earlier, until_first = np.searchsorted(injections, [last_success, first + 1]).tolist()
         struck = [fault for fault in faults[earlier:until_first] if fault.id not in scope.harmless]
-        certain = min(first, struck[-1].inject_end) if struck and not scope.is_complete else first
+        certain = min(first, scope.idle.next_load(struck[-1].inject_end)) if struck and not scope.is_complete else first
         is_only_cause = struck and lasting_until[earlier] < last_success
         possible = struck[0].inject_begin if is_only_cause else last_success
         result.append(Outage((certain, end), (possible, int(edges[last_gap + 1])), noticed))

@@ -141,11 +141,21 @@ def timeline(series: Series) -> Markup:
     top2 = top1 + PLOT + GAP
     height = top2 + PLOT + 44
     canvas = Canvas(WIDTH, height, "Faults, throughput and latency over the time of the run")
+    _idle_bands(canvas, axis, top1, top2)
     _bands(canvas, axis, fault_lanes, head, top1, top2)
     _throughput(canvas, axis, top1)
     _latency(canvas, axis, top2)
     _time_axis(canvas, axis, top1, top2, height)
     return canvas.markup()
+
+
+def _idle_bands(canvas: Canvas, axis: _Axis, top1: float, top2: float) -> None:
+    for begin, end in axis.series.idle:
+        x1, x2 = axis.x(begin), axis.x(end)
+        for top in (top1, top2):
+            canvas.rect(x1, top, x2 - x1, PLOT, "idle", f"the load is idle: {begin:.2f} s to {end:.2f} s")
+        if x2 - x1 > LETTER * len("idle") + 10:
+            canvas.text(x1 + 6, top1 + 14, "idle", "tick")
 
 
 def _bands(canvas: Canvas, axis: _Axis, fault_lanes: list[list[Window]], head: float, top1: float, top2: float) -> None:

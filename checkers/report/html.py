@@ -29,7 +29,7 @@ from checkers.report.log_lines import log_lines
 from checkers.report.operations import operations
 from checkers.report.queue_view import queue_views
 from checkers.report.run_description import RunDescription, Start, describe_run
-from checkers.report.series import read_series
+from checkers.report.series import idle_spans_s, read_series
 from checkers.report.tables import fault_names, tables
 from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, loss_text, recovery_text
 from checkers.risk import NO_RISK_CELL
@@ -195,6 +195,7 @@ def _page_data(facts: Facts, folder: Path | None, start: Start | None, claimed_b
         "drained": (span.load_end if "load-end" in span.seen else span.end) / 1e9,
         "operations": operations(facts),
         "faults": faults(facts),
+        "idle": idle_spans_s(facts.history, span),
         "leaders": leaders(facts),
         "words": msgspec.structs.asdict(facts.history.meta.words),
         "claimedBy": claimed_by,

@@ -10,6 +10,7 @@ import numpy as np
 from checkers.facts.drain import promises
 from checkers.facts.fault_windows import Phases, Window, phases, windows
 from checkers.facts.group_deliveries import reads_of
+from checkers.facts.idle_time import idle_time
 from checkers.history.columns import FAIL, HANDLE, INFO, OK, POLL, READ, History, Int, Mask, mask_of
 
 BINS: Final = 150
@@ -39,11 +40,19 @@ class Series:
     load: tuple[float, float]
     lost: tuple[float, ...] = ()
     weaker: tuple[float, ...] = ()
+    idle: tuple[tuple[float, float], ...] = ()
 
 
 def nice_step(span: float, parts: int) -> float:
     """Return the smallest round number of seconds that divides `span` into at most `parts` steps."""
     return next((step for step in _STEPS if span / step <= parts), float(_STEPS[-1]))
+
+
+def idle_spans_s(history: History, span: Phases) -> tuple[tuple[float, float], ...]:
+    """Return the idle spans that charts show, in seconds. The start of the cluster is none, unless it had a fault."""
+    first = min([span.load_begin, *(fault.inject_begin for fault in windows(history, span))])
+    spans = ((max(begin, first), end) for begin, end in idle_time(history, span).spans)
+    return tuple((round(begin / 1e9, 4), round(end / 1e9, 4)) for begin, end in spans if begin < end)
 
 
 def read_series(history: History, lost: Int | None = None) -> Series:
@@ -99,6 +108,7 @@ def read_series(history: History, lost: Int | None = None) -> Series:
         p95=tuple(p95),
         worst=tuple(worst),
         windows=windows(history, span),
+        idle=idle_spans_s(history, span),
         load=(span.load_begin / 1e9, span.load_end / 1e9),
         weaker=rate((sends.type == OK) & ~promised),
         lost=() if lost is None else rate(mask_of(lost, len(sends))),

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from checkers.check_names import CheckCode
 from checkers.facts.text import term_text
-from checkers.summary import outage_text, time_away
+from checkers.summary import idle_suffix, outage_text, time_away
 from checkers.verdict import Verdict
 from checkers.words import Words
 
@@ -262,7 +262,7 @@ def _outages(verdict: Verdict) -> Table:
     names = fault_names(verdict)
     table_rows = [
         (names.get(fault, fault), row["scope"].removeprefix("send").strip() or "all", _span(row["certain"]),
-         _span(row["possible"]), outage_text(time_away(row)))
+         _span(row["possible"]), outage_text(time_away(row)) + idle_suffix(row))
         for fault, row in _details(verdict, CheckCode.RECOVERY_TIME).get("service", {}).items()
         if row.get("certain")
     ]  # fmt: skip

@@ -10,7 +10,7 @@ from checkers.check_descriptions import meaning_of
 from checkers.check_names import CheckCode, name_of
 from checkers.report.tables import tables
 from checkers.risk import NO_RISK_CELL
-from checkers.summary import RecoveryState, outage_text, time_away
+from checkers.summary import IDLE_CELL, RecoveryState, idle_suffix, outage_text, time_away
 from checkers.text.escaping import visible_line
 from checkers.text.tables import column_widths, render_columns
 from checkers.verdict import Metric, Record, Severity, Validity, Verdict
@@ -95,9 +95,9 @@ def claims_text(verdict: Verdict) -> str:
 def recovery_text(row: Mapping[str, Any] | None) -> str:
     """Return a recovery time of the fault table as text."""
     if row is None or row.get("state") == RecoveryState.NO_DATA:
-        return "no data"
+        return IDLE_CELL if row and row.get("idle_s") else "no data"
     away = time_away(row)
-    figure = outage_text(away)
+    figure = outage_text(away) + idle_suffix(row)
     if row.get("state") == RecoveryState.NONE_VISIBLE:
         return f"none seen ({figure})" if away[1] else "none seen"
     if row.get("state") == RecoveryState.NEVER_BACK:

@@ -19,7 +19,7 @@ from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.reasons import SentenceKind, texts_of
 from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, own_nodes_text, render_check, render_text
 from checkers.risk import NO_RISK_CELL
-from checkers.summary import RecoveryState, Summary, outage_text, time_away
+from checkers.summary import IDLE_CELL, RecoveryState, Summary, idle_suffix, outage_text, time_away
 from checkers.text.escaping import visible, visible_line
 from checkers.text.formatting import many
 from checkers.verdict import Validity, Verdict
@@ -243,10 +243,10 @@ def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str]) ->
 def _recovery_text(rto: Mapping[str, Any] | None) -> tuple[str, float]:
     """Return how long the service was down, as text and in seconds for sorting."""
     if rto is None or rto.get("state") == RecoveryState.NO_DATA:
-        return "–", 0.0
+        return IDLE_CELL if rto and rto.get("idle_s") else "–", 0.0
     low, high = time_away(rto)
-    figure = outage_text((low, high), digits=1)
-    if rto["state"] == RecoveryState.NONE_VISIBLE and high is not None and high < NOTICEABLE_S:
+    figure = outage_text((low, high), digits=1) + idle_suffix(rto)
+    if rto["state"] == RecoveryState.NONE_VISIBLE and high is not None and high + rto.get("idle_s", 0) < NOTICEABLE_S:
         return "no", 0.0
     if rto["state"] == RecoveryState.NEVER_BACK:
         return f"{figure}, not back", float("inf")

@@ -82,7 +82,8 @@ def check_nodes_steady(facts: Facts) -> Record:
     sampled, unreadable = all_samples(facts.history)
     if unreadable:
         findings.doubt(f"{unreadable} node-samples events could not be read")
-    calm = outside_faults(facts)
+    without_faults = outside_faults(facts)
+    calm = without_faults & ~facts.idle.is_idle_at(facts.history.events.time)  # an idle node answers sooner
     must_be_steady = facts.history.meta.abilities.steady_without_faults and not facts.windows
     severity = Severity.VIOLATION if must_be_steady else Severity.NOTE
     if not must_be_steady:
@@ -109,9 +110,9 @@ def check_nodes_steady(facts: Facts) -> Record:
     slow: set[tuple[str, str]] = set()
     findings.details["answers ms"] = _report_slower(findings, severity, alike, machine, slow)
     # A node that becomes slow in the second half has quick answers before, which hide it in the comparison above.
-    middle = (facts.span.load_begin + facts.span.load_end) // 2
+    middle = facts.idle.after_load(0, facts.idle.loaded_ns(0, facts.span.load_end) // 2)
     _report_slower(findings, severity, [times.later(middle) for times in alike], machine, slow)
-    _report_unanswered(findings, severity, "unanswered", unanswered_requests(facts, calm, all_times))
+    _report_unanswered(findings, severity, "unanswered", unanswered_requests(facts, without_faults, all_times))
     _report_unanswered(findings, severity, "held-back", held_back_messages(delivered, all_times))
     return findings.record()
 
@@ -133,7 +134,7 @@ def operations(facts: Facts) -> Int:
     asks no node for anything."""
     events, functions = facts.history.events, facts.history.functions
     handling = functions.index("handle") if "handle" in functions else -1
-    inside = (events.time >= facts.span.load_begin) & (events.time <= facts.span.load_end)
+    inside = ~facts.idle.is_idle_at(events.time) & (events.time <= facts.span.load_end)
     ended: Int = events.time[inside & (events.type == OK) & (events.process >= 0) & (events.f != handling)]
     return ended
 
@@ -148,7 +149,7 @@ def _report_resources(
     """Report nodes whose use of the machine grows."""
     rows = []
     for samples in nodes:
-        inside = (samples.time >= facts.span.load_begin) & (samples.time <= facts.span.load_end)
+        inside = ~facts.idle.is_idle_at(samples.time) & (samples.time <= facts.span.load_end)
         place = _thousands(done, samples.time)
         inside &= place >= WARM * len(done) / 1e3
         for name, figure in FIGURES.items():

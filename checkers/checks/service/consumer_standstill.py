@@ -8,6 +8,7 @@ stall belongs to a fault only if it began with it.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
@@ -20,6 +21,7 @@ from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import RECEIVERS, TIMER_PRECISION_NS, deliveries_to, occurrences
 from checkers.facts.group_members import Members, members_of
+from checkers.facts.idle_time import IdleTime
 from checkers.facts.outages import HOLD_NS, WAIT_NS, FaultPeriod, Outage, Scope, fault_periods, outages, outages_of
 from checkers.facts.send_answers import PROMISED
 from checkers.history.columns import HANDLE, NEVER, Int
@@ -59,7 +61,7 @@ class Standstills:
         return [
             outage
             for outage in outages(scope, self._facts.windows, load)
-            if scope.may_wait or self._not_busy_ns(*outage.certain) >= _idle_ns(outage)
+            if scope.may_wait or self._not_busy_ns(*outage.certain) >= _least_asking_ns(outage)
         ]
 
     def _not_busy_ns(self, begin: int, end: int) -> int:
@@ -78,6 +80,8 @@ class Standstills:
         meta = self._facts.history.meta
         recovery_ns = max(meta.recovery_ns, round(meta.progress.grace_s * 1e9), HOLD_NS)
         latest = period.end + recovery_ns + round((meta.claims.redelivery_s or 0) * 1e9)
+        if outage.possible[0] <= period.end:  # no delivery since; the first message after idle time shows the stall
+            latest += self._facts.idle.idle_ns(period.end, outage.certain[0])
         if outage.noticed - WAIT_NS > latest or self.began_before(outage, window):
             return False
         return outage.certain[0] <= period.end or self._follows(outage)
@@ -109,12 +113,12 @@ class Standstills:
                 outage
                 for outage in found
                 if outage not in explained
-                and min(self._members.asking_ns(*outage.certain)) >= max(STANDSTILL_NS, _idle_ns(outage))
+                and min(self._members.asking_ns(*outage.certain)) >= max(STANDSTILL_NS, _least_asking_ns(outage))
             ]
         return max(unexplained, key=lambda outage: outage.certain[1] - outage.certain[0], default=None)
 
 
-def _idle_ns(outage: Outage) -> float:
+def _least_asking_ns(outage: Outage) -> float:
     """Return for how much of an outage a member asks for messages at least, unless it is busy."""
     return (1 - BUSY) * (outage.certain[1] - outage.certain[0])
 
@@ -153,11 +157,20 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
             # A message that expired has waited until the group got a newer one in its place.
             ends = np.append(np.sort(done[rows & exists]), NEVER)
             until = np.where(is_expired, ends[np.searchsorted(ends, ready)], done)
-            scopes.append(_waits(name, ready[rows & (exists | is_expired)], until[rows & (exists | is_expired)]))
-    return scopes
+            scopes.append(message_waits(name, ready[rows & (exists | is_expired)], until[rows & (exists | is_expired)]))
+    idle = idle_without_backlog(facts, [scope for scope in scopes if scope.name == DELIVERY])
+    return [replace(scope, idle=idle) for scope in scopes]
 
 
-def _waits(name: str, ready: Int, done: Int) -> Scope:
+def idle_without_backlog(facts: Facts, waits: Sequence[Scope]) -> IdleTime:
+    """Return the idle time in which no message waited for a consumer. The scopes are from `message_waits`."""
+    idle = facts.idle
+    for scope in waits:
+        idle = idle.without_waits(scope.begin, scope.end)
+    return idle
+
+
+def message_waits(name: str, ready: Int, done: Int) -> Scope:
     """Return an operation for each message, which ends when it was served. It begins when the one before it ended, or
     later when a message was ready. Of the messages that were never served, only those after the last one wait."""
     is_served = done < NEVER

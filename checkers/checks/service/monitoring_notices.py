@@ -39,7 +39,7 @@ def check_monitoring(facts: Facts) -> Record:
         window, after = notice.window, notice.after_s
         if after is not None:
             findings.metrics[f"noticed {window.id} after s"] = (round(after[0], 3), round(after[1], 3))
-        text, severity = _judged(notice, bound, pauses)
+        text, severity = _judged(notice, bound, pauses, facts.span.load_begin)
         if text:
             findings.found(
                 Anomaly(
@@ -69,8 +69,9 @@ def check_monitoring(facts: Facts) -> Record:
     return findings.record()
 
 
-def _judged(notice: Notice, bound: float | None, pauses: Sequence[Span]) -> tuple[str, Severity]:
-    """Return what is wrong with how a fault was noticed, as text (empty if nothing is), and the severity."""
+def _judged(notice: Notice, bound: float | None, pauses: Sequence[Span], load_begin: int) -> tuple[str, Severity]:
+    """Return what is wrong with how a fault was noticed, as text (empty if nothing is), and the severity. The
+    monitoring watches from `load_begin` on."""
     window, after = notice.window, notice.after_s
     fault = f"{window.title} ({window.id})"
     if after is None:
@@ -89,7 +90,7 @@ def _judged(notice: Notice, bound: float | None, pauses: Sequence[Span]) -> tupl
             return f"{fault} may not have been noticed: {notice.doubt}", Severity.UNDECIDED
         return "", Severity.NOTE
     text = f"{fault} was noticed after {after[0]:.1f}–{after[1]:.1f} s, allowed are {bound:g} s"
-    if after[0] <= bound:
+    if after[0] <= bound or window.inject_end < load_begin:
         return text, Severity.UNDECIDED
     return _exceeded(
         text, pause_excuse(pauses, window.inject_begin, window.inject_begin + round(after[1] * 1e9), after[0] - bound)

@@ -4,8 +4,9 @@ The topology and the faults determine at each instant whether a group has to ser
 Once that has held for the grace period, every window of a fixed length must see a send answered SEND_OK, and a delivery
 where messages wait; otherwise the group has stalled. A group that was not ready at the drain's deadline never
 recovered, unless it served and its followers were still catching up (`follower_catch_up.py`). Nor did one that
-acknowledged nothing any more; that alone is judged on a system that promises no time for its recovery. Takes O(n log n)
-time in operations, plus the number of changes of conditions.
+acknowledged nothing any more; that alone is judged on a system that promises no time for its recovery. For sends, grace
+periods and windows do not run while the load is idle. Takes O(n log n) time in operations, plus the number of changes
+of conditions.
 """
 
 from __future__ import annotations
@@ -27,8 +28,9 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.idle_time import IdleTime
 from checkers.facts.load_shortfall import shortfall_text
-from checkers.facts.machine_pauses import machine_pauses, subtract_spans, total_seconds
+from checkers.facts.machine_pauses import clip_spans, machine_pauses, subtract_spans, total_seconds
 from checkers.facts.processor_waits import starved
 from checkers.facts.send_answers import groups_without_promises, has_slave
 from checkers.facts.serving_conditions import (
@@ -157,9 +159,10 @@ def _awaited_leader_text(facts: Facts, group: str) -> str:
         end = min(window.heal_begin, _last_send(facts))
         back = {node: since for node, since, until in starting if window.inject_begin <= since < end <= until}
         away = [node for node in window.targets if node in voters and node not in back]
-        if back and away and (silent := gaps(done, max(back.values()), end, round(meta.progress.window_s * 1e9))):
+        window_ns = round(meta.progress.window_s * 1e9)
+        if back and away and (silent := _gaps_under_load(facts.idle, done, (max(back.values()), end), window_ns)):
             return (
-                f"For {(silent[-1][1] - silent[-1][0]) / 1e9:.0f} s {group} owed no progress: "
+                f"For {facts.idle.seconds(silent[-1]):.0f} s {group} owed no progress: "
                 f"{' and '.join(sorted(back))} had restarted, and needed {' or '.join(away)} to catch up."
             )
     return ""
@@ -213,10 +216,11 @@ def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str
 def _report_shares(facts: Facts, owed_in: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings) -> None:
     """Report in which share of the load progress was owed and in which share of that it was made. Too much time
     without requests is a doubt."""
-    owed = sum(obligation.end - obligation.begin for obligation in owed_in)
-    missed = sum(stall.end - stall.begin for stall in stalls if stall.what == "send")
-    idle = sum(stall.end - stall.begin for stall in stalls if stall.what == "idle")
-    load = max(1, (facts.span.load_end - facts.span.load_begin) * max(1, len(facts.history.meta.groups)))
+    loaded_ns = facts.idle.loaded_ns
+    owed = sum(loaded_ns(obligation.begin, obligation.end) for obligation in owed_in)
+    missed = sum(loaded_ns(stall.begin, stall.end) for stall in stalls if stall.what == "send")
+    idle = sum(loaded_ns(stall.begin, stall.end) for stall in stalls if stall.what == "idle")
+    load = max(1, loaded_ns(facts.span.load_begin, facts.span.load_end) * max(1, len(facts.history.meta.groups)))
     findings.metrics["load under obligation"] = round(owed / load, 4)
     if owed:
         findings.metrics["satisfied"] = round((owed - missed) / owed, 4)
@@ -269,8 +273,13 @@ def _obligations_to(
     facts: Facts, group: str, clients: tuple[str, ...], *, every_client: bool = False
 ) -> list[Obligation]:
     """Return the spans in which a group must serve one of these client hosts, or every one. Each change that concerns
-    the group or these hosts starts a new grace period."""
-    begin, end = facts.span.load_begin, _last_send(facts)
+    the group or these hosts starts a new grace period.
+
+    Producers may learn of a change only by sending, so their grace period counts under load. Consumers go on in idle
+    time, also after the last send.
+    """
+    idle, load_end = facts.idle, facts.span.load_end
+    begin, end = facts.span.load_begin, load_end if every_client and idle.covers(load_end - 1) else _last_send(facts)
     if participants(facts, group, begin).quorum > 1:  # the replaced leader need not become a follower
         end = min([end, *(window.inject_begin for window in _promotions(facts, group))])
     changes = sorted({c.time for c in facts.observed.memberships if c.group == group and begin < c.time < end})
@@ -284,7 +293,9 @@ def _obligations_to(
             if must_serve(facts, state, roles, every_client=every_client):
                 serving_state = after_restarts(facts, state, roles, starting, every_client=every_client)
                 spans = _under_healthy_leaders(facts, group, serving_state, roles)
-                result += [Obligation(group, begin + grace, end) for begin, end in spans]
+                for since, until in spans:
+                    owed_from = max(since, idle.first_load) + grace if every_client else idle.after_load(since, grace)
+                    result.append(Obligation(group, owed_from, until))
     return [obligation for obligation in result if obligation.begin < obligation.end]
 
 
@@ -313,17 +324,16 @@ def _last_send(facts: Facts) -> int:
 
 def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligation], list[Stall]]:
     done, tried = _sends(facts, group)
-    period = float(np.median(np.diff(tried))) if len(tried) > 2 else 0.0
+    idle = facts.idle
+    period = float(np.median(np.diff(idle.load_times(tried)))) if len(tried) > 2 else 0.0
     window = max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * period))
-    group_obligations = [
-        obligation for obligation in obligations(facts, group) if obligation.end - obligation.begin > window
-    ]
+    group_obligations = [owed for owed in obligations(facts, group) if idle.loaded_ns(owed.begin, owed.end) > window]
     stalls: list[Stall] = []
     for obligation in group_obligations:
-        for low, high in gaps(done, obligation.begin, obligation.end, window):
+        for low, high in _gaps_under_load(idle, done, (obligation.begin, obligation.end), window):
             asked = tried[np.searchsorted(tried, low, side="right") : np.searchsorted(tried, high)]
             begin = max(low, int(asked[0])) if len(asked) else high
-            if high - begin > window:
+            if idle.loaded_ns(begin, high) > window:
                 onset = int(tried[np.searchsorted(tried, _last_before(done, begin))])
                 has_ended = bool((done >= high).any())
                 stalls.append(Stall(group, "send", begin, high, len(asked), has_ended=has_ended, onset=onset))
@@ -340,13 +350,31 @@ def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligatio
 
 def _delivery_stalls(facts: Facts, group: str, readers: Readers, window: int) -> Iterator[Stall]:
     """Yield the spans longer than a window in which some readers waited in vain for messages of a group."""
-    for obligation in obligations(facts, group, every_client=True):
-        for low, high in gaps(readers.got, obligation.begin, obligation.end, window):
+    excused = _idle_redelivery_spans(facts)
+    owed = obligations(facts, group, every_client=True)
+    for since, until in (span for one in owed for span in subtract_spans(excused, one.begin, one.end)):
+        for low, high in gaps(readers.got, since, until, window):
             begin, count = readers.waited(low, high, window)
             if high - begin > window:
                 onset = max(_last_before(readers.got, begin), int(readers.acked[readers.first >= high].min()))
                 has_ended = readers.last_got >= high
                 yield Stall(group, "delivery", begin, high, count, readers.consumer_group, has_ended, onset)
+
+
+def _idle_redelivery_spans(facts: Facts) -> list[Span]:
+    """Return the idle time in which the only messages left may be those that a fault of the cluster has caught on their
+    way, and that the broker will deliver again later. Under load, newer messages are delivered meanwhile."""
+    meta = facts.history.meta
+    if not meta.claims.redelivery_s:
+        return []
+    wait_ns = round((meta.progress.grace_s + meta.claims.redelivery_s) * 1e9)
+    ends = ((w.inject_begin, w.heal_end if w.heal_seen else w.inject_end) for w in facts.cluster_windows)
+    return merge_spans(span for begin, end in ends for span in clip_spans(facts.idle.spans, begin, end + wait_ns))
+
+
+def _gaps_under_load(idle: IdleTime, done: Int, span: Span, window: int) -> list[Span]:
+    """Return the `gaps` in a span that are longer than a window without their idle time."""
+    return [gap for gap in gaps(done, *span, window) if idle.loaded_ns(*gap) > window]
 
 
 def _last_before(instants: Int, instant: int) -> int:
@@ -383,9 +411,9 @@ def _queues_of(facts: Facts, group: str) -> Mask:
 
 
 def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findings) -> None:
-    length = (
-        f"for {(stall.end - stall.begin) / 1e9:.2f} s, from {seconds_text(stall.begin)} to {seconds_text(stall.end)}"
-    )
+    idle_ns = facts.idle.idle_ns(stall.begin, stall.end) if stall.what == "send" else 0
+    length = f"for {(stall.end - stall.begin - idle_ns) / 1e9:.2f} s{' of load' if idle_ns else ''}"
+    length += f", from {seconds_text(stall.begin)} to {seconds_text(stall.end)}"
     roles_text = _last_roles_text(facts, stall)
     began_with = (w for w in facts.cluster_windows if w.inject_begin - STANDSTILL_NS <= stall.onset)
     window = next((w for w in began_with if w.inject_begin <= stall.begin <= w.heal_end), None)
@@ -445,6 +473,7 @@ def _overload_excuse(facts: Facts, stall: Stall) -> str:
     settings, roles = facts.history.meta.progress, participants(facts, stall.group, stall.begin)
     span = (stall.begin - round(settings.grace_s * 1e9), stall.end)
     longest = (settings.grace_s + settings.window_s + SYNC_S) * 1e9
+    longest += facts.idle.idle_ns(max(span[0], facts.span.load_begin), span[1])
     if stall.what == "send" and longest_without_commit(facts, stall.group, roles.voters, roles.quorum, span) > longest:
         return ""
     shortfall = shortfall_text(facts, stall.begin)
@@ -548,7 +577,10 @@ def _hang(facts: Facts, group: str) -> Anomaly | None:
         DrainRule.READY, ("*", "", group)
     ):  # else the lab saw all the time that the group was not ready
         since = int(asked.min(initial=end))
-    if end - since <= (max(meta.progress.grace_s, meta.claims.recovery_s) + meta.progress.window_s) * 1e9:
+    if (
+        facts.idle.loaded_ns(since, end)
+        <= (max(meta.progress.grace_s, meta.claims.recovery_s) + meta.progress.window_s) * 1e9
+    ):
         return None
     stall = Stall(group, "send", since, end)
     excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, machine_pauses(facts))

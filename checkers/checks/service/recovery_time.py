@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import Any, Final
 
@@ -16,7 +16,14 @@ import msgspec
 import numpy as np
 
 from checkers.check_names import CheckCode
-from checkers.checks.service.consumer_standstill import DELIVERY, Standstills, reads_show_outages, waiting_scopes
+from checkers.checks.service.consumer_standstill import (
+    DELIVERY,
+    Standstills,
+    idle_without_backlog,
+    message_waits,
+    reads_show_outages,
+    waiting_scopes,
+)
 from checkers.checks.service.deregistration_time import deregistrations, longest_listing
 from checkers.facts.client_absences import absences
 from checkers.facts.drain import split_queue
@@ -25,6 +32,7 @@ from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.group_outages import GroupOutage, group_outages, has_independent_groups
+from checkers.facts.idle_time import IdleTime
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.facts.outages import (
     HOLD_NS,
@@ -71,6 +79,7 @@ class Recovery:
     `gap` is the longest time without a success from the injection on. `answers` counts the operations that were
     refused, answered with a weaker status, and not answered, until the next fault. `has_later_faults` is set if another
     fault began during the outage. With `began_before` the consumers stalled already, so there is no figure.
+    No length includes `idle` time. `unobserved_s` is how much of it lay between the injection and the recovery.
     """
 
     window: Window
@@ -83,16 +92,18 @@ class Recovery:
     has_later_faults: bool = False
     cut_short: bool = False
     began_before: bool = False
+    idle: IdleTime = field(default_factory=IdleTime)
+    unobserved_s: float = 0.0
 
     @property
     def lower(self) -> float:
         """Return the seconds for which the service was certainly down."""
-        return _seconds(self.certain)
+        return self.idle.seconds(self.certain)
 
     @property
     def upper(self) -> float:
         """Return the seconds for which the service may have been down; infinite if it was not seen to return."""
-        return _seconds(self.possible)
+        return self.idle.seconds(self.possible)
 
     @property
     def has_outage(self) -> bool:
@@ -107,7 +118,10 @@ class Recovery:
     def to_json(self) -> dict[str, Any]:
         """Return plain values in seconds; an open upper end is null."""
         window = self.window
-        after_heal = (max(0, self.certain[1] - window.heal_end), self.possible[1] - window.heal_begin)
+        after_heal = (
+            self.idle.loaded_ns(window.heal_end, self.certain[1]),
+            self.idle.loaded_ns(window.heal_begin, self.possible[1]),
+        )
         return {
             "fault": window.id,
             "scope": self.scope,
@@ -115,7 +129,7 @@ class Recovery:
             "rto": list(self.interval),
             "certain": _plain(self.certain) if self.has_outage else None,
             "possible": _plain(self.possible),
-            "gap": round(_seconds(self.gap), 3),
+            "gap": round(self.idle.seconds(self.gap), 3),
             "failing": sum(self.answers),
             "refused": self.answers[0],
             "weaker": self.answers[1],
@@ -125,11 +139,8 @@ class Recovery:
             "cut_short": self.cut_short,
             "since": round(max(0, self.possible[0] - window.inject_begin) / 1e9, 3) if self.has_outage else 0.0,
             **({"began_before": True} if self.began_before else {}),
+            **({"idle_s": self.unobserved_s} if self.unobserved_s else {}),
         }
-
-
-def _seconds(span: Span) -> float:
-    return float("inf") if span[1] == NEVER else (span[1] - span[0]) / 1e9
 
 
 def _plain(span: Span) -> list[float | None]:
@@ -145,8 +156,10 @@ def send_scope(facts: Facts, answer: Int) -> Scope:
 def _scope_of_sends(facts: Facts, name: str, rows: Mask, begin: Int, end: Int, answer: Int) -> Scope:
     """Return the scope of the marked sends. A fault that only takes clients away keeps no cluster from serving them."""
     of_clients = frozenset(window.id for window in facts.windows) - {window.id for window in facts.cluster_windows}
-    due = facts.history.sends.intended[rows]
-    return Scope(name, begin[rows], end[rows], answer[rows], due=due, harmless=of_clients)
+    sends = facts.history.sends
+    has_ended = (sends.sentinel == 0) & (end < NEVER)
+    idle = facts.idle.without_waits(begin[has_ended], end[has_ended])
+    return Scope(name, begin[rows], end[rows], answer[rows], due=sends.intended[rows], harmless=of_clients, idle=idle)
 
 
 def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
@@ -195,7 +208,8 @@ def _retries_at_any_queue(facts: Facts) -> bool:
 
 def _deliveries(facts: Facts) -> Scope:
     """Return the deliveries to consumers as a scope: reads with a new message succeed, failing ones fail, and empty
-    ones do not count. Nor does a failure after the last send, when the lab breaks off slow reads."""
+    ones do not count. Nor does a failure after the last send, when the lab breaks off slow reads, or one in
+    idle time while no message waits."""
     history, logs = facts.history, facts.logs
     reads, entries, time = history.reads, history.entries, history.events.time
     wanted = ((reads.kind == POLL) | (reads.kind == READ) | (reads.kind == HANDLE)) & (
@@ -213,11 +227,27 @@ def _deliveries(facts: Facts) -> Scope:
     fresh[entries.read[new]] = True
     last_send = history.sends.invoked[history.sends.sentinel == 0].max(initial=-1)
     is_late = (reads.invoked > last_send) & (reads.type == INFO) & (last_send >= 0)
-    rows = np.flatnonzero(wanted & np.where(reads.type == OK, fresh, ~is_late))
+    idle = _idle_time_of_readers(facts, usable)
+    is_needless = idle.is_idle_at(time[reads.invoked])
+    rows = np.flatnonzero(wanted & np.where(reads.type == OK, fresh, ~is_late & ~is_needless))
     _, first = np.unique(reads.invoked[rows], return_index=True)
     rows = rows[np.sort(first)]
     begin, end = time[reads.invoked[rows]], time[reads.returned[rows]]
-    return Scope(DELIVERY, begin, end, answers_of(reads.type[rows]), may_wait=True)
+    return Scope(DELIVERY, begin, end, answers_of(reads.type[rows]), may_wait=True, idle=idle)
+
+
+def _idle_time_of_readers(facts: Facts, deliveries: Mask) -> IdleTime:
+    """Return the idle time in which no message waited for the readers. `deliveries` marks the entries that they got."""
+    if not facts.idle.steps:
+        return facts.idle
+    history, time = facts.history, facts.history.events.time
+    sends, entries = history.sends, history.entries
+    deliveries = deliveries & (entries.value >= 0)
+    first = np.full(len(history.values), NEVER, dtype=np.int64)
+    np.minimum.at(first, entries.value[deliveries], time[history.reads.returned[entries.read[deliveries]]])
+    done = first[sends.value]
+    owed = facts.promised & (sends.sentinel == 0) & ((done < NEVER) | facts.logs.drained[sends.value])
+    return idle_without_backlog(facts, [message_waits(DELIVERY, time[sends.returned[owed]], done[owed])])
 
 
 def recoveries(
@@ -240,8 +270,9 @@ def recoveries(
         since = period.begin if window.risk_window else scope.success_before(period.begin)
         whole_gap = _longest_gap(scope, replace(period, begin=since), last_send)
         nothing = (period.begin, period.begin)
+        answers = (refused, weaker, unanswered)
         row = Recovery(
-            window, scope.name, RecoveryState.NONE_VISIBLE, nothing, whole_gap, gap, (refused, weaker, unanswered)
+            window, scope.name, RecoveryState.NONE_VISIBLE, nothing, whole_gap, gap, answers, idle=scope.idle
         )
         own, older_end = outages_of(period, found), 0
         if standstills is not None:
@@ -254,10 +285,23 @@ def recoveries(
             row = replace(
                 row, state=RecoveryState.NO_DATA, possible=(period.begin, older_end), gap=nothing, began_before=True
             )
-        elif last_begin < period.begin:
+        elif last_begin < period.begin or scope.idle.fills(window.inject_end, window.inject_end + 2 * WAIT_NS):
             row = replace(row, state=RecoveryState.NO_DATA, possible=(period.begin, int(NEVER)))
-        result.append(row)
+        result.append(replace(row, unobserved_s=_unobserved_s(row, period)))
     return result
+
+
+def _unobserved_s(row: Recovery, period: FaultPeriod) -> float:
+    """Return the idle time in which the service may have been down: from the injection until it was seen to be back,
+    or without an outage until the end of the fault. Less than the shortest outage counts as none."""
+    if row.has_outage:
+        end = row.possible[1]
+    elif row.state == RecoveryState.NO_DATA:
+        end = row.idle.next_load(max(period.end, row.window.inject_end + WAIT_NS))
+    else:
+        end = period.end
+    idle_ns = row.idle.idle_ns(period.begin, end)
+    return round(idle_ns / 1e9, 3) if idle_ns >= WAIT_NS else 0.0
 
 
 def _longest_gap(scope: Scope, period: FaultPeriod, last_send: int) -> Span:
@@ -266,7 +310,7 @@ def _longest_gap(scope: Scope, period: FaultPeriod, last_send: int) -> Span:
     gaps = [scope.longest_gap(period.begin, period.end, last_send)]
     if scope.may_wait:
         gaps.append(scope.longest_gap(period.begin, period.next_event, last_send, is_cut=True))
-    return max(gaps, key=_seconds)
+    return max(gaps, key=scope.idle.seconds)
 
 
 def _with_outages(row: Recovery, own: Sequence[Outage], next_fault: int, load_end: int) -> Recovery:
@@ -274,10 +318,11 @@ def _with_outages(row: Recovery, own: Sequence[Outage], next_fault: int, load_en
 
     Clients choose the queues, so that a gap in one queue may be chance. A gap in all sends or in all deliveries is not.
     """
-    window = row.window
-    longest = max(own, key=lambda outage: _seconds(outage.possible))
+    window, idle = row.window, row.idle
+    longest = max(own, key=lambda outage: idle.seconds(outage.possible))
     back = longest.possible[1]
-    outlasts = window.heal_seen and longest.certain[0] < window.heal_begin < back
+    seen_until = longest.certain[1] if idle.idle_ns(longest.certain[1], back) else back
+    outlasts = window.heal_seen and longest.certain[0] < window.heal_begin < seen_until
     gaps = [row.gap] if row.scope in (ALL_SENDS, DELIVERY) else []
     return replace(
         row,
@@ -286,10 +331,10 @@ def _with_outages(row: Recovery, own: Sequence[Outage], next_fault: int, load_en
         else RecoveryState.AFTER_HEAL
         if outlasts
         else RecoveryState.RECOVERED,
-        certain=max((outage.certain for outage in own), key=_seconds),
-        possible=max([longest.possible, *gaps], key=_seconds),
+        certain=max((outage.certain for outage in own), key=idle.seconds),
+        possible=max([longest.possible, *gaps], key=idle.seconds),
         has_later_faults=longest.possible[0] < next_fault < back,
-        cut_short=load_end - HOLD_NS < back < int(NEVER),
+        cut_short=back < int(NEVER) and idle.loaded_ns(back, load_end) < HOLD_NS,
     )
 
 
@@ -308,8 +353,9 @@ def service_recovery(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> Recove
     worst = max(measured, key=lambda row: (row.upper, row.lower))
     return replace(
         worst,
-        certain=max((row.certain for row in [worst, *measured]), key=_seconds),
-        possible=max([worst.possible, *(row.gap for row in whole)], key=_seconds),
+        certain=max((row.certain for row in [worst, *measured]), key=worst.idle.seconds),
+        possible=max([worst.possible, *(row.gap for row in whole)], key=worst.idle.seconds),
+        unobserved_s=max(row.unobserved_s for row in measured),
     )
 
 
@@ -333,7 +379,8 @@ def check_recovery_time(facts: Facts) -> Record:
     among = scopes(facts, waiting)
     if (standstill := standstills.without_fault(waiting)) is not None:
         (begin, end), is_open = _plain(standstill.certain), standstill.possible[1] == NEVER
-        seconds = [round(_seconds(standstill.certain), 3), None if is_open else round(_seconds(standstill.possible), 3)]
+        lower, upper = (round(waiting[0].idle.seconds(span), 3) for span in (standstill.certain, standstill.possible))
+        seconds = [lower, None if is_open else upper]
         findings.details["standstill"] = {"from": begin, "to": end, "seconds": seconds}
     load = (facts.span.load_begin, facts.span.load_end)
     last_send = min(load[1], next((int(scope.end.max()) for scope in among if scope.name == ALL_SENDS), load[1]))
@@ -345,7 +392,7 @@ def check_recovery_time(facts: Facts) -> Record:
         )
     ]
     if _retries_at_any_queue(facts):
-        measured = [_without_idle_time(row, load[1]) for row in measured]
+        measured = [_while_messages_waited(row, load[1]) for row in measured]
     by_fault = _recoveries_by_fault(measured)
     of_sends = [row for row in measured if not row.scope.startswith(DELIVERY)]
     of_consumers = [row for rows in by_fault.values() for row in rows if row.scope == DELIVERY]
@@ -386,7 +433,7 @@ def check_recovery_time(facts: Facts) -> Record:
     return replace(findings.record(), version=RECOVERY_VERSION)
 
 
-def _without_idle_time(row: Recovery, load_end: int) -> Recovery:
+def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
     """Limit the row of one queue's consumers to the time in which messages waited. A queue that producers avoid has no
     deliveries, although its consumers work."""
     begin, end = row.possible
@@ -457,18 +504,19 @@ def _metric(row: Recovery) -> tuple[float, float]:
 
 def _bounded(findings: Findings, row: Recovery, bound: float | None, affected: str, pauses: Sequence[Span]) -> None:
     """Compare a recovery time with its bound in the plan: proven longer is a violation, possibly longer is
-    undecided."""
-    if bound is None or row.upper <= bound:
+    undecided. Idle time never violates a bound, and does not show that it is kept."""
+    if bound is None or row.upper + row.unobserved_s <= bound:
         return
     window = row.window
     text = f"{window.kind} ({window.id}): {affected} down for {outage_text(row.interval)}, allowed are {bound:g} s"
-    excuse = (
-        pause_excuse(pauses, *row.certain, row.lower - bound)
-        if row.lower > bound
-        else "they stalled before it"
-        if row.began_before
-        else "the measurement is too coarse to tell"
-    )
+    if row.lower > bound:
+        excuse = pause_excuse(pauses, *row.certain, row.lower - bound)
+    elif row.began_before:
+        excuse = "they stalled before it"
+    elif row.unobserved_s:
+        excuse = f"the load was idle for {row.unobserved_s:.1f} s, in which nothing was measured"
+    else:
+        excuse = "the measurement is too coarse to tell"
     findings.found(
         Anomaly(
             "rto-exceeded",
@@ -490,7 +538,9 @@ def _shares(facts: Facts, among: Sequence[Scope], findings: Findings) -> None:
         return
     first_success = int(send.done[0]) if len(send.done) else int(send.begin.min())
     last_send = int(send.begin.max())
-    findings.metrics["largest gap s"] = round(_seconds(send.longest_gap(first_success, last_send, last_send)), 3)
+    findings.metrics["largest gap s"] = round(
+        send.idle.seconds(send.longest_gap(first_success, last_send, last_send)), 3
+    )
     faulty = np.zeros(len(send), dtype=bool)
     for window in facts.windows:
         faulty |= (send.begin >= window.inject_begin) & (send.begin <= window.heal_end)

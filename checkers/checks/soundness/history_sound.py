@@ -145,6 +145,10 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     invoked, outcome, _ = operations(history)
     time, partner = history.events.time, history.events.partner[invoked]
     begin, end = time[invoked] - history.meta.recovery_ns, np.where(partner >= 0, time[partner], NEVER)
+    # Producers may learn of a fault in idle time only by sending, so their time to recover counts under load.
+    is_send, idle = np.isin(invoked, history.sends.invoked[history.sends.sentinel == 0]), facts.idle
+    loaded_begin = idle.history_times(idle.load_times(time[invoked]) - history.meta.recovery_ns)
+    begin = np.where(is_send, np.minimum(begin, loaded_begin), begin)
     outside = ~inside_windows(facts, begin, end)
     outside &= ~disturbed(history, facts.windows, history.events.process[invoked], begin, end)
     reads = history.reads
@@ -156,7 +160,7 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     # The first sends may wait for connections and routes.
     first_answer = time[history.sends.returned[facts.promised]].min(initial=NEVER)
     first_fault = min((window.inject_begin for window in facts.cluster_windows), default=int(NEVER))
-    calm = outside & np.isin(invoked, history.sends.invoked[history.sends.sentinel == 0])
+    calm = outside & is_send
     calm &= time[invoked] > first_answer
     parts = [part for part in (calm & (end < first_fault), calm) if (unanswered & part).sum() >= UNANSWERED_LEAST]
     worst = max([outside, *parts], key=lambda part: (unanswered & part).sum() / max(part.sum(), 1))
@@ -330,7 +334,7 @@ class _Gate(Protocol):
 
 
 def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
-    """Apply the gates before the first fault, inside each, and after the last heal. None asks for sends in idle time."""
+    """Apply the gates before the first fault, inside each, and after the last heal, unless the load was idle then."""
     if not facts.windows:
         return
     history, gates = facts.history, facts.history.meta.gate_values()

@@ -98,12 +98,14 @@ class Charts {
     if (changed) this.refresh();
   }
 
-  // Draws a band for the duration of each fault.
+  // Draws a band for the duration of each fault and of each idle span.
   drawFaults(u) {
     const { left, top, width, height } = u.bbox;
     const { ctx } = u;
     const at = (time) => Math.min(Math.max(u.valToPos(time, "x", true), left), left + width);
     ctx.save();
+    ctx.fillStyle = colour("idle");
+    for (const [from, to] of this.run.idle ?? []) ctx.fillRect(at(from), top, at(to) - at(from), height);
     for (const fault of this.run.faults) {
       const end = fault.to ?? fault.sure[0];
       if (fault.from > this.view.to || end < this.view.from) continue;

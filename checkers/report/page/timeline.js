@@ -1,4 +1,4 @@
-// The timeline above the charts: the leaders of each group, and the faults.
+// The timeline above the charts: the leaders of each group, the faults, and when the load was idle.
 
 const measure = document.createElement("canvas").getContext("2d");
 const LABEL_PX = 10;
@@ -30,7 +30,7 @@ class Timeline {
     const rows = leaders.map((group) => this.leaders(group, x, leaders.length > 1 ? group.group : words.leader));
     const whose = leaders.length > 1 ? `the ${words.leader} of each ${words.queue}` : `the ${words.leader}`;
     const caption = claimedBy && rows.length ? make("div.plot-name", `${whose}, as ${claimedBy} claims`) : "";
-    this.element.replaceChildren(caption, ...rows, ...this.faults(x, wide));
+    this.element.replaceChildren(caption, ...rows, ...this.faults(x, wide), ...this.idle(x));
     this.element.style.setProperty("--track", `${wide}px`);
   }
 
@@ -79,6 +79,17 @@ class Timeline {
       if (!before || left - room >= 0) return { text, room, inside, before };
     }
     return { text: "", room: 0, inside: false, before: false };
+  }
+
+  // Returns a row with the spans in which the producers sent nothing; no row for a run without any.
+  idle(x) {
+    const spans = this.run.idle ?? [];
+    const visibleSpans = spans.filter(([from, to]) => to >= this.view.from && from <= this.view.to);
+    const parts = visibleSpans.map(([from, to]) => {
+      const tip = `the load is idle from ${secondsText(from, 2)} to ${secondsText(to, 2)}`;
+      return this.part("idle", "idle", tip, x(from), Math.max(x(to) - x(from), 3), [from, to]);
+    });
+    return spans.length ? [this.row("load", parts)] : [];
   }
 
   // Distributes the faults over rows in which neither their bars nor their labels overlap.

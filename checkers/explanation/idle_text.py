@@ -1,0 +1,40 @@
+"""Says what the faults that no send has met were able to show."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from checkers.checks.soundness.history_sound import recovers_while_idle
+from checkers.facts.facts import Facts
+from checkers.facts.fault_risks import fault_risks
+from checkers.facts.fault_windows import Window
+from checkers.history.meta import APPLICATION
+from checkers.text.formatting import at, joined
+from checkers.verdict import Validity
+
+
+def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
+    """Yield the limits of a verdict over a run with faults in idle time.
+
+    That a fault came before the first message may also explain a failure, so this is said beside any verdict.
+    """
+    if facts.history.meta.workload == APPLICATION:
+        return
+    idle = facts.idle
+    riskless = {fault for fault, risk in fault_risks(facts).items() if risk.gap}
+    faults = [fault for fault in facts.windows if fault.injected.holds and fault.targets and fault.id not in riskless]
+    first = [fault for fault in faults if fault.inject_end < idle.first_load]
+    later = [fault for fault in faults if fault not in first and idle.contains(fault)]
+    if first and valid is Validity.VALID:
+        yield f"{_subject(first)} came before the first message. The cluster took the later ones, and kept them."
+    elif first:
+        yield f"{_subject(first)} came before the first message."
+    if later and valid is Validity.VALID:
+        yield f"{_subject(later)} met no send, since the load was idle. Only stored messages were at risk."
+    if recovers_while_idle(facts) and valid is Validity.VALID:
+        yield "No load followed the last fault, so only the final read shows that the cluster has recovered."
+
+
+def _subject(faults: Sequence[Window]) -> str:
+    names = joined([f"{fault.title} at {at(fault.inject_begin)}" for fault in faults], 3)
+    return f"The {'fault' if len(faults) == 1 else 'faults'} {names}"
