@@ -94,8 +94,9 @@ def _rate_for(message_bytes: int) -> int:
 
 def narrowed(base: Plan) -> Plan:
     """Return a plan that names faults as the adaptive plan of all of them, so that checking it checks what a search may
-    draw. Any other plan is returned as it is."""
-    words = (word.partition(EVERY)[0] for word in (*base.nemesis.faults, *map(spec_of, base.fault)))
+    draw. Any other plan is returned as it is. An idle step is no fault, and narrows nothing."""
+    listed = (spec for spec in map(spec_of, base.fault) if not effects_of(spec).has(Effect.STOPS_LOAD))
+    words = (word.partition(EVERY)[0] for word in (*base.nemesis.faults, *listed))
     if not (named := tuple(dict.fromkeys(words))):
         return base
     nemesis = Nemesis(faults=named, lasting=base.nemesis.lasting, adaptive=True)

@@ -51,6 +51,10 @@ def outside_envelope(plan: Plan) -> Iterator[Mistake]:
     for number, word in enumerate(plan.nemesis.faults):
         kind, target = family_of(word), FaultWord.parse(word).target
         reach = envelope.reach.get(kind)
+        if effects_of(word).has(Effect.STOPS_LOAD):
+            text = f"adaptive faults wait for sends, so they cannot draw {word}; list it as a [[fault]]"
+            yield Mistake(text, ("nemesis", "faults", number))
+            continue
         if reach is None:
             reason = envelope.left_out.get(kind, "adaptive faults leave the members and their roles to the system")
         elif reach is not Reach.ANY and target not in SPARE_TARGETS and not FaultWord.parse(word).holds_only_clients:

@@ -151,7 +151,7 @@ class FaultScheduler:
         self._open_steps: list[FaultRun] = []  # of rolls, which heal them by themselves
         self._is_stopped: Callable[[], bool] = lambda: False
         self._courses = {fault.id: Course() for fault in faults}
-        self.has_begun = False  # whether the injection of any fault has begun
+        self.has_begun = False  # whether the injection of any fault has begun; an idle step is none
 
     @property
     def open(self) -> tuple[str, ...]:
@@ -161,7 +161,11 @@ class FaultScheduler:
     @property
     def open_specs(self) -> tuple[str, ...]:
         """The active faults as they are written in plans."""
-        return tuple(f"{active.fault.kind}:{active.fault.asked}" for active in (*self._open, *self._open_steps))
+        return tuple(_spec_text(active.fault) for active in (*self._open, *self._open_steps))
+
+    def _has_open_faults(self) -> bool:
+        """Return whether a fault is injected and not healed. An idle step is none."""
+        return any(not catalogue.effects_of(incident.fault.kind).has(Effect.STOPS_LOAD) for incident in self._open)
 
     def use_world(self, world: World) -> None:
         """Let later faults act on this world, which adds to the present one. Open faults are healed in their own."""
@@ -197,7 +201,7 @@ class FaultScheduler:
     ) -> Record:
         """Inject one fault at once, independently of the schedule. A roll returns only at its end, and calls
         ``on_step`` whenever it has stopped a node."""
-        self.has_begun = True
+        self.has_begun |= not fault.effects.has(Effect.STOPS_LOAD)
         incident = FaultRun(fault.id, self._make(fault), self._world)
         if isinstance(incident.fault, Roll):
             return await self._roll(incident, incident.fault, notes, on_step)
@@ -235,7 +239,7 @@ class FaultScheduler:
             self._say(f"{title} at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof(record)})")
             return record
 
-        roll.surroundings = Surroundings(half, lambda: bool(self._open), lambda: self._is_stopped())
+        roll.surroundings = Surroundings(half, self._has_open_faults, lambda: self._is_stopped())
         self._recorder.roll(record := await incident.inject())
         if record.verified is not Verified.TRUE:
             self._say(f"{incident.id} {roll.kind}:{roll.asked} stops: {record.evidence.get('reason')}")
@@ -249,7 +253,7 @@ class FaultScheduler:
         self._open.remove(incident)
         record = await self._recorder.half(incident, Action.HEAL, notes)
         self._after_healing(record)
-        spec = f"{incident.fault.kind}:{incident.fault.asked}"
+        spec = _spec_text(incident.fault)
         self._say(f"{fault_id} {spec} healed at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof(record)})")
         return record
 
@@ -325,7 +329,8 @@ class FaultScheduler:
         if service is not None and fault.await_recovery:
             notes["recovered"] = await service.recovery(load_clock)
         if service is not None and fault.await_service_ns is not None:
-            notes["service"] = await service.before_fault(load_clock, fault.await_service_ns, is_first=not self._open)
+            is_first = not self._has_open_faults()
+            notes["service"] = await service.before_fault(load_clock, fault.await_service_ns, is_first=is_first)
         if notes and load_clock.stopped.is_set():
             return
         leaders = service.leaders() if service is not None and fault.until else frozenset()
@@ -342,7 +347,7 @@ class FaultScheduler:
         seen = await self._await_end(fault, record, leaders, end_ns, load_clock)
         if not load_clock.stopped.is_set():
             await self.heal_now(fault.id, seen)
-            if service is not None:
+            if service is not None and not fault.effects.has(Effect.STOPS_LOAD):
                 await service.after_fault(record)
 
     async def _await_end(
@@ -369,6 +374,10 @@ class FaultScheduler:
 def make_fault(fault: FaultPlan) -> Fault:
     """Return the nemesis' fault for a fault of the plan."""
     return catalogue.parse(fault.spec, masked_tables, fault.command).fault()
+
+
+def _spec_text(fault: Fault) -> str:
+    return f"{fault.kind}:{fault.asked}" if fault.asked else fault.kind
 
 
 def _proof(record: Record) -> str:

@@ -11,6 +11,7 @@ from lab.run.fault_scheduler import restarts_nodes
 from lab.run.waits import Waits
 from lab.workloads.load_clock import LoadClock
 from nemesis.catalogue import effects_of
+from nemesis.effects import Effect
 from nemesis.fault import Record
 
 AFTER_RESTART_S: Final = 20.0
@@ -48,10 +49,14 @@ class Overtime:
         self._counted_ns = 0  # from then on the count includes all acknowledgements from before the restart
 
     def note_healing(self, record: Record) -> None:
-        """Take note of a healing that has just ended."""
-        if restarts_nodes(effects_of(f"{record.kind}:{record.asked}")) or self._recover_s is not None:
-            longest_s = min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S)
-            self._at_restart, self._deadline_ns = self._acknowledged(), self._now_ns() + int(longest_s * 1e9)
+        """Take note of a healing that has just ended. The end of an idle step asks for no acknowledgements of its own,
+        but those that an earlier healing still lacks get their time anew."""
+        effects = effects_of(f"{record.kind}:{record.asked}")
+        deadline_ns = self._now_ns() + int(min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S) * 1e9)
+        if effects.has(Effect.STOPS_LOAD):
+            self._deadline_ns = deadline_ns if self._deadline_ns else 0
+        elif restarts_nodes(effects) or self._recover_s is not None:
+            self._at_restart, self._deadline_ns = self._acknowledged(), deadline_ns
             self._counted_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
 
     async def wait(self, clock: LoadClock, gates: Mapping[str, float], groups: int, waits: Waits | None = None) -> None:

@@ -175,7 +175,7 @@ class Run:
         plan, load = self.plan, self._load
         service = None
         if plan.awaits_service:
-            service = ServiceWatch(self.cluster, lambda: load.pool.progress.values(), load.report_operator)
+            service = ServiceWatch(self.cluster, load.pool.progress.values, load.report_operator, load.pool.is_idle)
         scheduler = self._make_scheduler(service)
         self._end_phase(Phase.TOPICS)
         load.begin(scheduler, is_idle=any(fault.begins_idle for fault in self._faults))

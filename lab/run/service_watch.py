@@ -62,15 +62,21 @@ class SteadyCounts:
 
 class ServiceWatch:
     """Implements `lab.run.fault_scheduler.Service`. ``progress`` returns the newest report of each worker, and
-    ``report`` records and shows what the lab has done as an operator."""
+    ``report`` records and shows what the lab has done as an operator. While the load ``is_idle``, no send can show
+    whether the cluster serves, so the waits go by the nodes' answers alone."""
 
     resuming_ns: int | None = None
     """So long at most a fault lasts after the failover; None leaves that to the plan."""
 
     def __init__(
-        self, cluster: TestCluster, progress: Callable[[], Iterable[Progress]], report: Callable[[str], None]
+        self,
+        cluster: TestCluster,
+        progress: Callable[[], Iterable[Progress]],
+        report: Callable[[str], None],
+        is_idle: Callable[[], bool] = lambda: False,
     ) -> None:
         self._cluster = cluster
+        self._is_idle = is_idle
         self._progress = progress
         self._report = report
         self._state = PresentState(cluster)
@@ -86,12 +92,15 @@ class ServiceWatch:
         sends, deliveries = self._sends(clock), self._deliveries(clock)
 
         def serves() -> bool:
+            if self._is_idle():
+                return self._state.is_level() if is_first else self._has_leaders()
             is_steady = all([sends(), deliveries() or not is_first])  # a list, so that both take in the counts
             return is_steady and self._each_group_has(Gates().warm_send_ok, self._acknowledged())
 
         await _await(clock, serves, deadline_ns)
         acknowledged = sum(self._by_group(worker.acknowledged for worker in self._progress()).values())
-        return {"producers": sends(), "consumers": deliveries(), "acknowledged": acknowledged, "behind": self._behind()}
+        seen = {"idle": True} if self._is_idle() else {"producers": sends(), "consumers": deliveries()}
+        return {**seen, "acknowledged": acknowledged, "behind": self._behind()}
 
     def leaders(self) -> frozenset[tuple[str, str]]:
         """See `Service`."""
@@ -121,7 +130,15 @@ class ServiceWatch:
         if seen and self.resuming_ns is not None:
             deadline_ns = min(deadline_ns, clock.now() + self.resuming_ns)
         sends, detours = self._sends(clock), self._detours(clock)
-        if await _await(clock, lambda: any([sends(), detours()]), deadline_ns):
+        shortest_ns = 0 if until == FAILOVER else clock.now() + SERVING.ns
+
+        def is_led_while_idle() -> bool:
+            return self._is_idle() and clock.now() >= shortest_ns and (not led or has_failed_over())
+
+        has_reacted = await _await(clock, lambda: any([sends(), detours(), is_led_while_idle()]), deadline_ns)
+        if self._is_idle():
+            return seen | {"idle": True}
+        if has_reacted:
             if not sends():  # a group without new messages shows nothing about its consumers
                 return seen | {"producers": True}
             if until == FAILOVER:
@@ -145,13 +162,18 @@ class ServiceWatch:
 
     async def recovery(self, clock: LoadClock) -> bool:
         """Wait after a fault until the cluster serves, no producer's sends fail any more, consumers get messages, and
-        all replicas are level. Return whether that came in time."""
+        all replicas are level; in idle time only for the last. Return whether that came in time."""
         cluster = self._cluster
         longest_s = min(max(cluster.system.declaration.recover_s, cluster.plan.drain.recover_within.s), LONGEST_S)
         if cluster.plan.load.routing == AS_JAVA:
             longest_s += cluster.plan.load.route_poll.s
         sends, deliveries = self._sends(clock), self._deliveries(clock)
-        if await _await(clock, lambda: [sends(), deliveries()][0], clock.now() + int(longest_s * 1e9)):
+
+        def serves() -> bool:
+            deliveries()  # takes in the counts
+            return self._state.is_level() if self._is_idle() else sends()
+
+        if await _await(clock, serves, clock.now() + int(longest_s * 1e9)):
             routes_ns = cluster.plan.load.route_poll.ns if cluster.topology.namesrvs else 0
             deadline_ns = clock.now() + STRAGGLERS_NS + routes_ns + int(self._redelivery_s() * 1e9)
             earlier = self._acknowledged()
@@ -160,8 +182,18 @@ class ServiceWatch:
                 return self._each_group_has(Gates().recovered_send_ok, self._acknowledged() - earlier)
 
             tests = (sends, deliveries, self._no_failures(clock), self._state.is_level, meets_gate)
-            return await _await(clock, lambda: all([test() for test in tests]), deadline_ns)  # noqa: C419 - each takes in counts
+
+            def has_recovered() -> bool:
+                results = [test() for test in tests]  # each takes in counts
+                return self._state.is_level() if self._is_idle() else all(results)
+
+            return await _await(clock, has_recovered, deadline_ns)
         return False
+
+    def _has_leaders(self) -> bool:
+        """Return whether a running node leads each group, in a system that has leaders."""
+        groups = self._cluster.roles.used_groups()
+        return not self._cluster.system.has_leaders or all(self._state.leader(group) for group in groups)
 
     def _each_group_has(self, least: float, acknowledged: Mapping[str, int]) -> bool:
         """Return whether each group has the number of these acknowledgements that a gate demands. Producers that
@@ -210,7 +242,7 @@ class ServiceWatch:
         def holds() -> bool:
             nonlocal marks, since_ns
             counts = self._by_group([self._acknowledged()])
-            if all(count > marks.get(group, 0) for group, count in counts.items()):
+            if self._is_idle() or all(count > marks.get(group, 0) for group, count in counts.items()):
                 marks, since_ns = counts, clock.now()
             return clock.now() - since_ns > self._longest_round_ns or bool(self.leaders() - leaders)
 

@@ -115,6 +115,10 @@ class WorkerPool:
         for host, pipe in self._pipes.items():
             loop.add_reader(pipe.fileno(), self._receive, host, pipe)
 
+    def is_idle(self) -> bool:
+        """Return whether the producers' last order was to send nothing."""
+        return self._begin is not None and self._begin.is_idle
+
     def send(self, command: Command, hosts: Sequence[str] | None = None) -> None:
         """Send a command to all workers, or to some. One that a fault has killed gets none."""
         if isinstance(command, Begin):
