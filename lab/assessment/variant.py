@@ -9,6 +9,7 @@ import msgspec
 
 from checkers.claims import Claims
 from checkers.remedy import MODE, ChangeKind, is_of_topology
+from lab.assessment.added_settings import added_settings, origins_with_added
 from lab.assessment.chosen_load import RATE_OF_CONSUMER, consumers_for
 from lab.errors import PlanError
 from lab.events import Event, Step, Target
@@ -18,12 +19,12 @@ from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plan_checks.remedied import lacking_changes, present_topology, with_changes
 from lab.plan_checks.slow_consumers import BACKLOG_S, CONSUMED_SHARE, backlog_load
 from lab.plans.aging_table import CHECKPOINT
-from lab.plans.mistakes import Source, value_at
+from lab.plans.mistakes import Source
 from lab.plans.node_values import NO_FAILOVER
 from lab.plans.plan import EMPTY, MIN_TIME_LIMIT, SAME, Drain, Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.planfile import without_consumers
-from lab.settings.assignments import Layer, Origin, Origins, slots_in
+from lab.settings.assignments import Origins
 from lab.settings.declared import Scope
 from lab.systems.interface.modes import mode_named
 from lab.systems.reading.configuration import Configuration
@@ -218,7 +219,7 @@ def users_variant(
     if not tables.get("simulated"):
         tables["cluster"] = {**OWN_CLUSTER, **tables["cluster"]}
     variant, no_consumers = Variant(tables, origins=origins), ""
-    assumed, conditions = [*configuration.assumed], [*configuration.conditions]
+    assumed = [*configuration.assumed]
     tables["load"] = {**product_of(variant.plan).usual_load(variant.plan), **tables["load"]}
     if variant.claims.successor == "by-hand":  # also without a follower, since the advice may add one
         tables["cluster"] = {**BY_HAND, **tables["cluster"]}
@@ -235,28 +236,11 @@ def users_variant(
             "to lose. If a whole queue is lost, your loss is as large as your backlog. They work on what they have "
             "fetched while the cluster is down, so faster consumers may stall some seconds longer."
         )
-    if from_start := variant.lacking(variant.claims.to_keep_progress.settings):
-        tables = with_changes(tables, from_start)
-        settings = ", ".join(f"{key}={value}" for key, value in from_start.items())
-        assumed.append(
-            f"Your consumer group exists and has stored its progress. The lab's is new, so it runs with {settings}; "
-            "otherwise it would skip messages after a fault that precedes its first commit."
-        )
-        of_client = settings.replace("client.", "")
-        conditions.append(
-            f"No event shows this loss: without `{of_client}`, a consumer group that has no stored progress skips the "
-            "messages that wait for it. The lab was not given that setting, so check your consumers."
-        )
-    for feature in () if is_upgraded else product_of(variant.plan).idle_features(variant.plan):
-        if variant.given_value(feature.setting) is None:
-            tables = with_changes(tables, {feature.setting: feature.off})
-            assumed.append(
-                f"The servers ran without {feature.name}, which the load does not use. On one machine its work would "
-                f"lengthen every stall; `--set {feature.setting}={feature.on}` keeps it."
-            )
-    completed = replace(configuration, assumed=tuple(assumed), conditions=tuple(conditions))
-    changed = (slot for slot in slots_in(tables) if value_at(tables, slot) != value_at(configuration.tables, slot))
-    origins = {**origins, **dict.fromkeys(changed, Origin(Layer.LAB))}
+    added = added_settings(variant.plan, variant.checked.settings, variant.claims, is_upgraded=is_upgraded)
+    tables = with_changes(tables, added.changes)
+    conditions = (*configuration.conditions, *added.conditions)
+    completed = replace(configuration, assumed=(*assumed, *added.assumed), conditions=conditions)
+    origins = origins_with_added(configuration, tables)
     variant = Variant(tables, no_consumers=no_consumers, origins=origins)
     return variant, completed.with_settings(variant.checked.settings)
 

@@ -1,8 +1,9 @@
 """The commands `new` and `faults`, which help to write plans."""
 
+import os
 import shlex
 from pathlib import Path
-from typing import NoReturn
+from typing import Any, NoReturn
 
 import click
 
@@ -28,7 +29,12 @@ def faults(word: str) -> None:
 
 @click.command()
 @click.argument("file", required=False, type=click.Path(path_type=Path))
-@click.option("--from", "source", metavar="NAME", help="Copy this shipped plan.")
+@click.option(
+    "--from",
+    "source",
+    metavar="FOLDER|NAME",
+    help="Take topology and settings from a folder or file that `lab assess` reads; or copy this shipped plan.",
+)
 @click.option("--all-keys", is_flag=True, help="Write every key that a plan can have, commented out and explained.")
 @click.option("--list", "listed", is_flag=True, help="List the shipped plans with their purpose, by system.")
 @click.option(
@@ -38,7 +44,12 @@ def faults(word: str) -> None:
     help="Write a plan for this system or compose file. For FILE.py, write that system file, too; --from extends a "
     f"shipped one: {', '.join(SHIPPED_SYSTEMS)}.",
 )
-@click.option("--mode", help="With --system SYSTEM: its topology, such as master-slave or zookeeper.")
+@click.option("--mode", help="With --system SYSTEM or --from FOLDER: the topology, such as master-slave or zookeeper.")
+@click.option("--cluster", metavar="NAME", help="With --from FOLDER: the cluster or environment, if it has several.")
+@click.option("--topic", metavar="NAME", help="With --from FOLDER: the topic, stream or queue, if it has several.")
+@click.option("--version", metavar="VERSION|PATH", help="With --from FOLDER: a release, or your own server.")
+@click.option("--replicas", type=int, metavar="N", help="With --from FOLDER: the number of nodes that hold messages.")
+@click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="With --from FOLDER: override a setting.")
 @click.option("--example", metavar="SYSTEM", help="Write a broker's example files into a folder, instead of a plan.")
 def new(
     file: Path | None,
@@ -48,16 +59,60 @@ def new(
     system: Path | None,
     mode: str | None,
     example: str | None,
+    **of_files: Any,
 ) -> None:
     """Write a commented plan to begin with, or an example deployment. An existing file is never overwritten.
 
     `lab try-system` tries each method of a file that describes your own message system.
     """
+    writes_system_file = is_system_file(str(system or ""))
+    if source is not None and not writes_system_file and _names_files(source):
+        if all_keys or listed or example:
+            raise click.UsageError("--from FOLDER excludes --all-keys, --list and --example")
+        _new_plan_from_files(file, Path(source), system=str(system) if system else None, mode=mode, **of_files)
+    if given := [name for name, value in of_files.items() if value not in (None, ())]:
+        option = "set" if given[0] == "settings" else given[0]
+        raise click.UsageError(f"--{option} needs --from with a folder or file of yours")
     if example is None:
         _new_plan(file, source, all_keys, listed, system, mode)
     if source or all_keys or listed or system or mode:
         raise click.UsageError("--example takes no other option")
     _new_example(system_named(example), file or Path(example))
+
+
+def _names_files(source: str) -> bool:
+    """Return whether --from means a user's files. If a shipped plan has the same name, only ./NAME and NAME/ do. Raises
+    PlanError if it is neither."""
+    from lab.plans.shipped_plans import is_shipped, shipped_text
+
+    exists = source == "-" or (bool(source) and os.path.exists(source))
+    if exists:
+        return source.startswith("./") or source.endswith("/") or not is_shipped(source)
+    try:
+        shipped_text(source)
+    except PlanError as error:
+        raise PlanError(f"--from {source}: there is no such folder or file, and {error}") from None
+    return False
+
+
+def _new_plan_from_files(file: Path | None, source: Path, *, system: str | None, **options: Any) -> NoReturn:
+    """Write a plan with the cluster of a user's files. ``options`` are those of `configuration_of`."""
+    from lab.commands.commented_plan import commented_plan, secret_slots
+    from lab.commands.plan_of_files import runnable_configuration
+    from lab.settings.assignments import key_of
+    from lab.sources.reading import configuration_of
+
+    if file is None:
+        raise click.UsageError(f"name the file to write, for example: lab new mine.toml --from {source}")
+    path = shlex.quote(str(file))
+    read = configuration_of(source, system=system, program=f"lab new {path} --from", **options)
+    configuration = runnable_configuration(read)
+    _write_new(file, commented_plan(configuration, file))
+    lines = [f"wrote {file}; its comments say what was assumed, replaced and left out"]
+    if omitted := secret_slots(configuration.tables):
+        lines.append(f"not written, since they have secrets: {', '.join(map(key_of, omitted))}")
+    lines.append(f"run it: lab run {path}; or break it by hand: lab up {path} --load")
+    end(ExitCode.VALID, "\n".join(lines))
 
 
 def _new_example(system: str, folder: Path) -> NoReturn:

@@ -4,6 +4,7 @@ They are in the folder ``plans`` of the repository. ``library`` beside this modu
 package the folder itself.
 """
 
+import shlex
 import shutil
 import textwrap
 import tomllib
@@ -50,8 +51,15 @@ def find_plan(name: Path) -> Path:
             return path
     if shipped := _shipped(name):
         return shipped
-    why = "it is a folder" if name.is_dir() else "No such file or directory"
-    raise PlanError(f"cannot read plan {name}: {why}{_near(name)}")
+    if name.is_dir():
+        command = f"lab new mine.toml --from {shlex.quote(str(name))}"
+        raise PlanError(f"cannot read plan {name}: it is a folder; `{command}` writes a plan with its broker settings")
+    raise PlanError(f"cannot read plan {name}: No such file or directory{_near(name)}")
+
+
+def is_shipped(name: str) -> bool:
+    """Return whether a shipped plan has this name."""
+    return _shipped(Path(name)) is not None
 
 
 def shipped_text(name: str) -> str:

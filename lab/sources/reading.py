@@ -71,17 +71,18 @@ def configuration_of(
     zones: str | None = None,
     with_server: bool = True,
     for_run: bool = False,
+    program: str = "",
 ) -> Configuration:
     """Return the cluster that ``source`` describes; without one, the default cluster of ``system``.
 
     ``settings`` are texts KEY=VALUE that overrule the source, as ``version``, ``mode`` and ``replicas`` do.
-    ``cluster`` picks one of several.
+    ``cluster`` picks one of several; ``program`` begins the commands that a refusal suggests for them.
     Without ``with_server``, nothing is checked that needs the server, and a compose file is read like any
     other. ``for_run`` replaces a version that cannot be had. Nothing is started and no file is changed. Raises
     PlanError with all mistakes.
     """
     _check_replicas(replicas)
-    named = Named(source, system, version, tuple(settings), topic, cluster, replicas, mode)
+    named = Named(source, system, version, tuple(settings), topic, cluster, replicas, mode, program=program)
     configuration = replace(_of_named(named, None, with_server=with_server, for_run=for_run), named=named)
     return with_zones(_with_fetched_release(configuration, named) if with_server else configuration, zones)
 
@@ -170,9 +171,10 @@ def edited_configuration(named: Named, edited: Mapping[Path, bytes]) -> Configur
 def _of_named(named: Named, edited: Mapping[Path, bytes] | None, *, with_server: bool, for_run: bool) -> Configuration:
     source, wanted = named.source, Choice(named.system, named.cluster)
     if source is not None and _has_users_files(source, runs_containers=with_server):
-        if (users := users_cluster(source, wanted, builds=with_server, edited=edited)) is not None:
+        program = named.program or ("lab assess" if with_server else "lab audit")
+        if (users := users_cluster(source, wanted, builds=with_server, edited=edited, program=program)) is not None:
             return _of_users_cluster(users, _options_of(named), named.topic, for_run=for_run)
-        source = compose_file_in(source, named.system, "lab assess" if with_server else "lab audit")
+        source = compose_file_in(source, named.system, program)
     return _without_users_files(named, source)
 
 

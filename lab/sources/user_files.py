@@ -245,12 +245,12 @@ class UsersCluster:
 
 
 def users_cluster(
-    source: Path, wanted: Choice, *, builds: bool = True, edited: Mapping[Path, bytes] | None = None
+    source: Path, wanted: Choice, *, builds: bool = True, edited: Mapping[Path, bytes] | None = None, program: str = ""
 ) -> UsersCluster | None:
     """Return the cluster that the user means; None if no file is about a broker. Raises PlanError, which is a
-    `NoSingleCluster` if there are several or one must be rendered first."""
+    `NoSingleCluster` if there are several or one must be rendered first. ``program`` begins the commands in it."""
     listing, survey, wrong_spaces = _surveyed(source, wanted, edited or {})
-    program = "lab assess" if builds else "lab audit"
+    program = program or ("lab assess" if builds else "lab audit")
     try:
         found = chosen_cluster(survey, source, wanted, program)
     except NoSingleCluster:
@@ -319,7 +319,8 @@ def compose_file_in(source: Path, system: str | None = None, program: str = "lab
         return composed[0]
     if composed:
         lines = [f"{source} has compose files, whose brokers only a start tells; choose one"]
-        lines += [f"lab assess {quoted(path)}" for path in composed]
+        starter = "lab assess" if program == "lab audit" else program  # an audit starts nothing
+        lines += [f"{starter} {quoted(path)}" for path in composed]
     else:
         lines = [*lines_about_unrecognized(source, system, program)]
     raise NoSingleCluster("\n  ".join(map(printable, lines)))

@@ -134,7 +134,7 @@ def first_plan(plan: Path, system: Path, shipped: str | None) -> str:
     if shipped is not None:
         sizes = {"replicas": 3, "kill_at": 40, "time_limit": 60}
     return PLAN.format(
-        name=_name_of(plan),
+        name=value_text(plan_name(plan)),
         system=value_text(os.path.relpath(system, plan.parent)),
         **sizes,
     )
@@ -155,9 +155,10 @@ def plan_for(plan: Path, system: str, mode: str = "") -> str:
         version = (chosen and chosen.default_version) or download.default_version
         cluster = f'system = "{system}"\nversion = "{version}"  # lab fetch {system} {version}\nreplicas = 3'
         cluster += f'\nmode = "{mode}"' if mode else ""
-    return PLAN_FOR_SYSTEM.format(name=_name_of(plan), cluster=cluster)
+    return PLAN_FOR_SYSTEM.format(name=value_text(plan_name(plan)), cluster=cluster)
 
 
-def _name_of(plan: Path) -> str:
+def plan_name(plan: Path) -> str:
+    """Return a valid name for the plan that is stored in this file."""
     name = re.sub(r"[^\w.-]+", "-", plan.stem).strip("-._")
-    return value_text(name if PLAN_NAME.fullmatch(name) and name != LATEST else "mine")
+    return name if PLAN_NAME.fullmatch(name) and name != LATEST else "mine"

@@ -30,6 +30,7 @@ class Named:
     replicas: int | None = None
     mode: str | None = None
     guesses: Mapping[Guess, str] = field(default_factory=dict)  # they replace those of the reader
+    program: str = ""  # begins the commands that refusals suggest, if not `lab assess` or `lab audit`
 
 
 @dataclass(frozen=True, slots=True)

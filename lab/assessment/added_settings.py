@@ -1,0 +1,58 @@
+"""The settings that the lab adds to those of a user's cluster before it runs it under its own load."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from checkers.claims import Claims
+from lab.plan_checks.remedied import lacking_changes
+from lab.plans.mistakes import value_at
+from lab.plans.plan import Plan
+from lab.settings.assignments import Layer, Origin, Origins, slots_in
+from lab.settings.resolved import Resolved
+from lab.systems.reading.configuration import Configuration
+from lab.systems.registry import product_of
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AddedSettings:
+    """The settings, and the sentences about them for the lists of a `Configuration`."""
+
+    changes: Mapping[str, str]  # by the names under which --set takes them
+    assumed: Sequence[str]
+    conditions: Sequence[str]
+
+
+def added_settings(plan: Plan, settings: Resolved, claims: Claims, *, is_upgraded: bool = False) -> AddedSettings:
+    """Return what a plan with these settings and claims needs so that a new consumer group skips nothing, and idle
+    features take no CPU time. This needs no server.
+
+    A cluster that `is_upgraded` keeps its idle features, since the other version has to read their files, too.
+    """
+    assumed, conditions = [], []
+    if changes := lacking_changes(plan, settings, claims.to_keep_progress.settings):
+        assignments = ", ".join(f"{key}={value}" for key, value in changes.items())
+        assumed.append(
+            "Your consumer group exists and has stored its progress. The lab's is new, so it runs with "
+            f"{assignments}; otherwise it would skip messages after a fault that precedes its first commit."
+        )
+        of_client = assignments.replace("client.", "")
+        conditions.append(
+            f"No event shows this loss: without `{of_client}`, a consumer group that has no stored progress skips the "
+            "messages that wait for it. The lab was not given that setting, so check your consumers."
+        )
+    for feature in () if is_upgraded else product_of(plan).idle_features(plan):
+        value = settings.in_force(feature.setting)
+        if value is None or not value.is_given:
+            changes[feature.setting] = feature.off
+            assumed.append(
+                f"The servers ran without {feature.name}, which the load does not use. On one machine its work would "
+                f"lengthen every stall; `--set {feature.setting}={feature.on}` keeps it."
+            )
+    return AddedSettings(changes=changes, assumed=assumed, conditions=conditions)
+
+
+def origins_with_added(configuration: Configuration, tables: Mapping[str, Any]) -> Origins:
+    """Return the origins of the settings in `tables`: the lab for each that differs from those of the configuration."""
+    changed = (slot for slot in slots_in(tables) if value_at(tables, slot) != value_at(configuration.tables, slot))
+    return {**configuration.value_origins, **dict.fromkeys(changed, Origin(Layer.LAB))}

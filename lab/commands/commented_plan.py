@@ -1,0 +1,92 @@
+"""Writes a user's cluster as the text of a plan, with comments on where its values come from, and without secrets."""
+
+import os
+import textwrap
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from checkers.text.escaping import printable
+from checkers.text.passwords import masked_tables, secrets_in
+from lab.plans.planfile import tables_text
+from lab.settings.assignments import Origins, Slot, key_of, slots_in
+from lab.systems.files.templates import plan_name
+from lab.systems.reading.configuration import Configuration
+
+WIDTH: Final = 120
+FIRST_TABLES: Final = ("cluster",)
+LAST_TABLES: Final = ("load", "drain", "fault")
+REMARKS: Final = {
+    "[load]": "the lab's clients; set your own rate and size",
+    "[[fault]]": "an example; `lab faults` lists all others",
+}
+
+
+def secret_slots(tables: Mapping[str, Any]) -> list[Slot]:
+    """Return the settings whose values are or contain a secret."""
+    return [(table, key) for table, key in slots_in(tables) if secrets_in({key: tables[table][key]})]
+
+
+def commented_plan(configuration: Configuration, file: Path) -> str:
+    """Return the text of a plan that is stored as ``file``. A setting with a secret is left out, and named."""
+    omitted = secret_slots(configuration.tables)
+    tables = _tables_to_write(configuration.tables, file, omitted)
+    head = "\n".join(_head_lines(configuration, omitted))
+    scalars = {key: value for key, value in tables.items() if not isinstance(value, dict | list)}
+    names = sorted(tables.keys() - scalars.keys(), key=lambda name: _position(name, [*tables]))
+    parts = (_table_text(name, tables[name], configuration.value_origins) for name in names)
+    return "\n\n".join(filter(None, [head, tables_text(scalars).strip(), *parts])) + "\n"
+
+
+def _tables_to_write(tables: Mapping[str, Any], file: Path, omitted: Sequence[Slot]) -> dict[str, Any]:
+    """Return the tables with a name, without the omitted settings, and with a system's path relative to the plan. A
+    secret outside of the settings, as in the command of a monitor, is masked."""
+    written: dict[str, Any] = {"name": plan_name(file), **masked_tables(tables)}
+    for table, key in omitted:
+        written[table] = {other: value for other, value in written[table].items() if other != key}
+    if Path(system := written["cluster"]["system"]).is_absolute():
+        written["cluster"] = written["cluster"] | {"system": os.path.relpath(system, file.parent.resolve())}
+    return written
+
+
+def _position(name: str, names: Sequence[str]) -> int:
+    """Return the place of a table in the file: the settings stand between the topology and the load."""
+    settings = [other for other in names if other not in (*FIRST_TABLES, *LAST_TABLES)]
+    return [*FIRST_TABLES, *settings, *LAST_TABLES].index(name)
+
+
+def _head_lines(configuration: Configuration, omitted: Sequence[Slot]) -> Iterator[str]:
+    """Yield the comment on what was read, assumed, replaced and left out. These sentences have no secrets."""
+    not_written = [f"{key_of(slot)}: it has a secret. If the run needs it, give it with --set." for slot in omitted]
+    lists = {
+        "Files that were read": [", ".join(configuration.files)] if configuration.files else [],
+        "Note": [*configuration.topic_lines, *configuration.conditions],
+        "Settings without effect": configuration.without_effect,
+        "Assumed": configuration.assumed,
+        "Replaced by the lab's values": configuration.replaced,
+        "Left out": [*configuration.left_out, *not_written],
+    }
+    yield f"# The cluster of {printable(configuration.name)}. Later changes to its files do not reach this plan."
+    for title, sentences in lists.items():
+        if sentences:
+            yield from ("#", f"# {title}:")
+        for sentence in sentences:
+            yield from textwrap.wrap(
+                printable(sentence),
+                WIDTH,
+                initial_indent="#   - ",
+                subsequent_indent="#     ",
+                break_long_words=False,
+                break_on_hyphens=False,
+            )
+
+
+def _table_text(name: str, table: Any, origins: Origins) -> str:
+    """Return one table as TOML, with the origin of each setting behind it."""
+    remarks = dict(REMARKS)
+    for slot in slots_in({name: table}):
+        if slot in origins:
+            key = slot[1]
+            remarks[tables_text({key: table[key]}).strip()] = printable(str(origins[slot]))
+    lines = tables_text({name: table}).strip().split("\n")
+    return "\n".join(f"{line}  # {remarks.pop(line)}" if line in remarks else line for line in lines)

@@ -1,0 +1,121 @@
+"""The plan that `lab new --from FOLDER` writes: a user's cluster as an assessment builds it, with an example fault.
+
+Nothing here needs the server or starts a container.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+import msgspec
+
+from checkers.claims import Claims
+from lab.assessment.added_settings import added_settings, origins_with_added
+from lab.assessment.variant import BY_HAND, COMMON_LOAD, CONSUMERS, OWN_LOAD
+from lab.errors import PlanError, SetupError
+from lab.events import EVENTS, Step, Target
+from lab.events.program_steps import KILL_LEADER
+from lab.plan_checks.checked_plan import plan_to_show
+from lab.plan_checks.remedied import with_changes
+from lab.plan_checks.slow_consumers import BACKLOG_S, backlog_load
+from lab.plans.node_values import NO_FAILOVER
+from lab.plans.plan import Plan
+from lab.plans.planfile import without_consumers
+from lab.plans.topology import topology_of
+from lab.settings.resolved import Resolved
+from lab.sources.completing import source_of
+from lab.systems.reading.configuration import Configuration
+from lab.systems.registry import product_of
+
+RUN: Final = {"text": "The leader is killed under load and comes back.", "time_limit": "20s"}
+FIRST_FAULT_AT: Final = "5s"
+PLAIN_KILL: Final[Step] = {"kind": "kill:leader", "at": FIRST_FAULT_AT, "for": "8s"}
+"""For the containers of a compose file, whose timers only a start tells."""
+ASSUMED_ELECTION_S: Final = 120.0
+"""How long the example fault waits for another leader if the system's own timers cannot be read."""
+
+
+def runnable_configuration(configuration: Configuration) -> Configuration:
+    """Return the configuration with the tables of a whole plan, apart from its name, and with sentences about what
+    was added. Raises PlanError."""
+    tables = {**RUN, **configuration.tables}
+    tables["load"] = _with_defaults(tables.get("load", {}), COMMON_LOAD | OWN_LOAD)
+    plan = _plan(tables, configuration)
+    product = product_of(plan)
+    if product.survey is not None:
+        return replace(configuration, tables=tables | {"fault": [PLAIN_KILL]})
+
+    tables["load"] = _with_defaults(tables["load"], product.usual_load(plan))
+    tables = _add_consumers(tables, configuration)
+    plan = _plan(tables, configuration)
+    settings = product.resolved_settings(plan, configuration.value_origins)
+    claims = _claims(plan, settings)
+    if claims.successor == "by-hand":
+        tables["cluster"] = _with_defaults(tables["cluster"], BY_HAND)
+    assumed = [*configuration.assumed]
+    if claims.consuming_removes and plan.load.consumers and plan.load.rate:
+        tables = _slow_down_consumers(tables, plan, claims)
+        assumed.append("The consumers stay behind the producers, since an empty queue has nothing to lose.")
+
+    added = added_settings(plan, settings, claims)
+    tables = with_changes(tables, added.changes)
+    return replace(
+        configuration,
+        tables=tables | {"fault": _kill_of_leader(plan, settings)},
+        assumed=[*assumed, *added.assumed],
+        conditions=[*configuration.conditions, *added.conditions],
+        value_origins=origins_with_added(configuration, tables),
+    )
+
+
+def _with_defaults(table: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a table that has the missing keys of `defaults` after its own."""
+    return {**table, **{key: value for key, value in defaults.items() if key not in table}}
+
+
+def _plan(tables: Mapping[str, Any], configuration: Configuration) -> Plan:
+    return plan_to_show(tables, source_of(configuration))
+
+
+def _claims(plan: Plan, settings: Resolved) -> Claims:
+    """Return the claims with their outlook. Without its server or client library, a system's timers are unknown."""
+    product = product_of(plan)
+    try:
+        stated = product.stated_claims(plan, settings)
+    except (ValueError, ArithmeticError) as error:
+        raise PlanError(str(error)) from None
+    try:
+        return msgspec.structs.replace(product.claims(plan), outlook=stated.outlook)
+    except SetupError:
+        return msgspec.structs.replace(stated, election_s=ASSUMED_ELECTION_S if stated.fails_over else 0.0)
+
+
+def _add_consumers(tables: dict[str, Any], configuration: Configuration) -> dict[str, Any]:
+    """Return the tables with a consumer group, if the lab has consumers for this cluster."""
+    consumed = tables | {"load": _with_defaults(tables["load"], CONSUMERS)}
+    try:
+        _plan(consumed, configuration)
+    except PlanError:
+        return tables
+    return consumed
+
+
+def _slow_down_consumers(tables: dict[str, Any], plan: Plan, claims: Claims) -> dict[str, Any]:
+    """Return the tables with consumers that leave a backlog, and with the time to consume it after the load."""
+    load = plan.load
+    pace = backlog_load(claims, load.consumers, load.rate, load.message_bytes)
+    drain = {"consume_within": f"{plan.drain.consume_within.s + BACKLOG_S:.0f}s", **tables.get("drain", {})}
+    return tables | {"load": tables["load"] | pace, "drain": drain}
+
+
+def _kill_of_leader(plan: Plan, settings: Resolved) -> list[Step]:
+    """Return the faults of the event kill-leader: they last until the cluster has reacted, and an operator promotes a
+    follower where no node takes over by itself."""
+    target = Target(
+        claims=_claims(without_consumers(plan), settings),
+        topology=topology_of(plan),
+        route_poll_s=plan.load.route_poll.s,
+        cannot_fail_over=NO_FAILOVER in plan.cluster.node_values,
+    )
+    kill, *later = next(event for event in EVENTS if event.name == KILL_LEADER).steps(target)
+    return [kill | {"at": FIRST_FAULT_AT}, *later]
