@@ -27,10 +27,10 @@ if TYPE_CHECKING:
     from lab.assessment.result import Assessment
     from lab.background.cluster import Cluster, Fault, cluster
     from lab.background.differences import CompatibilityWarning
-    from lab.background.messages import Lost, Messages
-    from lab.background.program import Program
     from lab.batch.process import run
     from lab.errors import LabError, PlanError, ProgramError, SetupError, UnprovenError
+    from lab.programs.messages import Lost, Messages
+    from lab.programs.program import Program
     from nodes.client.admin import AdminClient
     from nodes.client.client import Client
     from nodes.client.config import ClientConfig
@@ -85,8 +85,8 @@ _MODULES: Final = {
     "lab.errors": "LabError PlanError ProgramError SetupError UnprovenError",
     "lab.background.cluster": "Cluster Fault cluster",
     "lab.background.differences": "CompatibilityWarning",
-    "lab.background.messages": "Lost Messages",
-    "lab.background.program": "Program",
+    "lab.programs.messages": "Lost Messages",
+    "lab.programs.program": "Program",
     "nodes.client.admin": "AdminClient",
     "nodes.client.client": "Client",
     "nodes.client.config": "ClientConfig",

@@ -23,7 +23,7 @@ import pytest
 
 if TYPE_CHECKING:
     from lab.background.cluster_pool import ClusterPool
-    from lab.background.messages import Lost
+    from lab.programs.messages import Lost
 
 NEEDS: Final = {
     "needs_power": (

@@ -11,6 +11,7 @@ The packages of the lab, each of which imports only from those below it:
 * `sources`: reads a user's cluster from files, manifests and dumps
 * `batch`: many runs, each in a process of its own, with one file of results from which an interrupted batch goes on
 * `background`: a cluster that a background process keeps running, for commands, users' programs and tests
+* `programs`: starts, watches and records users' programs on such a cluster; `checkers.programs` judges them
 * `run`: one run, from its plan to its verdict; `run.testcluster` assembles the cluster under test
 * `stored`: finished runs and their outcomes
 * `plan_checks`: whether a plan can be carried out
@@ -59,7 +60,21 @@ _NEW_PATHS: Final = {
     "lab.audit.started_brokers": "lab.systems.rocketmq.deployment.started_brokers",
     "lab.audit.unread_files": "lab.systems.rocketmq.deployment.unread_files",
     "lab.audit.yaml_documents": "lab.settings.formats.yaml_documents",
+    "lab.background.application_history": "lab.programs.application_history",
+    "lab.background.application_report": "lab.programs.application_report",
     "lab.background.described_topics": "lab.background.stored_topics",
+    "lab.background.handling": "lab.programs.handling",
+    "lab.background.hosted_programs": "lab.programs.hosted_programs",
+    "lab.background.loss_explanation": "lab.programs.loss_explanation",
+    "lab.background.message_keys": "lab.programs.message_keys",
+    "lab.background.messages": "lab.programs.messages",
+    "lab.background.program": "lab.programs.program",
+    "lab.background.program_connections": "lab.programs.program_connections",
+    "lab.background.program_faults": "lab.programs.program_faults",
+    "lab.background.program_output": "lab.programs.program_output",
+    "lab.background.program_targets": "lab.programs.program_targets",
+    "lab.background.standstill": "lab.programs.standstill",
+    "lab.background.trial_faults": "lab.programs.trial_faults",
     "lab.byhand": "lab.commands.background_cluster",
     "lab.checking": "lab.commands.check_model",
     "lab.cli": "lab.commands.cli",

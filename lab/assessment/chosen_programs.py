@@ -2,9 +2,9 @@
 
 from collections.abc import Iterable
 
-from lab.background.program_command import words_of
 from lab.background.trial import Application, refuse_mistakes
 from lab.errors import PlanError
+from lab.programs.program_command import words_of
 
 
 def application_of(

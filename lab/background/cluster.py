@@ -20,8 +20,6 @@ from typing import TYPE_CHECKING, Any, Final, Self
 from checkers.reasons import SentenceKind
 from checkers.risk import Hit
 from checkers.verdict import Severity
-from lab.background.application_history import Acknowledgement, Finding, Handling
-from lab.background.application_report import THE_TEST, ApplicationRecording
 from lab.background.blocking_clients import BlockingConsumer, BlockingProducer
 from lab.background.client_thread import ClientThread
 from lab.background.cluster_arguments import tables_of_arguments
@@ -29,8 +27,19 @@ from lab.background.control_socket import ask, wait_for_end
 from lab.background.differences import LoggedDifferences, warn_of
 from lab.background.driven_load import Load
 from lab.background.experiment import Experiment
-from lab.background.fault_play import AimedFault, FaultPlay
-from lab.background.handling import (
+from lab.background.node_logs import WAIT_S, ExpectedLine, Node
+from lab.background.single_fault import ArmedFault
+from lab.background.single_fault import Fault as Fault
+from lab.background.startup import reap, start_cluster, with_spare_hosts
+from lab.background.system_clients import SystemConsumer, SystemProducer
+from lab.cluster.cleanup.manifest import Owner
+from lab.errors import LabError, PlanError, ProgramError, UnprovenError
+from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
+from lab.plans.plan import Plan
+from lab.programs.application_history import Acknowledgement, Finding, Handling
+from lab.programs.application_report import THE_TEST, ApplicationRecording
+from lab.programs.fault_play import AimedFault, FaultPlay
+from lab.programs.handling import (
     await_handling,
     await_shared_keys,
     handled_counts,
@@ -38,22 +47,13 @@ from lab.background.handling import (
     unhandled_advice,
     unhandled_finding,
 )
-from lab.background.loss_explanation import FaultTimes, render_loss, render_timeline, render_unhandled
-from lab.background.message_keys import REPEATS_MAX, count_keys
-from lab.background.messages import Lost, Messages
-from lab.background.node_logs import WAIT_S, ExpectedLine, Node
-from lab.background.program import Program, Supervision
-from lab.background.program_command import command_of, name_of
-from lab.background.program_targets import PARTITION, checked_action, isolation_of, split_client_fault
-from lab.background.single_fault import ArmedFault
-from lab.background.single_fault import Fault as Fault
-from lab.background.standstill import RESUME_MIN_S, end_of, interrupting_fault, standstill_text
-from lab.background.startup import reap, start_cluster, with_spare_hosts
-from lab.background.system_clients import SystemConsumer, SystemProducer
-from lab.cluster.cleanup.manifest import Owner
-from lab.errors import LabError, PlanError, ProgramError, UnprovenError
-from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
-from lab.plans.plan import Plan
+from lab.programs.loss_explanation import FaultTimes, render_loss, render_timeline, render_unhandled
+from lab.programs.message_keys import REPEATS_MAX, count_keys
+from lab.programs.messages import Lost, Messages
+from lab.programs.program import Program, Supervision
+from lab.programs.program_command import command_of, name_of
+from lab.programs.program_targets import PARTITION, checked_action, isolation_of, split_client_fault
+from lab.programs.standstill import RESUME_MIN_S, end_of, interrupting_fault, standstill_text
 from lab.recording.rundir import LATEST
 from lab.show import Plain
 from lab.systems.interface.programs import HABIT_KINDS

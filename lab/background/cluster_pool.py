@@ -10,12 +10,12 @@ from typing import Any, Final, NoReturn
 from lab.background.cluster import Cluster
 from lab.background.cluster_arguments import mode_of, tables_of_arguments
 from lab.background.differences import warn_of
-from lab.background.messages import Lost
 from lab.background.startup import with_spare_hosts
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables
 from lab.plans.mistakes import Source
 from lab.plans.plan import DLEDGER
+from lab.programs.messages import Lost
 from lab.systems.rocketmq.product import MASTER_SLAVE_KEYS
 
 IDLE_MAX: Final = 2

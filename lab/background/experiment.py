@@ -7,10 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from lab.background.application_report import test_and_command
 from lab.background.driven_load import Ask, Load, drain_cluster
 from lab.background.node_logs import ExpectedLine, Node, NodeLog, expected_line
 from lab.errors import PlanError
+from lab.programs.application_report import test_and_command
 from lab.recording.rundir import RunDir
 from lab.run.judging_phase import judge_recording
 from lab.show import Silent

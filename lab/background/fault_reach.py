@@ -5,7 +5,7 @@ from typing import Any
 
 from checkers.risk import Hit
 from checkers.text.passwords import masked_text
-from lab.background.fault_play import Half
+from lab.programs.fault_play import Half
 from lab.run.store_evidence import STORE_FAULTS
 from lab.run.testcluster import TestCluster
 from nemesis.effects import Effect, Effects

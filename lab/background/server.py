@@ -21,16 +21,16 @@ from lab.background.cluster_queries import check_host, describe_host, describe_n
 from lab.background.cluster_reset import ClusterReset
 from lab.background.control_socket import LINE_MAX, OF_LOAD, peer_uid, short_path, takes_long
 from lab.background.driven_run import DrivenRun
-from lab.background.hosted_programs import HostedPrograms
 from lab.background.known_topics import KnownTopics
 from lab.background.masters import Masters
-from lab.background.played_faults import PlayedFaults
 from lab.background.stored_topics import is_unknown, other_topics, send_message, store_doubts
 from lab.cluster.cleanup.manifest import start_ticks
 from lab.errors import LabError, SetupError
 from lab.plan_checks.checked_plan import check_tables
 from lab.plans.mistakes import Source
 from lab.plans.planfile import read_plan
+from lab.programs.hosted_programs import HostedPrograms
+from lab.programs.played_faults import PlayedFaults
 from lab.recording.rundir import RunDir
 from lab.run.fault_scheduler import FaultScheduler
 from lab.run.local_infrastructure import PRELOAD

@@ -7,8 +7,8 @@ from types import TracebackType
 from typing import Self
 
 from lab.background.control_socket import ask
-from lab.background.loss_explanation import FaultTimes
 from lab.errors import LabError, PlanError, UnprovenError
+from lab.programs.loss_explanation import FaultTimes
 from lab.recording.rundir import RunDir
 
 

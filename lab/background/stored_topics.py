@@ -1,6 +1,6 @@
 """Reads and writes the topics of a background cluster through its system's abilities, in the background process.
 
-A test asks for the result (`lab.background.messages`). Any read shows that a key is there. That a key is missing is
+A test asks for the result (`lab.programs.messages`). Any read shows that a key is there. That a key is missing is
 shown only by a read that is proven complete: a system may hide acknowledged messages while a replica is away, as Kafka
 does above its high watermark.
 """

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 from lab.background.blocking_clients import RECEIVE_S, Acknowledge, closed_error, keys_of
 from lab.background.control_socket import LINE_MAX
-from lab.background.messages import POLL_S, Ask, messages_in
 from lab.errors import PlanError
+from lab.programs.messages import POLL_S, Ask, messages_in
 from nodes.client.messages import Message
 from nodes.client.results import Attempt, Outcome, SendFailed, SendResult, SendStatus
 

@@ -11,26 +11,26 @@ from msgspec.structs import replace
 
 from checkers.text.formatting import many
 from checkers.verdict import Severity
-from lab.background.application_history import Finding, Handling
 from lab.background.cluster import Cluster
-from lab.background.consumer_start import await_connections
-from lab.background.program import Supervision
-from lab.background.program_command import command_of
-from lab.background.program_output import compiled
-from lab.background.program_targets import aimed_at_hosts
-from lab.background.standstill import RESUME_MIN_S, longest_silence_s
 from lab.background.startup import with_spare_hosts
-from lab.background.trial_faults import FaultedPrograms, doubt
-from lab.background.trial_judging import judge
-from lab.background.trial_result import Application as Application
-from lab.background.trial_result import Tally
-from lab.background.trial_result import Trial as Trial
-from lab.background.trial_start import TopicRefusedError, await_first_keys
 from lab.errors import PlanError, ProgramError, UnprovenError
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
+from lab.programs.application_history import Finding, Handling
+from lab.programs.consumer_start import await_connections
+from lab.programs.program import Supervision
+from lab.programs.program_command import command_of
+from lab.programs.program_output import compiled
+from lab.programs.program_targets import aimed_at_hosts
+from lab.programs.standstill import RESUME_MIN_S, longest_silence_s
+from lab.programs.trial_faults import FaultedPrograms, doubt
+from lab.programs.trial_judging import judge
+from lab.programs.trial_result import Application as Application
+from lab.programs.trial_result import Tally
+from lab.programs.trial_result import Trial as Trial
+from lab.programs.trial_start import TopicRefusedError, await_first_keys
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Live, Plain, Show
 from lab.systems.registry import product_of

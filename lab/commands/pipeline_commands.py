@@ -106,10 +106,10 @@ def try_(
     pause:consumer and partition:isolate-consumer then hit the first consumer. The target `connected` is the broker to
     which your program is connected.
     """
-    from lab.background.program_command import words_of
     from lab.background.trial import Application, checked_trial, refuse_mistakes, try_program
     from lab.commands.trial_plan import tables_of_trial
     from lab.plan_checks.options import RunOptions
+    from lab.programs.program_command import words_of
     from lab.show import show_for
 
     if handled is None and (consumers or "handled" in once):

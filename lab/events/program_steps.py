@@ -4,15 +4,15 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
-from lab.background.own_nodes import OF_SPARED_NODES, OWN_NODE_DIES, OWN_NODE_FREEZES
-from lab.background.program_targets import CONNECTED
-from lab.background.standstill import RESUME_MIN_S
 from lab.errors import PlanError
 from lab.events.catalogue import EVENTS
 from lab.events.event import Event, Victim
 from lab.events.faults import BACKLOG, BRIEF_S, CONSUMER, KILL, LEADER, PAUSE, Step, duration, first_step
 from lab.events.target import NotApplicableError, Target
 from lab.plans.fault_tables import SERVICE
+from lab.programs.own_nodes import OF_SPARED_NODES, OWN_NODE_DIES, OWN_NODE_FREEZES
+from lab.programs.program_targets import CONNECTED
+from lab.programs.standstill import RESUME_MIN_S
 
 KILL_LEADER, ISOLATE_LEADER, PAUSE_LEADER = "kill-leader", "isolate-leader", "pause-leader"
 FOR_PROGRAMS: Final = (KILL_LEADER, ISOLATE_LEADER, PAUSE_LEADER, "restart", "kill-consumer")

@@ -13,13 +13,13 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from unittest import mock
 
-from lab.background.application_history import Finding
 from lab.background.cluster import Cluster
-from lab.background.program import Program
 from lab.background.server import Server
 from lab.background.trial import Application, checked_trial, try_program
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE
+from lab.programs.application_history import Finding
+from lab.programs.program import Program
 from lab.run.testcluster import TestCluster
 from lab.show import Silent
 from tests.model.application import TOPIC, Programs
@@ -80,19 +80,19 @@ class _Background:
     def replacements(self):
         clock = self._infrastructure.clock
         virtual = SimpleNamespace(monotonic=clock.monotonic, monotonic_ns=clock.monotonic_ns, sleep=self._sleep)
-        modules = [name for name in sys.modules if name.startswith("lab.background.")]
+        modules = [name for name in sys.modules if name.startswith(("lab.background.", "lab.programs."))]
         return {
             **{f"{name}.time": virtual for name in modules if vars(sys.modules[name]).get("time") is time},
             "lab.background.trial.Cluster": self._cluster,
             "lab.background.cluster.start_cluster": self._start,
             "lab.background.cluster.ask": self._ask,
-            "lab.background.program.ask": self._ask,
+            "lab.programs.program.ask": self._ask,
             "lab.background.cluster.Program": self._program,
             "lab.background.cluster.ClientThread": mock.Mock(),
-            "lab.background.consumer_start.connections_of": lambda pid: None,  # its pid is none of this machine
-            "lab.background.hosted_programs.peer_addresses": self._peer_addresses,
+            "lab.programs.consumer_start.connections_of": lambda pid: None,  # its pid is none of this machine
+            "lab.programs.hosted_programs.peer_addresses": self._peer_addresses,
             "lab.background.cluster.wait_for_end": lambda pid: None,
-            "lab.background.application_report.write_report": lambda *_: "the model writes none",
+            "lab.programs.application_report.write_report": lambda *_: "the model writes none",
         }
 
     def close(self):

@@ -12,17 +12,17 @@ from checkers.text.formatting import listed, many
 from checkers.text.passwords import masked_text
 from checkers.verdict import Severity
 from lab.assessment.program_result import ProgramResult, ProgramRow
-from lab.background.application_history import Finding
-from lab.background.loss_explanation import FaultTimes, keys_text
-from lab.background.own_nodes import OF_SPARED_NODES
-from lab.background.standstill import LATE_OUTPUT_NS, end_of, longest_silence_s
 from lab.background.trial import RESTARTED, WEAK_ACKNOWLEDGEMENT, Trial
-from lab.background.trial_faults import UNPROVEN
 from lab.events import Event
 from lab.events.evidence import NoRisk, missing_proof
 from lab.events.faults import BACKLOG, CONSUMER, LEADER
 from lab.events.observed import Observed, ObservedFault, Reaction, Service
 from lab.plans.fault_tables import SERVING
+from lab.programs.application_history import Finding
+from lab.programs.loss_explanation import FaultTimes, keys_text
+from lab.programs.own_nodes import OF_SPARED_NODES
+from lab.programs.standstill import LATE_OUTPUT_NS, end_of, longest_silence_s
+from lab.programs.trial_faults import UNPROVEN
 from lab.stored.outcome import Outcome
 
 _WAITED: Final = "A program went on only when the lab had ended the fault; a longer fault stops it longer."

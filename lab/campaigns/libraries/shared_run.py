@@ -14,18 +14,18 @@ from typing import Final
 from msgspec.structs import replace
 
 from lab.background.cluster import Cluster
-from lab.background.handling import await_handling, handled_counts
-from lab.background.loss_explanation import FaultTimes
-from lab.background.message_keys import MessagesByKey
-from lab.background.program import Program, Supervision
-from lab.background.standstill import end_of, longest_silence_s
 from lab.background.trial import Application, checked_trial, with_probe_topic
-from lab.background.trial_faults import LATE_ANSWER_NS, FaultedPrograms
 from lab.campaigns.libraries.catalogue import Case
 from lab.campaigns.libraries.results import Circumstances, Result, counts_of, unmeasured
 from lab.errors import UnprovenError
 from lab.plans.plan import Plan
 from lab.plans.toml_reader import read_source
+from lab.programs.handling import await_handling, handled_counts
+from lab.programs.loss_explanation import FaultTimes
+from lab.programs.message_keys import MessagesByKey
+from lab.programs.program import Program, Supervision
+from lab.programs.standstill import end_of, longest_silence_s
+from lab.programs.trial_faults import LATE_ANSWER_NS, FaultedPrograms
 from lab.show import Show
 
 START_S: Final = 90.0

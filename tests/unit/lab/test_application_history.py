@@ -6,7 +6,7 @@ import pytest
 from checkers import judgement
 from checkers.history.builder import build_history
 from checkers.history.event import Event
-from lab.background.application_history import Acknowledgement, Reading, application_events, application_meta
+from lab.programs.application_history import Acknowledgement, Reading, application_events, application_meta
 from lab.recording.event import NEMESIS
 
 S = 1_000_000_000

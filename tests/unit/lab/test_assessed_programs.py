@@ -9,13 +9,13 @@ from checkers.risk import RiskGap
 from checkers.verdict import Severity
 from lab.assessment.program_result import ProgramResult
 from lab.assessment.trials.program_rows import lacks_only_risk, program_row
-from lab.background.application_history import Finding
-from lab.background.loss_explanation import FaultTimes
-from lab.background.own_nodes import OF_SPARED_NODES
 from lab.background.trial import WEAK_ACKNOWLEDGEMENT
-from lab.background.trial_result import Tally, Trial
 from lab.commands.cli import main
 from lab.events import EVENTS
+from lab.programs.application_history import Finding
+from lab.programs.loss_explanation import FaultTimes
+from lab.programs.own_nodes import OF_SPARED_NODES
+from lab.programs.trial_result import Tally, Trial
 
 S = 1_000_000_000
 KILL_LEADER, KILL_CONSUMER = (event for event in EVENTS if event.name in ("kill-leader", "kill-consumer"))

@@ -5,10 +5,10 @@ from collections import Counter
 
 import pytest
 
-from lab.background.loss_explanation import FaultTimes, render_loss, render_timeline
-from lab.background.messages import Lost, Messages
-from lab.background.program_output import Acknowledged
 from lab.errors import PlanError, UnprovenError
+from lab.programs.loss_explanation import FaultTimes, render_loss, render_timeline
+from lab.programs.messages import Lost, Messages
+from lab.programs.program_output import Acknowledged
 
 S = 1_000_000_000
 

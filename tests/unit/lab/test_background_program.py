@@ -7,10 +7,10 @@ import sys
 
 import pytest
 
-from lab.background import program as module
-from lab.background.program import Program
-from lab.background.program_command import command_of, name_of
 from lab.errors import PlanError, ProgramError, SetupError
+from lab.programs import program as module
+from lab.programs.program import Program
+from lab.programs.program_command import command_of, name_of
 from lab.recording.rundir import RunDir
 
 

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from lab.background.program_output import decode_line, keys_in
+from lab.programs.program_output import decode_line, keys_in
 
 PLACED = re.compile(r"placed (\S+)")
 

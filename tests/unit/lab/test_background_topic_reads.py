@@ -5,8 +5,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.background import messages, stored_topics
+from lab.background import stored_topics
 from lab.errors import UnprovenError
+from lab.programs import messages
 from lab.systems.interface.contract import StoredMessage, TopicUnknownError, TopicUnreadError, View
 from lab.systems.interface.words import Words
 from lab.systems.rocketmq.topics import read_queue

@@ -6,9 +6,9 @@ from types import SimpleNamespace
 import pytest
 
 from lab.background.cluster import Cluster
-from lab.background.loss_explanation import FaultTimes
-from lab.background.program_output import Acknowledged
 from lab.errors import UnprovenError
+from lab.programs.loss_explanation import FaultTimes
+from lab.programs.program_output import Acknowledged
 from lab.systems.interface.programs import ProgramGuide
 
 

@@ -8,8 +8,8 @@ import subprocess
 import pytest
 from pamqp import body, commands, frame, header
 
-from lab.background.host_connections import peer_addresses, program_with_port
-from lab.background.program_connections import KEPT_BYTES, ProgramConnections, relevant_texts, with_program
+from lab.programs.host_connections import peer_addresses, program_with_port
+from lab.programs.program_connections import KEPT_BYTES, ProgramConnections, relevant_texts, with_program
 from lab.systems.kafka import programs as kafka
 from lab.systems.nats import programs as nats
 from lab.systems.rabbitmq import programs as rabbitmq

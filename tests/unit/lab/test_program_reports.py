@@ -9,7 +9,7 @@ from checkers import judgement
 from checkers.history.builder import build_history
 from checkers.history.event import Event
 from checkers.verdict import Severity
-from lab.background.application_history import (
+from lab.programs.application_history import (
     Acknowledgement,
     Finding,
     Reading,
@@ -17,7 +17,7 @@ from lab.background.application_history import (
     application_meta,
     with_other_client,
 )
-from lab.background.application_report import ApplicationRecording
+from lab.programs.application_report import ApplicationRecording
 from lab.recording.event import NEMESIS
 from lab.systems.files.application_topics import FilePrograms
 from lab.systems.interface.programs import ProgramGuide

@@ -7,13 +7,14 @@ from unittest import mock
 
 import pytest
 
-from lab.background import messages, stored_topics
+from lab.background import stored_topics
 from lab.background.cluster_arguments import tables_of_arguments
 from lab.background.known_topics import KnownTopics
-from lab.background.messages import Lost, Messages
 from lab.background.stored_topics import other_topics, read_topic, store_doubts
 from lab.commands.background_cluster import answer_text
 from lab.errors import UnprovenError
+from lab.programs import messages
+from lab.programs.messages import Lost, Messages
 from lab.systems.interface.contract import StoredMessage, TopicUnreadError, View
 from lab.systems.interface.words import Words
 from tests.unit.lab.file_clusters import with_cluster

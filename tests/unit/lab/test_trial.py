@@ -14,17 +14,18 @@ from click.testing import CliRunner
 
 from checkers.risk import RiskGap
 from checkers.verdict import Severity
-from lab.background import handling, trial, trial_faults, trial_start
-from lab.background.fault_play import FaultPlay, Half, PlayState, chained
-from lab.background.loss_explanation import FaultTimes
-from lab.background.program_output import Acknowledged
-from lab.background.trial_risks import fault_risks
+from lab.background import trial
 from lab.commands.cli import main
 from lab.generator.faults import FaultPlan
 from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.remedied import with_changes
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.planfile import build_plan
+from lab.programs import handling, trial_faults, trial_start
+from lab.programs.fault_play import FaultPlay, Half, PlayState, chained
+from lab.programs.loss_explanation import FaultTimes
+from lab.programs.program_output import Acknowledged
+from lab.programs.trial_risks import fault_risks
 from lab.show import Plain
 from lab.sources.reading import configuration_of
 from nodes import proxy

@@ -9,10 +9,10 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from lab.background.application_history import Reading
-from lab.background.message_keys import MessagesByKey, count_keys, is_among, single_keys
-from lab.background.program_output import Acknowledged, compiled
 from lab.errors import UnprovenError
+from lab.programs.application_history import Reading
+from lab.programs.message_keys import MessagesByKey, count_keys, is_among, single_keys
+from lab.programs.program_output import Acknowledged, compiled
 from nodes.client.messages import Message
 
 READ_S: Final = 30.0

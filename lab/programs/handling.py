@@ -6,11 +6,11 @@ from collections.abc import Collection, Container, Mapping, Sequence
 from typing import Final
 
 from checkers.verdict import Severity
-from lab.background.application_history import Finding
-from lab.background.loss_explanation import FaultTimes, keys_text
-from lab.background.message_keys import found_too_seldom, is_among, single_keys
-from lab.background.program import Program
-from lab.background.standstill import last_fault_before_silence, standstill_text
+from lab.programs.application_history import Finding
+from lab.programs.loss_explanation import FaultTimes, keys_text
+from lab.programs.message_keys import found_too_seldom, is_among, single_keys
+from lab.programs.program import Program
+from lab.programs.standstill import last_fault_before_silence, standstill_text
 from lab.systems.interface.programs import ProgramGuide
 
 POLL_S: Final = 0.05

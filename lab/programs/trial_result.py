@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from checkers.risk import RiskGap
-from lab.background.application_history import Finding
-from lab.background.loss_explanation import FaultTimes
+from lab.programs.application_history import Finding
+from lab.programs.loss_explanation import FaultTimes
 
 
 @dataclass(frozen=True, slots=True)

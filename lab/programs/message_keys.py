@@ -5,8 +5,8 @@ from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from lab.background.program_output import Acknowledged, words_in
 from lab.errors import PlanError
+from lab.programs.program_output import Acknowledged, words_in
 from nodes.client.messages import Message
 
 SHOWN: Final = 60

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.background.control_socket import ask
-from lab.background.program_output import Acknowledged, PrintedKeys, decode_line
 from lab.errors import LabError, PlanError, ProgramError
+from lab.programs.program_output import Acknowledged, PrintedKeys, decode_line
 from lab.recording.rundir import RunDir
 from nodes.pidfd import open_pidfd
 

@@ -7,10 +7,10 @@ from typing import Final
 
 from checkers.risk import NOTHING_AT_RISK, UNDER_WAY_NS, FaultRisk, RiskGap, lacks_risk, risk_sentences
 from checkers.verdict import Severity
-from lab.background.application_history import Finding
-from lab.background.loss_explanation import FaultTimes
-from lab.background.message_keys import DELIMITERS
-from lab.background.standstill import PACE_NS, READ_DELAY_NS
+from lab.programs.application_history import Finding
+from lab.programs.loss_explanation import FaultTimes
+from lab.programs.message_keys import DELIMITERS
+from lab.programs.standstill import PACE_NS, READ_DELAY_NS
 
 HELD_NS: Final = 1_000_000_000
 """A key that was handled so soon after a fault began may have been with its consumer, and not in the queue."""

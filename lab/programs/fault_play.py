@@ -1,4 +1,4 @@
-"""The user's side of the faults that the background process plays (`lab.background.played_faults`), and the values that
+"""The user's side of the faults that the background process plays (`lab.programs.played_faults`), and the values that
 the two exchange."""
 
 from collections.abc import Callable, Mapping, Sequence
@@ -8,10 +8,10 @@ from typing import Any, Final
 import msgspec
 
 from checkers.risk import Hit
-from lab.background.loss_explanation import FaultTimes
-from lab.background.program import Program
-from lab.background.program_targets import PARTITION, checked_action, isolation_of, program_fault
 from lab.generator.faults import FaultPlan
+from lab.programs.loss_explanation import FaultTimes
+from lab.programs.program import Program
+from lab.programs.program_targets import PARTITION, checked_action, isolation_of, program_fault
 
 SERIES_GAP_NS: Final = 1_000_000_000
 """Faults with less time between them in the plan are one series, after which the programs must go on."""

@@ -6,9 +6,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from lab.background.program import Program
 from lab.errors import PlanError
 from lab.plans.plan import Plan
+from lab.programs.program import Program
 
 PROCESS_SPECS: Final = ("kill", "kill,signal=TERM", "pause")
 """What can be done to a program's process."""

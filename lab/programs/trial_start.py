@@ -4,8 +4,8 @@ import time
 from typing import Final
 
 from checkers.text.formatting import many
-from lab.background.trial_faults import FaultedPrograms
 from lab.errors import ProgramError
+from lab.programs.trial_faults import FaultedPrograms
 
 START_S: Final = 60.0
 POLL_S: Final = 0.02

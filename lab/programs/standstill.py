@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
-from lab.background.loss_explanation import FaultTimes
+from lab.programs.loss_explanation import FaultTimes
 
 RESUME_MIN_S: Final = 35.0
 """A program gets at least so long to go on, since RocketMQ's clients ask for new routes only every 30 s."""

@@ -5,8 +5,8 @@ import time
 from collections.abc import Sequence
 from typing import Final
 
-from lab.background.host_connections import connections_of
-from lab.background.program import Program
+from lab.programs.host_connections import connections_of
+from lab.programs.program import Program
 
 CONNECT_S: Final = 10.0
 SUBSCRIBE_S: Final = 1.0

@@ -8,12 +8,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from lab.background.host_connections import peer_addresses, program_with_port
-from lab.background.program import Supervision
-from lab.background.program_connections import ProgramConnections, relevant_texts, with_program
-from lab.background.program_faults import ProgramFault
-from lab.background.program_targets import PROCESS_SPECS
 from lab.infrastructure import NodeSpec
+from lab.programs.host_connections import peer_addresses, program_with_port
+from lab.programs.program import Supervision
+from lab.programs.program_connections import ProgramConnections, relevant_texts, with_program
+from lab.programs.program_faults import ProgramFault
+from lab.programs.program_targets import PROCESS_SPECS
 from lab.run.testcluster import TestCluster
 from nemesis.world import LeverError, NodeState
 

@@ -12,7 +12,9 @@ from typing import Any, Final
 
 from checkers.safe_files import replace_file
 from checkers.text.passwords import masked_command
-from lab.background.application_history import (
+from lab.errors import LabError
+from lab.interpreter import python_command
+from lab.programs.application_history import (
     Acknowledgement,
     Finding,
     Handling,
@@ -21,8 +23,6 @@ from lab.background.application_history import (
     application_meta,
     with_other_client,
 )
-from lab.errors import LabError
-from lab.interpreter import python_command
 from lab.recording.event import Event, encode_line
 from lab.recording.merge import merge_journals
 from lab.recording.rundir import RunDir

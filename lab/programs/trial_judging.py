@@ -9,8 +9,9 @@ from typing import Final
 from checkers.risk import FaultRisk
 from checkers.text.formatting import many
 from checkers.verdict import Severity
-from lab.background.application_history import Finding
-from lab.background.handling import (
+from lab.errors import UnprovenError
+from lab.programs.application_history import Finding
+from lab.programs.handling import (
     await_handling,
     await_shared_keys,
     handled_counts,
@@ -19,15 +20,14 @@ from lab.background.handling import (
     stall_finding,
     unhandled_finding,
 )
-from lab.background.loss_explanation import keys_text
-from lab.background.message_keys import single_keys
-from lab.background.messages import Messages
-from lab.background.program import Program
-from lab.background.program_output import Acknowledged
-from lab.background.trial_faults import TOLD_AFTER_S, UNPROVEN, FaultedPrograms, doubt
-from lab.background.trial_result import Application, Tally
-from lab.background.trial_risks import fault_risks, risk_findings, times_of_keys, waits_of
-from lab.errors import UnprovenError
+from lab.programs.loss_explanation import keys_text
+from lab.programs.message_keys import single_keys
+from lab.programs.messages import Messages
+from lab.programs.program import Program
+from lab.programs.program_output import Acknowledged
+from lab.programs.trial_faults import TOLD_AFTER_S, UNPROVEN, FaultedPrograms, doubt
+from lab.programs.trial_result import Application, Tally
+from lab.programs.trial_risks import fault_risks, risk_findings, times_of_keys, waits_of
 
 IDLE_CONSUMER: Final = "idle-consumer"
 REDELIVERY_SLACK_S: Final = 10.0

@@ -1,6 +1,6 @@
 """Carries out the faults of a plan in the background process, with the scheduler of `lab run`.
 
-The programs' output is read in the user's process. `lab.background.fault_play` reports it from there, fetches what the
+The programs' output is read in the user's process. `lab.programs.fault_play` reports it from there, fetches what the
 faults have done, and releases those that wait for the programs.
 """
 
@@ -11,12 +11,12 @@ from typing import Any, Final
 
 import msgspec
 
-from lab.background.fault_play import AimedFault, Half, PlayState
-from lab.background.hosted_programs import HostedPrograms
-from lab.background.own_nodes import OF_OWN_NODE, OwnNodes
-from lab.background.program_service import ProgramCounts, ProgramService
-from lab.background.program_targets import with_connected
 from lab.generator.faults import FaultPlan, with_leader
+from lab.programs.fault_play import AimedFault, Half, PlayState
+from lab.programs.hosted_programs import HostedPrograms
+from lab.programs.own_nodes import OF_OWN_NODE, OwnNodes
+from lab.programs.program_service import ProgramCounts, ProgramService
+from lab.programs.program_targets import with_connected
 from lab.recording.journal import Journal
 from lab.run.fault_scheduler import FaultRecorder, FaultScheduler, make_fault
 from lab.run.testcluster import TestCluster

@@ -9,18 +9,18 @@ from typing import Final
 
 from checkers.text.passwords import masked_text
 from checkers.verdict import Severity
-from lab.background.application_history import Finding
 from lab.background.cluster import Cluster
-from lab.background.fault_play import AimedFault, FaultPlay, PlayState, aimed_faults
-from lab.background.handling import await_handling, unhandled_finding
-from lab.background.loss_explanation import FaultTimes
-from lab.background.own_nodes import OF_OWN_NODE
-from lab.background.program import Program
-from lab.background.standstill import end_of, fault_at_end, last_fault_before_silence, late_resumption, standstill_text
 from lab.errors import UnprovenError
 from lab.generator.faults import FaultPlan, fault_schedule
 from lab.plans.fault_tables import REACTIONS
 from lab.plans.plan import Plan
+from lab.programs.application_history import Finding
+from lab.programs.fault_play import AimedFault, FaultPlay, PlayState, aimed_faults
+from lab.programs.handling import await_handling, unhandled_finding
+from lab.programs.loss_explanation import FaultTimes
+from lab.programs.own_nodes import OF_OWN_NODE
+from lab.programs.program import Program
+from lab.programs.standstill import end_of, fault_at_end, last_fault_before_silence, late_resumption, standstill_text
 from lab.show import Show
 
 POLL_S: Final = 0.02
