@@ -14,6 +14,7 @@ from lab.plans.plan import Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
 from nemesis.catalogue import effects_of, kind_of
+from nemesis.effects import Effect
 
 ADAPTIVE: Final = ("nemesis", "adaptive")
 SPARE_TARGETS: Final = ("", "one", "follower", "slave", "isolate-one", "isolate-follower", "isolate-slave")
