@@ -1,8 +1,9 @@
 """Injects and heals the faults that a person or a program asks a background cluster for, one at a time."""
 
 import asyncio
+import dataclasses
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from checkers.text.passwords import masked_text
 from lab.background.fault_reach import FaultReach, proof_text
@@ -10,6 +11,7 @@ from lab.errors import SetupError
 from lab.generator.driven_schedule import DrivenSchedule
 from lab.generator.faults import FaultPlan
 from lab.plan_checks.rolls import checked_change
+from lab.plans.command_keys import command_keys
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep
 from lab.recording.journal import Journal
@@ -17,15 +19,30 @@ from lab.run.fault_scheduler import FaultRecorder, FaultScheduler, make_fault
 from lab.run.load_phase import LoadPhase
 from lab.run.store_evidence import STORE_EFFECTS
 from lab.run.testcluster import TestCluster
-from nemesis.catalogue import parse
+from nemesis.catalogue import kind_of, parse
+from nemesis.command import Command, CommandResult
 from nemesis.effects import Effect
 from nemesis.fault import Fault, Record, Verified
+from nemesis.world import World
 
 Answer = dict[str, Any]
+Result = TypeVar("Result")
+RunCommand = Callable[[str, str], Awaitable[CommandResult]]
+"""Takes the id of a step and its target node, and returns when the command has ended."""
 IDLE: Final = "idle"
 BEFORE_LOAD: Final = f"{IDLE}-0"
 SHORTEST_FAULT_MARGIN: Final = 1.5
 """Sends are due at slightly irregular times, so a fault lasts this much longer than its attempts need on average."""
+
+
+class _GivenCommands:
+    """Implements `nemesis.command.Commands` with a function for each step, by its id."""
+
+    def __init__(self) -> None:
+        self.runners: dict[str, RunCommand] = {}
+
+    async def run(self, step_id: str, command: Command, target_node: str) -> CommandResult:
+        return await self.runners.pop(step_id)(step_id, target_node)
 
 
 class DrivenFaults:
@@ -38,6 +55,8 @@ class DrivenFaults:
         self.reach = FaultReach(cluster)
         self.schedule = DrivenSchedule()
         self.has_hit_stores = False
+        self.unplanned: list[str] = []  # a clause for each step that the schedule does not repeat
+        self._commands = _GivenCommands()
         self._load: LoadPhase | None = None
         self._shortest_ns = 0  # how long a fault lasts at least
         self._count = 0
@@ -46,7 +65,7 @@ class DrivenFaults:
         self._injections: dict[str, asyncio.Task[Answer]] = {}
         self._idle_count = 0
         self._idle_id = ""  # of the step that keeps the load idle now; only `resume_load` heals it
-        self._world = cluster.world(journal.now)
+        self._world = self._with_commands(cluster.world(journal.now))
         self.scheduler = FaultScheduler(
             (),
             self._world,
@@ -61,20 +80,16 @@ class DrivenFaults:
         self.reach.store_faults.clear()
         self.schedule = DrivenSchedule()
         self.has_hit_stores = False
+        self.unplanned.clear()
         self._injections.clear()
         self._cluster.folder.faults.unlink(missing_ok=True)
 
     def join_load(self, load: LoadPhase, attempts_per_fault: float) -> None:
         """Let later faults act on the lab's clients too, and last until these have tried so many sends."""
         self._load = load
-        self._world = load.world()
+        self._world = self._with_commands(load.world())
         self._shortest_ns = int(SHORTEST_FAULT_MARGIN * attempts_per_fault / self._cluster.plan.load.rate * 1e9)
         self.scheduler.use_world(self._world)
-
-    @property
-    def is_waiting(self) -> bool:
-        """Whether an injection is under way, as that of an armed fault is until it has struck."""
-        return any(not task.done() for task in self._injections.values())
 
     def note_load_begin(self) -> None:
         """Take note that the first messages are being sent, or that the stores have aged."""
@@ -87,11 +102,11 @@ class DrivenFaults:
 
     async def inject(self, spec: str) -> Answer:
         """Inject a fault in the notation of `lab faults`, and return when it is proven or has failed."""
-        return await self._begin_injection(await self._checked_fault(spec))
+        return await self._begin_injection(await self._checked_fault(_without_command(spec)))
 
     async def arm(self, spec: str) -> Answer:
         """Begin to inject a fault, and return its id as soon as it waits for its moment."""
-        fault = await self._checked_fault(spec)
+        fault = await self._checked_fault(_without_command(spec))
         waiting: asyncio.Future[Any] = self._world.ledger.next_wait()
         injection = self._begin_injection(fault)
         try:
@@ -100,8 +115,29 @@ class DrivenFaults:
             waiting.cancel()
         return {"id": fault.id, "said": f"{fault.id} {masked_text(spec)}: armed"}
 
-    async def await_armed(self, fault_id: str) -> Answer:
-        """Return what `inject` would have returned for an armed fault. Raises ValueError for another id."""
+    async def begin_command(self, command: Command, target: str, run: RunCommand) -> tuple[str, asyncio.Task[Answer]]:
+        """Begin the step of an operator's command that ``run`` carries out. Returns its id, and the task that records
+        it. ``target`` is a word for one node, or empty."""
+        fault = await self._checked_fault(f"command:{target}" if target else "command")
+        self._commands.runners[fault.id] = run
+        return fault.id, self._begin_injection(dataclasses.replace(fault, command=command))
+
+    async def unless_load_ends(self, command_end: Awaitable[Result]) -> Result | None:
+        """Return the result with which a command ends; None if the drain begins first."""
+        ending = asyncio.ensure_future(command_end)
+        draining = asyncio.ensure_future(self._world.ledger.waiting_ended.wait())
+        try:
+            await asyncio.wait({ending, draining}, return_when=asyncio.FIRST_COMPLETED)
+            if ending.done():
+                return ending.result()
+            self.unplanned.append("a command was still running at the end of the load")
+            return None
+        finally:
+            ending.cancel()
+            draining.cancel()
+
+    async def await_injection(self, fault_id: str) -> Answer:
+        """Return what `inject` would have returned for a step that has begun. Raises ValueError for another id."""
         if fault_id not in self._injections:
             raise ValueError(f"no armed fault is called {fault_id}")
         return await self._injections[fault_id]
@@ -159,6 +195,9 @@ class DrivenFaults:
         await self._look()
         return FaultPlan(self._next_id(), spec, 0, None)
 
+    def _with_commands(self, world: World) -> World:
+        return dataclasses.replace(world, commands=self._commands)
+
     def _next_id(self) -> str:
         self._count += 1
         return f"f{self._count}"
@@ -185,7 +224,8 @@ class DrivenFaults:
         if self._load is None and not self.schedule.steps():  # a plan says this as a load that begins idle
             self.schedule.note_request(FaultStep(id=BEFORE_LOAD, kind=IDLE, at=Duration(0)), self._journal.now())
             self.schedule.note_injection(BEFORE_LOAD, self._journal.now())
-        self.schedule.note_request(FaultStep(id=fault.id, kind=fault.spec, at=Duration(0)), self._journal.now())
+        step = FaultStep(id=fault.id, kind=fault.spec, at=Duration(0), **command_keys(fault.command))
+        self.schedule.note_request(step, self._journal.now())
         record = await self.scheduler.inject_now(fault)
         if fault.id in self.scheduler.open:
             self._injected_ns[fault.id] = self._journal.now()
@@ -241,6 +281,13 @@ class DrivenFaults:
             "lasts": record.permanent,
             "t_ns": self._journal.start_ns + record.t_done_ns,
         }
+
+
+def _without_command(spec: str) -> str:
+    """Return the spec. Raises ValueError for the step command, whose program has no place in that notation."""
+    if kind_of(spec) == "command":
+        raise ValueError("run an operator's command with `lab exec`, or in Python with spawn()")
+    return spec
 
 
 def _require_proof(record: Record) -> None:

@@ -78,6 +78,11 @@ class DrivenRun:
         return self._load is not None
 
     @property
+    def has_drained(self) -> bool:
+        """Whether the drain has begun, so that the history can record no further change."""
+        return self._drain is not None
+
+    @property
     def progress(self) -> str:
         """The status line of the load; empty without one."""
         return self._show.state
@@ -95,8 +100,8 @@ class DrivenRun:
         return self._meta
 
     def refuse_after_drain(self) -> None:
-        """Raise ValueError if the drain has begun, since the history could not record another change."""
-        if self._drain is not None:
+        """Raise ValueError if the drain has begun."""
+        if self.has_drained:
             raise ValueError("the run is over: its load has ended, and its messages were read back")
 
     # --- the load
@@ -119,7 +124,7 @@ class DrivenRun:
 
     async def stop_load(self, command: Mapping[str, Any]) -> Answer:
         """Let the load be idle, after it has shown whether the cluster recovers from the last healing."""
-        if self._drain is None:
+        if not self.has_drained:
             await self._await_gates()
             await self.faults.stop_load()
         return {}
@@ -129,7 +134,7 @@ class DrivenRun:
         step of the plan waits for the same."""
         self.refuse_after_drain()
         load = self._required_load()
-        service = ServiceWatch(self._cluster, self._pool.progress.values, load.report_operator)
+        service = ServiceWatch(self._cluster, self._pool.progress.values, load.report_operator, self._pool.is_idle)
         has_recovered = await service.recovery(load.clock)
         self.faults.schedule.note_recovery(self.recording.journal.now())
         return {"has_recovered": has_recovered}
@@ -255,7 +260,7 @@ class DrivenRun:
 
     def _write_plan(self, drain_begin_ns: int, unplanned: Sequence[str]) -> None:
         """Replace the cluster's plan by one that repeats the run, and store the reasons why it would not."""
-        folder = self._cluster.folder
+        folder, unplanned = self._cluster.folder, [*unplanned, *self.faults.unplanned]
         plan = self.faults.schedule.repeating_plan(self._cluster.plan, self._first_leader, drain_begin_ns)
         if not unplanned:
             try:

@@ -10,11 +10,11 @@ import os
 import resource
 import signal
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NoReturn
 
 from lab.cluster.kernel.netns import CLONE_NEWNET, CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWUSER, setns
-from lab.errors import SetupError
+from lab.errors import LabError, SetupError
 
 PASSED_ON: Final = frozenset(
     {signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2, signal.SIGALRM}
@@ -54,6 +54,23 @@ def run_on_host(host: str, location: Mapping[str, Any], command: Sequence[str]) 
         signal.pthread_sigmask(signal.SIG_SETMASK, mask)
         _execute(host, command)
     _exit_with(_wait_passing_signals(child))
+
+
+def run_and_report(
+    host: str, location: Mapping[str, Any], command: Sequence[str], report: Callable[[int], object]
+) -> NoReturn:
+    """Do the same, and before the exit call ``report`` with the command's exit code, or the negative number of its
+    signal. That happens outside the host, where the cluster's folder may be hidden."""
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, {*PASSED_ON, signal.SIGCHLD})
+    if (child := os.fork()) == 0:
+        ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+        run_on_host(host, location, command)
+    code = _wait_passing_signals(child)
+    with contextlib.suppress(LabError):  # the cluster was stopped meanwhile
+        report(code)
+    _exit_with(code)
 
 
 def _enter(location: Mapping[str, Any]) -> None:

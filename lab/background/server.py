@@ -20,6 +20,7 @@ from checkers.text.passwords import masked_text, secrets_in
 from lab.background.cluster_queries import check_host, describe_host, describe_nodes, find_node
 from lab.background.cluster_reset import ClusterReset
 from lab.background.control_socket import LINE_MAX, OF_LOAD, peer_uid, short_path, takes_long
+from lab.background.driven_commands import DrivenCommands
 from lab.background.driven_run import DrivenRun
 from lab.background.known_topics import KnownTopics
 from lab.background.masters import Masters
@@ -79,6 +80,7 @@ class Server:
         self._owner = owner
         self._run = run = DrivenRun(cluster, pool or WorkerPool(cluster.clock), self._topics.look)
         self._programs = HostedPrograms(cluster)
+        self._commands = DrivenCommands(cluster, lambda: run.faults, self._programs.start, self._programs.state)
         self._masters = Masters(cluster)
         self._reset = ClusterReset(cluster, self._masters)
         self._played: PlayedFaults | None = None
@@ -90,6 +92,7 @@ class Server:
             "arm": lambda command: run.faults.arm(str(command["fault"])),
             "hurt-programs": self._inject_program_fault,
             "play": self._play,
+            "exec": self._commands.begin_exec,
         }
         self._changes: Final[Handlers] = {
             **self._faults,
@@ -97,7 +100,7 @@ class Server:
             "load": run.begin_load,
             "recovery": run.await_recovery,
             "stop-load": run.stop_load,
-            "start": self._programs.start,
+            "start": self._start_program,
             "end": self._programs.end,
             "topics": self._create_topics,
             "remember": self._reset.remember,
@@ -110,7 +113,9 @@ class Server:
             "status": lambda _: self._status(),
             "where": lambda command: describe_host(cluster, str(command["host"])),
             "node": lambda command: find_node(cluster, str(command["word"])),
-            "armed": lambda command: run.faults.await_armed(str(command["id"])),
+            "armed": lambda command: run.faults.await_injection(str(command["id"])),
+            "exec-end": self._commands.end_exec,
+            "tools": self._commands.find_tools,
             "sends": run.count_sends,
             "drain": run.drain,
             "read": self._read,
@@ -255,6 +260,11 @@ class Server:
         host_socket = self._cluster.hosts.socket_in(host, socket.SOCK_STREAM)
         with host_socket, writer.get_extra_info("socket").dup() as link:
             socket.send_fds(link, [b"{}\n"], [host_socket.fileno()])
+
+    async def _start_program(self, command: Mapping[str, Any]) -> Answer:
+        """Start a user's program, or an operator's command if the request describes it as a ``step``."""
+        is_step = "step" in command and not self._run.has_drained
+        return await (self._commands.spawn if is_step else self._programs.start)(command)
 
     async def _create_topics(self, command: Mapping[str, Any]) -> Answer:
         answer = await self._masters.create_topics(command)

@@ -5,13 +5,15 @@ These commands only talk to the background process, so they import nothing of pl
 
 import json
 import os
+import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from lab.background.control_socket import ask, newest_cluster, running_clusters, wait_for_end
-from lab.background.host_command import run_on_host
+from lab.background.host_command import run_and_report, run_on_host
 from lab.errors import ExitCode
+from lab.recording.rundir import META
 
 _RUNNING: Final = "running"
 """The value of `NodeState.RUNNING`, whose package takes long to import."""
@@ -39,10 +41,20 @@ def still_running_text(out: Path) -> str:
 
 
 def exec_in(out: Path, host: str, command: Sequence[str]) -> NoReturn:
-    """Run `command` on a host, and exit as it does. Variables such as BROKERS tell it the nodes' addresses."""
-    location = ask(newest_cluster(out), {"do": "where", "host": host})
+    """Run `command` on a host, and exit as it does. Variables such as BROKERS tell it the nodes' addresses.
+
+    Under the lab's load it is a step of the run, and finds the vendor's tools as the command of a plan does.
+    """
+    folder = newest_cluster(out)
+    location = ask(folder, {"do": "where", "host": host})
     os.environ.update(location.get("environment") or _released_environment(location))
-    run_on_host(host, location, command)
+    if not folder.journal(META).exists():
+        run_on_host(host, location, command)
+    os.environ["PATH"] = os.pathsep.join([ask(folder, {"do": "tools"})["folder"], os.environ.get("PATH", os.defpath)])
+    if shutil.which(command[0]) is None:  # a mistyped name is no step
+        run_on_host(host, location, command)
+    step_id = ask(folder, {"do": "exec", "host": host, "argv": list(command)})["id"]
+    run_and_report(host, location, command, lambda code: ask(folder, {"do": "exec-end", "id": step_id, "code": code}))
 
 
 def _released_environment(location: Mapping[str, Any]) -> dict[str, str]:

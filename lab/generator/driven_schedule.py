@@ -15,6 +15,7 @@ from lab.generator.recorded_schedule import rounded_duration
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep, Nemesis
 from lab.plans.plan import MIN_TIME_LIMIT, Plan
+from nemesis.command import DEFAULT_TIMEOUT_S
 from nemesis.effects import Effect
 from nemesis.vocabulary import effects_of
 
@@ -38,6 +39,7 @@ class DrivenSchedule:
 
     def __init__(self) -> None:
         self._steps: dict[str, FaultStep] = {}
+        self._asked_ns: dict[str, int] = {}
         self._begun_ns: dict[str, int] = {}
         self._anchor: _Anchor | None = None
         self._zero_ns = 0
@@ -52,6 +54,7 @@ class DrivenSchedule:
     def note_request(self, step: FaultStep, at_ns: int) -> None:
         """Add a step that was asked for now. It needs an id, and gets its time here."""
         self.note_zero(at_ns)
+        self._asked_ns[step.id] = at_ns
         anchor = self._anchor
         assert anchor is not None
         delay = rounded_duration((at_ns - anchor.at_ns) / 1e9)
@@ -65,7 +68,10 @@ class DrivenSchedule:
         self._anchor = _Anchor(during=step_id, at_ns=at_ns)
 
     def note_completion(self, step_id: str, at_ns: int) -> None:
-        """Take note that a step which is never healed is done."""
+        """Take note that a step which is never healed is done. A command gets twice the time that it has taken."""
+        step, took_s = self._steps[step_id], (at_ns - self._asked_ns[step_id]) / 1e9
+        if step.run is not None and 2 * took_s > DEFAULT_TIMEOUT_S:
+            self._steps[step_id] = replace(step, timeout=Duration.seconds(math.ceil(2 * took_s)))
         self._anchor = _Anchor(after=step_id, at_ns=at_ns)
 
     def note_healing(self, step_id: str, asked_ns: int, healed_ns: int) -> None:

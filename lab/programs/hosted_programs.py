@@ -35,9 +35,10 @@ class HostedPrograms:
         self.connections = ProgramConnections(self._program_with_port)
 
     async def start(self, command: Mapping[str, Any]) -> dict[str, Any]:
-        """Run ``argv`` on a host with exactly the environment ``env``. Raises LeverError."""
+        """Run ``argv`` on a host with exactly the environment ``env``. Only an operator's command (``is_command``) may
+        run on the host of a node. Raises LeverError."""
         name, host = str(command["name"]), str(command["host"])
-        if host not in self._cluster.topology.clients:
+        if host not in self._cluster.topology.clients and not command.get("is_command"):
             clients = ", ".join(self._cluster.topology.clients)
             raise ValueError(f"programs run on the hosts of clients: {clients}; {host} is none")
         if name in self._known or name in self._cluster.hosts.names():

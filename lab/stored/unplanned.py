@@ -1,4 +1,4 @@
-"""The reasons why the plan in a run's folder does not repeat the run. Only experiments in Python can have any."""
+"""The reasons why the plan in a run's folder does not repeat the run."""
 
 from collections.abc import Sequence
 
@@ -25,4 +25,4 @@ def refuse_unplanned(folder: RunDir) -> None:
     except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
         reasons = [f"{folder.unplanned.name} says so, but cannot be read"]
     listed = "".join(f"\n  {visible_line(reason)}" for reason in reasons)
-    raise PlanError(f"no plan can repeat {folder.path}, so run its Python code again:{listed}")
+    raise PlanError(f"no plan can repeat {folder.path}:{listed}")
