@@ -88,7 +88,8 @@ class Topics:
                         await admin.delete_group(address, group, clean_offset=True)
 
     async def _delayed(self, address: str) -> int:
-        status = await self._nodes.status(self._nodes.node_at(address))
+        node = self._nodes.node_at(address)
+        status = None if node is None else await self._nodes.status(node)
         if status is None or not status.master or status.delayed is None:
             raise TopicUnreadError(f"{address} does not tell as master how many messages are delayed")
         return status.delayed

@@ -19,12 +19,15 @@ EntryId = tuple[int, ...]
 
 def pending_messages(server: Any, topic: str) -> list[Pending]:
     """Return the state of each group of a stream, or of the workers of a list. A list vanishes with its last job, so a
-    topic without a key counts as a list. Raises LookupError for any other type."""
+    topic without a key counts as a list. Raises LookupError for any other type, and if the topic may be in
+    another database."""
     kind = server.type(topic).decode()
     if kind == "stream":
         return _stream_groups(server, topic)
     if kind not in ("list", "none"):
         raise LookupError(f"the lab reads only streams and lists, and {topic} is a {kind}")
+    if kind == "none" and set(server.info("keyspace")) - {"db0"}:
+        raise LookupError(f"db0 has no stream or list {topic}, and there are keys in other databases")
     return [_list_workers(server, topic)]
 
 
@@ -97,12 +100,13 @@ def _list_workers(server: Any, topic: str) -> Pending:
     if not set(keys_of_type(server, "list")) <= set(names):
         raise RuntimeError(f"a worker has moved jobs while those of {topic} were counted")
     stashed = server.hlen(CELERY_HELD) if server.type(CELERY_HELD) == b"hash" else 0
+    stashed += sum(server.zcard(name) for name in keys_of_type(server, "zset"))  # job queues delay retries in these
     only_pops = bool(first_called(server, POPS_OF_LISTS)) and not first_called(server, MOVES)
     return list_pending(topic, lengths, stashed, only_pops=only_pops)
 
 
 def list_pending(topic: str, lengths: Mapping[str, int], stashed: int, *, only_pops: bool) -> Pending:
-    """Return the state of a list's workers, given the length of every list and of Celery's hash.
+    """Return the state of a list's workers, given the length of every list, and how many jobs other keys may hold.
 
     The server does not know which list is a processing list, so its name decides. Any other list may be one, too,
     unless the server has seen pops and no move.
