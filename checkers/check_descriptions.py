@@ -42,7 +42,8 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         "Did every fault and every healing have its effect?",
         "always",
         {
-            "unproven-injection": "Undecided: the probes contradict the fault, or never confirmed it.",
+            "unproven-injection": "Undecided: the probes contradict the fault, or never confirmed it; or a command "
+            "did not end as expected.",
             "unproven-heal": "Undecided: the probes contradict the healing, or never confirmed it.",
             "unhealed": "Undecided: the fault never ended.",
             "unfinished-roll": "A roll stopped before it had restarted all its nodes.",
@@ -53,6 +54,8 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "no-effect": "Undecided: a killed, paused or cut-off node went on answering, a store had no messages, "
             "the faults of consumers hit none that had got a message, or no client gave up a request during a hold.",
             "nothing-at-risk": "Undecided: each fault of a broker met an empty queue, no replica or no send.",
+            "hidden-by-command": "Undecided: a command was allowed to remove messages that an earlier fault may have "
+            "cost.",
             "unknown-injection": "Undecided: a fault was healed whose injection is not in the history.",
         },
     ),
@@ -250,6 +253,7 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
             "unexpected-exit": "A node exited although no fault killed it.",
             "log-pattern": "A node logged a known line, such as a stack trace; the line decides the severity.",
             "supervised-exit": "Note: a node that a supervisor restarts exited during or shortly after a fault.",
+            "exit-after-command": "Note: a node shut down in order during or shortly after an operator's command.",
             "exit-of-a-hurt-node": "Note: a node exited while its disk failed, its log was damaged or it starved.",
         },
     ),

@@ -32,6 +32,7 @@ class RiskGap(StrEnum):
     NO_SEND_HELD = "no-send-held"
     IDLE_CONSUMER = "idle-consumer"
     NO_SPACE_NEEDED = "no-space-needed"
+    ALL_EXCUSED = "all-excused"
 
 
 class Hit(Enum):
@@ -65,6 +66,7 @@ _CLAUSES: Final = {
     RiskGap.NO_SEND_HELD: "put no message at risk: the connections that were held carried no send",
     RiskGap.IDLE_CONSUMER: "put no delivered message at risk: the consumers held none",
     RiskGap.NO_SPACE_NEEDED: "may have put no message at risk: no target logged a lack of space, and no send suffered",
+    RiskGap.ALL_EXCUSED: "could show no loss: all messages at stake are gone, as the plan allows with may_remove",
 }
 _REMEDIES: Final = {
     RiskGap.NOTHING_SENT: "Let the fault begin later.",
@@ -73,6 +75,7 @@ _REMEDIES: Final = {
     RiskGap.STUCK_WINDOW: "Fewer sends decide: --rate.",
     RiskGap.NO_SEND_HELD: "A run whose producers keep their connections decides.",
     RiskGap.NO_SPACE_NEEDED: 'Keep the disk full for longer, with until = "no-space", or send more: --rate.',
+    RiskGap.ALL_EXCUSED: "A run with messages that must stay decides.",
 }
 
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.explanation.command_explanations import excused_count, excused_text
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.crash_state_text import crash_state_text
 from checkers.explanation.idle_text import idle_texts
@@ -123,6 +124,7 @@ def explain(
         eviction_text(facts),
         crash_state_text(facts) if valid is Validity.INVALID else "",
         removal_text(facts, [message.row for message in unhandled.messages]),
+        excused_text(facts),
         *late_messages_texts(facts, records),
         *(Sentence(SentenceKind.CAVEAT, text) for text in caveats),
         _idle_power_cut_text(facts, valid),
@@ -302,6 +304,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
     if valid is Validity.VALID:
         have_left = facts.history.meta.claims.consuming_removes or len(facts.lost.removed)
         state = "were handled" if have_left else "are there"
+        if excused := excused_count(facts):
+            return f"The {promised - excused:,} of {promised:,} acknowledged messages that had to stay {state}."
         return f"All {promised:,} acknowledged messages {state}."
     missing = f"{undecided:,} of {promised:,} acknowledged messages"
     failing = [record.checker for record in records if record.valid is Validity.INVALID]

@@ -14,6 +14,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.explanation.command_explanations import AFTER_COMMAND, after_command
 from checkers.explanation.diverged_replicas import SPLIT_BRAIN, allowed_split, split_brain, unsynchronised_successor
 from checkers.explanation.idle_consumers import discarded_while_idle
 from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
@@ -69,6 +70,7 @@ from checkers.history.meta import APPLICATION, GroupMeta
 from checkers.remedy import Remedy, combined
 from checkers.text.formatting import at, capitalized, joined
 
+TAKEN_OVER: Final = "taken-over"
 UNKNOWN: Final = "unknown"
 WEAK_ACKNOWLEDGEMENT: Final = "weak-acknowledgement"  # of a user's program, which allows a loss by any fault
 """The name of the cause if none is proven."""
@@ -89,9 +91,11 @@ def explain_loss(facts: Facts, loss: Loss) -> LossExplanation:
     else:
         proven = (cause(facts, loss, group) for cause in CAUSES)
     explanation = next(filter(None, proven), None)
+    if explanation is None or (explanation.cause == TAKEN_OVER and not explanation.faults):
+        explanation = after_command(facts, loss) or explanation
     if explanation is None:
         return unexplained(facts, loss)
-    if group is not None and explanation.faults and explanation.cause != SPLIT_BRAIN:
+    if group is not None and explanation.faults and explanation.cause not in (SPLIT_BRAIN, AFTER_COMMAND):
         before = min(loss.gone_by, max(fault.inject_begin for fault in explanation.faults) - 1)
         takeover = taken_over(facts, replace(loss, gone_by=before), group)
         if takeover is not None and _came_after_separation(loss, takeover):
@@ -157,7 +161,7 @@ def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
         if absence is None or (absence.how == "behind" and until < loss.first_ack):
             story = f"{sent_text(loss)}, and {takeover_text(next_leader)} without {pronoun(loss)}."
             faults = (fault,) if fault is not None and fault.inject_begin <= next_leader.since else ()
-            return LossExplanation("taken-over", (story,), change, faults, reason)
+            return LossExplanation(TAKEN_OVER, (story,), change, faults, reason)
     if absence is None:
         return None
     other_nodes = [node for node in group.nodes if node not in (loss.holder, next_leader.node)]
@@ -166,7 +170,7 @@ def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
         for node in other_nodes
     )
     return LossExplanation(
-        "taken-over",
+        TAKEN_OVER,
         takeover_story(loss, next_leader, absence, fault, only_copy=only_copy and absence.how != "behind"),
         change,
         _takeover_faults(facts, next_leader, absence, fault),

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 from weakref import WeakKeyDictionary
 
+from checkers.explanation.command_explanations import AFTER_COMMAND
 from checkers.explanation.loss_evidence import Loss, destroys_disk, joined_loss, may_have_taken
 from checkers.explanation.loss_explanations import UNKNOWN, WEAK_ACKNOWLEDGEMENT, explain_loss, unexplained
 from checkers.explanation.loss_parts import loss_parts
@@ -106,7 +107,8 @@ def _joined(facts: Facts, parts: Sequence[tuple[Loss, LossExplanation]]) -> list
     """Join the parts of one holder that have the same cause, faults and advice. Return the largest loss first."""
     alike: dict[tuple[object, ...], list[tuple[Loss, LossExplanation]]] = {}
     for part, explanation in parts:
-        key = (part.group, part.holder, part.next_leader, part.in_every_log, *_gist(explanation))
+        leaders = (part.acknowledger,) if explanation.cause == AFTER_COMMAND else (part.holder, part.next_leader)
+        key = (part.group, *leaders, part.in_every_log, *_gist(explanation))
         alike.setdefault(key, []).append((part, explanation))
     losses: list[tuple[Loss, LossExplanation]] = []
     for members in alike.values():

@@ -10,6 +10,7 @@ import numpy as np
 from checkers.check_names import CheckCode, name_of
 from checkers.checks.soundness.faults_proven import has_effective_fault
 from checkers.drain_rules import DrainRule
+from checkers.explanation.command_explanations import failure_text
 from checkers.explanation.unmet_gates import unmet_gate_reasons
 from checkers.facts.drain import split_queue, unhealed
 from checkers.facts.facts import Facts
@@ -78,6 +79,8 @@ def _injection_doubt(facts: Facts, window: Window) -> tuple[str, str]:
     if window.injected is not Proof.FALSE:
         remedy = "A real run decides." if is_simulated else "A machine that can prove it decides; see `lab doctor`."
         return "Nothing confirms that ", f" had an effect. {remedy}"
+    if window.is_command:
+        return "The ", failure_text(window)
     if not window.targets and isinstance(evidence, Mapping) and (reason := evidence.get("reason")):
         return "", f" could not be injected: {reason}. A run in which it can be decides."
     doctor = "" if is_simulated else "; see `lab doctor`"
@@ -88,7 +91,7 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     """Yield faults that are not proven to have had an effect: the cluster cannot be said to have survived them."""
     doubts: dict[tuple[tuple[str, str], str], list[str]] = {}
     for window in (*facts.windows, *facts.idle.steps):
-        if not window.injected.holds or not window.targets:
+        if not window.injected.holds or not window.has_hit:
             doubts.setdefault((_injection_doubt(facts, window), window.title), []).append(at(window.inject_begin))
         elif window.no_effect and not facts.history.meta.skip_missed:
             doubt = ("", f" tested nothing: {window.no_effect}.")

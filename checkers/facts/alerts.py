@@ -78,7 +78,7 @@ def alerts(history: History) -> tuple[Alert, ...]:
 
 def notices(all_alerts: Sequence[Alert], windows: Sequence[Window], span: Phases) -> tuple[list[Notice], list[Alert]]:
     """Return how each fault was noticed, and the alerts under load that no fault explains."""
-    noticeable = [window for window in windows if not window.has_only(*CHANGES_ROLES)]
+    noticeable = [window for window in windows if not window.has_only(*CHANGES_ROLES) and not window.is_command]
     result = []
     for window in noticeable:
         next_fault = min(

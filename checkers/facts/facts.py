@@ -181,7 +181,8 @@ def _losses(
         decided |= decided_by_dumps
     weak = (sends.type == 1) & ~promised
     removed = ~logs.drained[sends.value] & retention.removed[sends.value]
-    missing = ~kept & (~decided | retention.doubtful[sends.value] | removed & (not history.meta.consumer_groups))
+    expired = removed & ~retention.by_commands.excused[sends.value]
+    missing = ~kept & (~decided | retention.doubtful[sends.value] | expired & (not history.meta.consumer_groups))
     gone &= retention.beyond_limits(sends.value)
     return Lost(
         lost=np.flatnonzero(promised & gone & ~seen),
@@ -189,7 +190,7 @@ def _losses(
         undecided=np.flatnonzero(promised & missing),
         weak=np.flatnonzero(weak & gone),
         weak_undecided=np.flatnonzero(weak & missing),
-        removed=np.flatnonzero(promised & removed),
+        removed=np.flatnonzero(promised & expired),
     )
 
 

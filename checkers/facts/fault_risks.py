@@ -34,7 +34,7 @@ def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
     if facts.history.meta.workload == APPLICATION or not facts.windows or len(lost.lost) or len(lost.vanished):
         return {}
     run = _Run(facts)
-    effective = (window for window in facts.windows if window.injected.holds and window.targets)
+    effective = (window for window in facts.windows if window.injected.holds and window.has_hit)
     return {window.id: run.risk_of(window) for window in effective if not window.no_effect}
 
 
@@ -64,6 +64,8 @@ class _Run:
         name = f"{window.title} at {window.inject_begin / 1e9:.1f} s"
         if hits_only_clients(self._history, window):
             return FaultRisk(name, Hit.CLIENTS, RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None)
+        if window.is_command:  # it may have done nothing, so it does not make up for faults without a risk
+            return FaultRisk(name, Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))
         hits_brokers = (window.loses_packets or window.touches(self._brokers)) and not window.has_only(Effect.PROMOTES)
         return FaultRisk(name, Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))
 
@@ -73,7 +75,9 @@ class _Run:
         precedes_load = window.inject_end < self._facts.idle.first_load < self._facts.span.load_end
         if self._first_send_ns > window.heal_end and not precedes_load:
             return RiskGap.NOTHING_SENT
-        if self._misses_replicas(window):
+        if self._is_all_excused(window):
+            return RiskGap.ALL_EXCUSED
+        if not window.is_command and self._misses_replicas(window):
             return RiskGap.NO_REPLICA
         if (untested := self._untested.get(window.id)) is not None:
             return RiskGap.STUCK_WINDOW if untested.may_be_stuck else RiskGap.IDLE_WINDOW
@@ -86,6 +90,14 @@ class _Run:
         if claims.to_acknowledge_late and not claims.pops_singly:  # the backlog may be in the buffer of a library
             return None if self._has_unhandled() else RiskGap.REMOVED_BY_DELIVERY
         return None if self._least_backlogs[window.id] else RiskGap.EMPTY_QUEUE
+
+    def _is_all_excused(self, window: Window) -> bool:
+        """Tell whether commands have removed all that a fault could have cost, before any consumer had handled it. A
+        command may also cost what is sent after it."""
+        sends, removals = self._history.sends, self._facts.retention.by_commands
+        until = self._facts.span.load_end if window.is_command else window.heal_end
+        at_stake = self._facts.promised & (sends.sentinel == 0) & (self._history.events.time[sends.invoked] <= until)
+        return bool(at_stake.any() and removals.unverified[sends.value[at_stake]].all())
 
     def _has_disturbed_sends(self, window: Window) -> bool:
         """Tell whether a send that began during a fault was repeated, or failed or had to wait at a group that the

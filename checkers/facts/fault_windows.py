@@ -97,6 +97,16 @@ class Window:
         return self.has_only(Effect.ENDS_PROCESS)
 
     @property
+    def is_command(self) -> bool:
+        """Tell whether the fault is an operator's command. It is over when the command has ended."""
+        return self.has(Effect.RUNS_COMMAND)
+
+    @property
+    def has_hit(self) -> bool:
+        """Tell whether the fault found something to act on. A command needs no target."""
+        return bool(self.targets) or self.is_command
+
+    @property
     def no_effect(self) -> str:
         """Return why the fault has tested nothing, as its healing found; empty if that found no such thing."""
         evidence = self.evidence.get("heal")
@@ -123,12 +133,15 @@ class Window:
 
     @property
     def title(self) -> str:
-        """Return the fault as text: its kind, and the targets that were asked for."""
+        """Return the fault as text: its kind, and the targets that were asked for. A command goes by its id."""
+        if self.is_command:
+            return f"{self.kind} {self.id}"
         return self.kind if not self.asked or self.asked in self.kind else f"{self.kind} {self.asked}"
 
     def touches(self, names: Iterable[str]) -> bool:
-        """Tell whether the fault acted on one of these nodes; a fault without named targets acted on all."""
-        return not self.targets or bool(set(names) & set(self.targets))
+        """Tell whether the fault acted on one of these nodes; a fault without named targets acted on all, and a
+        command may have."""
+        return not self.targets or self.is_command or bool(set(names) & set(self.targets))
 
     def gone_with(self, nodes: frozenset[str]) -> bool:
         """Tell whether the fault acted on nothing but these nodes, so that nothing is left to heal once they are gone.
@@ -382,6 +395,8 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
     recorded_effects = _recorded_effects(value)
     effects = effects_by_name(kind, asked) if recorded_effects is None else recorded_effects
     permanent = bool(value.get("permanent", family(kind) in PERMANENT_KINDS)) and effects.isdisjoint(NEEDS_HEALING)
+    is_command = Effect.RUNS_COMMAND in effects
+    over = max(end_time if is_command else span.load_end, first_event.time)
     return Window(
         id=window_id,
         kind=kind,
@@ -390,11 +405,11 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
         done=str(value.get("done", "")),
         inject_begin=_effect_begin(value, first_event.time, end_time),
         inject_end=max(end_time, first_event.time),
-        heal_begin=max(span.load_end, first_event.time),
-        heal_end=max(span.load_end, first_event.time),
+        heal_begin=over,
+        heal_end=over,
         injected=proof,
         healed=Proof.NOT_NEEDED if permanent else Proof.MISSING,
-        heal_seen=False,
+        heal_seen=is_command,
         permanent=permanent,
         ops=tuple(sorted({first_event.index, event.index})),
         evidence={"inject": value.get("evidence")},

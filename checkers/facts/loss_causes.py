@@ -48,6 +48,7 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
     if facts not in _CHANGES:
         _CHANGES[facts] = _changes(facts)
     changes = _CHANGES[facts]
+    faults = [window for window in facts.windows if not window.is_command]  # only an explanation blames a command
     result: list[Cause] = []
     group_windows: dict[str, list[Window]] = {}
     cause_by_epoch: dict[tuple[str, int], Cause | None] = {}
@@ -55,7 +56,7 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
         group, epoch = facts.group_of(int(facts.send_queue[row])), int(facts.send_term[row])
         if group not in group_windows:
             meta = history.meta.groups.get(group)
-            touching = [window for window in facts.windows if window.touches({*(meta.nodes if meta else ()), group})]
+            touching = [window for window in faults if window.touches({*(meta.nodes if meta else ()), group})]
             group_windows[group] = [window for window in touching if not window.has_only(Effect.PROMOTES)] or touching
         if (group, epoch) not in cause_by_epoch:
             cause_by_epoch[group, epoch] = _cause_by_next_term(group_windows[group], changes.get(group, []), epoch)
@@ -65,7 +66,7 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
             candidates = [
                 window
                 for window in group_windows[group] or facts.cluster_windows
-                if window.heal_end + GRACE_NS >= acked
+                if window.heal_end + GRACE_NS >= acked and not window.is_command
             ]
             first = min(candidates, key=lambda window: window.inject_begin, default=None)
             chosen = Cause(first.id if first is not None else UNATTRIBUTED, group)

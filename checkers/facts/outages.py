@@ -15,6 +15,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.facts.commands import AFTERMATH_NS
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.idle_time import IdleTime
@@ -129,6 +130,8 @@ def fault_periods(windows: Sequence[Window], load_end: int) -> list[FaultPeriod]
     for window in windows:
         end = _fault_end(window)
         next_event = events[bisect_left(events, end + 1)]
+        if window.is_command:
+            next_event = min(next_event, end + AFTERMATH_NS)
         periods.append(FaultPeriod(window.inject_begin, min(end, load_end), min(next_event, load_end + 1)))
     return periods
 

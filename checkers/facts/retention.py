@@ -1,4 +1,4 @@
-"""Decides which missing messages the topic's own limits have removed. Those are not lost.
+"""Decides which missing messages the topic's own limits have removed, or a command that may. Those are not lost.
 
 With `max_msgs=100`, the final read of 400 messages may lack the first 300. If it lacks 350, then 50 are lost, and so is
 one that it lacks between two others. A message counts as removed only if no older one has stayed, and if a limit was
@@ -15,6 +15,7 @@ import numpy as np
 
 from checkers.claims import Limit
 from checkers.facts.client_absences import hits_only_clients
+from checkers.facts.commands import Removals, judge_removals, removing_commands
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.drain import Drain
 from checkers.facts.fault_effects import Effect
@@ -37,6 +38,8 @@ class Retention:
     `removed` marks the missing messages that a limit explains, and `doubtful` those that it may or may not explain.
     `too_late` marks those for which a consumer group came too late, as opposed to those that it went past, and
     `perhaps_too_late` those that no consumer received and for which the history allows both.
+
+    A command that may remove a message counts like a limit; `by_commands` has its part alone.
     """
 
     due: Int
@@ -46,6 +49,7 @@ class Retention:
     doubtful: Mask
     too_late: Mask
     perhaps_too_late: Mask
+    by_commands: Removals
 
     def beyond_limits(self, values: Int) -> Mask:
         """Mark the values of which it is certain that no limit explains their absence from the final read."""
@@ -62,14 +66,44 @@ def judge_retention(history: History, windows: Sequence[Window], drain: Drain, l
     """Compare what is missing from each queue with the limits that the system has declared."""
     count = len(history.values)
     never, nothing = np.full(count, NEVER, dtype=np.int64), np.zeros(count, dtype=bool)
-    result = Retention(never, np.full(count, -1, dtype=np.int64), never.copy(), *(nothing.copy() for _ in range(4)))
-    if (
-        history.meta.claims.limits and history.meta.workload != APPLICATION
-    ):  # a test's topic is read whole or not at all
-        for number in np.flatnonzero(~logs.alias).tolist():
-            if len((queue := _Queue(history, windows, drain, logs, number)).values):
-                queue.judge(result)
+    limits, has_commands = history.meta.claims.limits, bool(removing_commands(windows))
+    queues = []
+    if (limits or has_commands) and history.meta.workload != APPLICATION:  # a test's topic is read whole or not at all
+        queues = [_Queue(history, windows, drain, logs, number) for number in np.flatnonzero(~logs.alias).tolist()]
+        queues = [queue for queue in queues if len(queue.values)]
+    result = Retention(
+        due=never,
+        limit=np.full(count, -1, dtype=np.int64),
+        perhaps_gone=never.copy(),
+        removed=nothing,
+        doubtful=nothing.copy(),
+        too_late=nothing.copy(),
+        perhaps_too_late=nothing.copy(),
+        by_commands=_removals(history, windows, logs, queues) if has_commands else Removals.none(count),
+    )
+    for queue in queues if limits else ():
+        queue.judge(result)
+    _add_removals(result)
     return result
+
+
+def _removals(history: History, windows: Sequence[Window], logs: QueueLogs, queues: Sequence[_Queue]) -> Removals:
+    gone_by, passed = np.full((2, len(history.values)), NEVER, dtype=np.int64)
+    for queue in queues:
+        gone_by[queue.values], passed[queue.values] = queue.missed_by_readers(), queue.skipped_by_consumers()
+    if history.meta.claims.consuming_removes:  # such a queue delivers the oldest message first
+        gone_by = np.minimum(gone_by, passed)
+    return judge_removals(history, windows, ~logs.drained, gone_by, passed)
+
+
+def _add_removals(result: Retention) -> None:
+    """Let the commands' removals count like those of a limit."""
+    removals = result.by_commands
+    excused = removals.excused
+    np.minimum(result.due, removals.allowed_from, out=result.due)
+    result.perhaps_gone[excused] = np.minimum(result.perhaps_gone, removals.allowed_from)[excused]
+    result.removed[excused] = True
+    result.doubtful[excused] = False
 
 
 class _Queue:
@@ -140,7 +174,7 @@ class _Queue:
             requeued = missing & self._may_drop_requeued(possible <= gone_ns, received, has_stayed)
             missing &= received == NEVER
             gone_ns = np.minimum(gone_ns, passed)
-        gone_ns = np.minimum(gone_ns, self._missed_by_readers())
+        gone_ns = np.minimum(gone_ns, self.missed_by_readers())
         removed = missing & is_oldest & (due <= gone_ns) & ~self._shares_position()
         result.removed[values] = removed
         result.doubtful[values] = missing & ~removed & (is_oldest & (earliest <= gone_ns) | requeued)
@@ -196,7 +230,13 @@ class _Queue:
         earliest = np.append(np.minimum.accumulate(times[order][::-1])[::-1], NEVER)
         return earliest[np.searchsorted(self.place[order], self.last_place, side="right")]
 
-    def _missed_by_readers(self) -> Int:
+    def skipped_by_consumers(self) -> Int:
+        """Return for each message that no consumer received when one got a newer message; NEVER for all others."""
+        reads = self.history.reads
+        received = self._first_reads((reads.group >= 0) & ((reads.kind == POLL) | (reads.kind == HANDLE)))
+        return np.where(received == NEVER, self._first_of_newer(received), NEVER)
+
+    def missed_by_readers(self) -> Int:
         """Return for each message that nobody ever read when the lab's own readers, which read in order and had begun
         before it, got a newer one. It is NEVER for all other messages."""
         reads = self.history.reads

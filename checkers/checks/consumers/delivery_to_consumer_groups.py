@@ -125,6 +125,7 @@ def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, finding
         findings.doubt(f"group {group}: {end_doubt}")
 
     required = promised & ~_late_sentinels(facts, finished) & ~_gone_from_log(facts)
+    required &= ~facts.retention.by_commands.unowed[values]
     missing = np.flatnonzero(required & ~handled[values])
     unhandled = missing[~perhaps[values[missing]]]
     findings.more("perhaps-handled", Severity.NOTE, len(missing) - len(unhandled))

@@ -13,6 +13,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.order.contradicting_offsets import events_of_row
 from checkers.drain_rules import DrainRule
+from checkers.explanation.command_explanations import excused_count
 from checkers.explanation.loss_faults import causing_faults
 from checkers.facts.facts import Facts
 from checkers.facts.queue_logs import first_seen
@@ -101,6 +102,8 @@ def _report_losses(facts: Facts, findings: Findings) -> None:
     findings.counts["unknown outcome"] = int(np.count_nonzero(sends.type == INFO))
     if len(lost.removed):
         findings.counts["removed by a limit"] = len(lost.removed)
+    if count := excused_count(facts):
+        findings.counts["removed by a command"] = count
     findings.details["by status"] = status_table(facts)
     judged = np.ones(len(sends), dtype=bool)
     judged[lost.undecided] = False
@@ -119,6 +122,7 @@ def status_table(facts: Facts) -> list[dict[str, object]]:
     for rows in (facts.lost.undecided, facts.lost.weak_undecided):
         undecided[rows] = True
     seen = facts.logs.seen[sends.value] if len(sends) else np.zeros(0, dtype=bool)
+    excused = facts.retention.by_commands.excused[sends.value]
     table: list[dict[str, object]] = []
     status = np.where(sends.type == OK, sends.status.astype(np.int64), -1)
     for kind in (OK, FAIL, INFO):
@@ -134,7 +138,7 @@ def status_table(facts: Facts) -> list[dict[str, object]]:
                     "promise": "must survive" if promise else "must not appear" if kind == FAIL else "nothing",
                     "promised": promise,
                     "sent": int(np.count_nonzero(mine)),
-                    "kept": int(np.count_nonzero(mine & ~lost & ~undecided & (seen | (kind == OK)))),
+                    "kept": int(np.count_nonzero(mine & ~lost & ~undecided & ~excused & (seen | (kind == OK)))),
                     "lost": int(np.count_nonzero(mine & lost)) if kind == OK else 0,
                     "undecided": int(np.count_nonzero(mine & undecided)),
                 }

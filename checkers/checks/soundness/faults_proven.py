@@ -14,6 +14,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.explanation.command_explanations import failure_text
 from checkers.facts.aging import aged_stores
 from checkers.facts.client_absences import EVENT, absent_hosts, runs_on, stops_clients
 from checkers.facts.facts import Facts
@@ -33,6 +34,7 @@ NAME: Final = CheckCode.FAULTS_PROVEN
 TITLE: Final = "faults are proven"
 UNFINISHED: Final = "unfinished-roll"
 NOT_AGED: Final = "stores-not-aged"
+HIDDEN_BY_COMMAND: Final = "hidden-by-command"
 SKIPPED_FAULT: Final = "skipped-fault"
 
 
@@ -51,6 +53,7 @@ def check_fault_proof(facts: Facts) -> Record:
         _contradicted(facts, findings, window)
         _missed_data(facts, findings, window)
         _without_effect(facts, findings, window)
+        _hidden_by_command(facts, findings, window)
         _judge_healing(facts, findings, window)
     for step in facts.idle.steps:
         _judge_injection(facts, findings, step)
@@ -101,6 +104,17 @@ def _without_effect(facts: Facts, findings: Findings, window: Window) -> None:
             findings.found(_undecided_fault("no-effect", text, window))
 
 
+def _hidden_by_command(facts: Facts, findings: Findings, window: Window) -> None:
+    """Report a fault whose losses would not show, since a command was allowed to remove the same messages."""
+    hidden = facts.retention.by_commands.hidden.get(window.id)
+    if hidden is not None and (count := int(np.count_nonzero(facts.promised & hidden[facts.history.sends.value]))):
+        text = (
+            f"{window.title} at {seconds_text(window.inject_begin)} may have cost up to {count:,} of the messages that "
+            "a later command was allowed to remove; a run that removes only consumed messages decides"
+        )
+        findings.found(_undecided_fault(HIDDEN_BY_COMMAND, text, window))
+
+
 def _without_risk(facts: Facts, findings: Findings) -> None:
     """Report the faults of the cluster that put no message at risk, if too few others did."""
     risks = fault_risks(facts)
@@ -115,7 +129,7 @@ def _proven_by_kind(facts: Facts) -> Counter[str]:
     """Count the faults that are proven and hit something, both by their kind and by their family. A roll counts
     once, and only at its end."""
     steps = (*facts.windows, *facts.idle.steps)
-    proven = (window for window in steps if window.injected.holds and window.targets and not window.roll)
+    proven = (window for window in steps if window.injected.holds and window.has_hit and not window.roll)
     whole_rolls = Counter(roll.kind for roll in rolls(facts.history) if roll.is_complete or _is_skipped(facts, roll))
     return whole_rolls + Counter(word for window in proven for word in {window.kind, window.family})
 
@@ -151,9 +165,12 @@ def _undecided_fault(kind: str, text: str, window: Window) -> Anomaly:
 
 def _judge_injection(facts: Facts, findings: Findings, window: Window) -> None:
     """Report a fault that is not proven, that hit nothing, or that hit something that the run does not name."""
-    if not window.injected.holds:
+    if window.is_command and window.injected is Proof.FALSE:
+        text = f"{window.title} at {seconds_text(window.inject_begin)}{failure_text(window)}"
+        findings.found(_undecided_fault("unproven-injection", text, window))
+    elif not window.injected.holds:
         _unproven(findings, window, "unproven-injection", "injection", window.injected, window.inject_begin)
-    elif not window.targets:
+    elif not window.has_hit:
         text = f"{window.title} ({window.id}) at {seconds_text(window.inject_begin)} hit nothing"
         findings.found(_undecided_fault("no-target", text, window))
     elif unknown_targets := _unknown_targets(facts, window):

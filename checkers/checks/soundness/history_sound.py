@@ -362,7 +362,7 @@ def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
             )  # fmt: skip
     waits = ClientWaits(facts)
     for window in facts.cluster_windows:
-        if facts.idle.contains(window):
+        if facts.idle.contains(window) or window.is_command:  # a command may be over in an instant
             continue
         inside = waits.under_way(window)
         if inside < gates.attempts_per_fault:

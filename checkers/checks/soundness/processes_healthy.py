@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from checkers.check_names import CheckCode
+from checkers.facts.commands import ONSET_NS
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_MACHINE, Effect
 from checkers.facts.restarts import FAILED_START, FailedStart, failed_starts
@@ -30,6 +31,8 @@ SEVERITIES: Final[Mapping[str, Severity]] = {
     "warning": Severity.NOTE,
 }
 """The severities of log patterns. Any other word makes a finding undecided."""
+CLEAN_EXITS: Final = (0, 143)
+"""The exit codes of a node that has shut down on request; the second is that of a JVM after SIGTERM."""
 
 
 def check_process_health(facts: Facts) -> Record:
@@ -54,6 +57,12 @@ def check_process_health(facts: Facts) -> Record:
             text += f"during or shortly after {fault}; its supervisor starts it again"
             findings.found(
                 Anomaly("supervised-exit", Severity.NOTE, text, node, ops=(event.index,), core=(event.index,))
+            )
+            continue
+        if value.get("code") in CLEAN_EXITS and (command := _recent_command(facts, event.time)):
+            text += f"during or shortly after {command}"
+            findings.found(
+                Anomaly("exit-after-command", Severity.NOTE, text, node, ops=(event.index,), core=(event.index,))
             )
             continue
         text += "which a fault of its machine may explain" if harmed else "and no fault explains it"
@@ -95,6 +104,12 @@ def _recent_fault(facts: Facts, time: int) -> str:
         if window.inject_begin <= time <= over + grace:
             return f"{window.title} ({window.id})"
     return ""
+
+
+def _recent_command(facts: Facts, time: int) -> str:
+    """Return the last command that may have asked a node to shut down at an instant; empty if there is none."""
+    commands = (window for window in reversed(facts.windows) if window.is_command)
+    return next((one.title for one in commands if one.inject_begin <= time <= one.inject_end + ONSET_NS), "")
 
 
 def _is_explained(facts: Facts, node: str, time: int, effects: tuple[Effect, ...]) -> bool:

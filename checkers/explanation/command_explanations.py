@@ -1,0 +1,129 @@
+"""Says what an operator's command has to do with a verdict: the losses that followed it, the messages that it was
+allowed to remove, and its failure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from typing import Final
+
+import numpy as np
+
+from checkers.explanation.limit_explanations import last_eviction_ns
+from checkers.explanation.loss_evidence import BEHIND_NS, Loss
+from checkers.explanation.loss_sentences import pronoun, sent_text
+from checkers.explanation.loss_story import LossExplanation
+from checkers.explanation.loss_times import surviving_sends
+from checkers.facts.commands import ONSET_NS, recorded_command, removing_commands
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
+from checkers.facts.leaderships import Leadership, leaderships
+from checkers.facts.message_order import IN_FLIGHT_NS
+from checkers.text.formatting import at, joined, many
+
+AFTER_COMMAND: Final = "after-command"
+
+
+def after_command(facts: Facts, loss: Loss) -> LossExplanation | None:
+    """The messages went missing at the time of a command, and no other fault can have taken them. The lab does not know
+    what a command does, so the sentences say only what followed it."""
+    commands = [w for w in facts.windows if w.is_command and recorded_command(w).argv]
+    commands = [command for command in commands if command.inject_begin <= loss.missing_by]
+    if not commands or last_eviction_ns(facts) >= loss.sent:
+        return None
+    return _by_change_of_leader(facts, loss, commands) or _by_removal(facts, loss, commands)
+
+
+def _by_change_of_leader(facts: Facts, loss: Loss, commands: Sequence[Window]) -> LossExplanation | None:
+    """Another node began to lead soon after a command, and the messages are from the last moments of the former."""
+    last_sent = facts.history.time_of(int(facts.history.sends.invoked[loss.rows].max()))
+    leaders = leaderships(facts, loss.group)
+    for former, successor in pairwise(leaders):
+        before = [one for one in commands if one.inject_begin <= successor.first]
+        suspects = [one for one in before if successor.after <= one.inject_end + ONSET_NS]
+        is_of_former = last_sent <= max(former.before, successor.first) + IN_FLIGHT_NS
+        if former.node == successor.node or not suspects or not is_of_former:
+            continue
+        is_recent = loss.first_ack >= suspects[0].inject_begin - BEHIND_NS
+        if is_recent and not _has_other_fault(facts, suspects[0].inject_begin, max(successor.first, loss.last_ack)):
+            return _explanation(f"{sent_text(loss)}.", _change_text(suspects, former, successor), suspects)
+    return None
+
+
+def _change_text(commands: Sequence[Window], former: Leadership, successor: Leadership) -> str:
+    change = f"After {_names(commands)}, {successor.node} took over at {at(successor.first)}"
+    has_stayed = former.last > successor.first + IN_FLIGHT_NS
+    return f"{change}, and {former.node} went on leading until {at(former.last)}." if has_stayed else f"{change}."
+
+
+def _by_removal(facts: Facts, loss: Loss, commands: Sequence[Window]) -> LossExplanation | None:
+    """The messages are the oldest of their queues, or a series that reaches up to a command or begins soon after it."""
+    are_oldest = _are_oldest(facts, loss)
+    suspects = []
+    for command in commands:
+        is_earlier = loss.stored <= command.inject_end
+        is_reached = command.inject_begin <= loss.gone_by and loss.gap_begin <= command.inject_end + BEHIND_NS
+        was_read_later = loss.last_read > command.inject_end + ONSET_NS
+        if (is_reached or (is_earlier and are_oldest)) and not was_read_later:
+            suspects.append(command)
+    if not suspects or _has_other_fault(facts, loss.sent, loss.missing_by):
+        return None
+    subject = "it is" if pronoun(loss) == "it" else "they are"
+    return _explanation(f"{sent_text(loss)}.", f"After {_names(suspects)}, {subject} missing.", suspects)
+
+
+def _are_oldest(facts: Facts, loss: Loss) -> bool:
+    """Tell whether no message has stayed that was acknowledged before a lost one of its queue was sent."""
+    sends, queue, survivors = facts.history.sends, facts.send_queue, surviving_sends(facts)
+    survivors = survivors[facts.logs.drained[sends.value[survivors]]]
+    for number in np.unique(queue[loss.rows]).tolist():
+        last_lost = sends.invoked[loss.rows[queue[loss.rows] == number]].max()
+        if (sends.returned[survivors[queue[survivors] == number]] < last_lost).any():
+            return False
+    return True
+
+
+def _has_other_fault(facts: Facts, begin: int, end: int) -> bool:
+    """Tell whether a fault of the cluster that is no command lasted in this time, or until shortly before it."""
+    faults = (fault for fault in facts.cluster_windows if not fault.is_command)
+    return any(fault.inject_begin <= end and begin <= fault.heal_end + ONSET_NS for fault in faults)
+
+
+def _explanation(sent: str, sequel: str, commands: Sequence[Window]) -> LossExplanation:
+    """Return an explanation that blames a command only if no other one fits the times as well."""
+    if len(commands) > 1:
+        return LossExplanation(AFTER_COMMAND, (sent, sequel))
+    line = f"The command was “{recorded_command(commands[0]).line}”."
+    return LossExplanation(AFTER_COMMAND, (sent, sequel, line), faults=tuple(commands))
+
+
+def _names(commands: Sequence[Window]) -> str:
+    if len(commands) > 1:
+        return f"the commands {joined([f'{one.id} at {at(one.inject_end)}' for one in commands], 3)}"
+    return f"the command {commands[0].id} at {at(commands[0].inject_end)}"
+
+
+def excused_count(facts: Facts) -> int:
+    """Return how many acknowledged messages are gone as a command's key may_remove allows."""
+    return int(np.count_nonzero(facts.promised & facts.retention.by_commands.excused[facts.history.sends.value]))
+
+
+def excused_text(facts: Facts) -> str:
+    """Return how many acknowledged messages that is, and which commands were allowed to remove them; "" if none."""
+    if not (count := excused_count(facts)):
+        return ""
+    removals = facts.retention.by_commands
+    begins = set(np.unique(removals.allowed_from[removals.excused]).tolist())
+    commands = [command for command in removing_commands(facts.windows) if command.inject_begin in begins]
+    gone = f"{many(count, 'acknowledged message')} {'is' if count == 1 else 'are'} gone"
+    return f"{gone} after {_names(commands)}, as the plan allows with may_remove."
+
+
+def failure_text(command: Window) -> str:
+    """Return the rest of a sentence that begins with the name of a command which did not end as expected."""
+    evidence, recorded = command.evidence.get("inject"), recorded_command(command)
+    reason = evidence.get("reason", "failed") if isinstance(evidence, Mapping) else "failed"
+    if not recorded.argv:
+        return f" could not be started: {reason}. A run in which it can be decides."
+    output = f"its last output is “{recorded.last_output}”" if recorded.last_output else "it printed nothing"
+    return f" {reason}; {output}."

@@ -1,0 +1,124 @@
+"""Reads the operators' commands of a run, and decides which missing messages their key may_remove excuses."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import msgspec
+import numpy as np
+
+from checkers.facts.fault_windows import Window
+from checkers.history.columns import HANDLE, NEVER, OK, POLL, History, Int, Mask
+from checkers.text.escaping import clipped, visible_line
+
+CONSUMED: Final = "consumed"
+ALL: Final = "all"
+"""The values of may_remove that excuse something; `nemesis.command.Removal` defines them."""
+ONSET_NS: Final = 10_000_000_000
+"""A change of the leader or a loss that begins up to so long after a command may be its result."""
+AFTERMATH_NS: Final = 30_000_000_000
+"""The same for an outage, which may begin only when the clients learn of that change."""
+OVERTAKING_NS: Final = 1_000_000_000
+"""For so long before a command, a reader may get a message while an older one is still on its way to another."""
+SHOWN_CHARACTERS: Final = 200
+
+
+class RecordedCommand(msgspec.Struct, frozen=True):
+    """What the event of a command says about it; the defaults stand for one that was not started."""
+
+    argv: tuple[str, ...] = ()
+    output: str = ""
+    may_remove: str = ""
+
+    @property
+    def line(self) -> str:
+        """The arguments, for a sentence."""
+        return visible_line(clipped(shlex.join(self.argv), SHOWN_CHARACTERS))
+
+    @property
+    def last_output(self) -> str:
+        """The last line of its output that is not indented, as those of a stack trace are; for a sentence."""
+        lines = [line for line in self.output.splitlines() if line.strip()]
+        line = next((line for line in reversed(lines) if not line[0].isspace()), lines[-1] if lines else "")
+        return visible_line(clipped(line.strip(), SHOWN_CHARACTERS))
+
+
+def recorded_command(window: Window) -> RecordedCommand:
+    """Return the command of a step. Any other fault, and a damaged record, give one that excuses nothing."""
+    evidence = window.evidence.get("inject")
+    if not window.is_command or not isinstance(evidence, Mapping):
+        return RecordedCommand()
+    try:
+        return msgspec.convert(evidence.get("command"), RecordedCommand)
+    except msgspec.ValidationError:
+        return RecordedCommand()
+
+
+def removing_commands(windows: Sequence[Window]) -> list[Window]:
+    """Return the commands that may remove messages."""
+    return [window for window in windows if recorded_command(window).may_remove in (CONSUMED, ALL)]
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Removals:
+    """What commands were allowed to remove. The arrays are indexed by value number.
+
+    `allowed_from` is when the first command began that may remove a message, or NEVER. `excused` marks the missing
+    messages among these, and `unowed` those of them that no consumer group had to handle any more. `unverified` are the
+    excused ones that were never consumed, and `hidden` has, by the id of another fault, those of them that it may have
+    cost before the command came.
+    """
+
+    allowed_from: Int
+    excused: Mask
+    unowed: Mask
+    unverified: Mask
+    hidden: Mapping[str, Mask]
+
+    @classmethod
+    def none(cls, count: int) -> Removals:
+        """Return the removals of a run with `count` values in which no command may remove any."""
+        nothing = np.zeros(count, dtype=bool)
+        return cls(np.full(count, NEVER, dtype=np.int64), nothing, nothing, nothing, {})
+
+
+def judge_removals(history: History, windows: Sequence[Window], missing: Mask, gone_by: Int, passed: Int) -> Removals:
+    """Return what the commands among these faults excuse. For each value, `missing` says that the final read lacks it,
+    `gone_by` when readers showed it to be gone, and `passed` when a consumer group went past it without receiving it.
+    """
+    sent = np.full(len(history.values), NEVER, dtype=np.int64)
+    sent[history.sends.value] = history.events.time[history.sends.invoked]
+    consumed, commands = _consumed_at(history), removing_commands(windows)
+    begun, ended = np.full_like(sent, NEVER), np.full_like(sent, NEVER)
+    for command in reversed(commands):
+        is_covered = (sent if recorded_command(command).may_remove == ALL else consumed) <= command.inject_end
+        begun[is_covered], ended[is_covered] = command.inject_begin, command.inject_end
+    excused = missing & (begun < NEVER) & (gone_by >= begun - OVERTAKING_NS)
+    if history.meta.claims.consuming_removes:  # these have left without any command
+        excused &= consumed == NEVER
+    unconsumed = excused & (consumed == NEVER)
+    hidden = {
+        fault.id: unconsumed & (fault.inject_begin <= ended) & (sent <= fault.heal_end + ONSET_NS)
+        for fault in windows
+        if fault not in commands
+    }
+    unowed = excused & (passed >= begun - OVERTAKING_NS)
+    return Removals(allowed_from=begun, excused=excused, unowed=unowed, unverified=unconsumed, hidden=hidden)
+
+
+def _consumed_at(history: History) -> Int:
+    """Return for each value by when every consumer group had handled it; NEVER if one did not, or if there is none."""
+    reads, entries = history.reads, history.entries
+    by_group = []
+    for group in history.meta.consumer_groups:
+        mine = reads.group == (list(history.groups).index(group) if group in history.groups else -2)
+        has_handlers = history.meta.handling_ns is not None or bool((mine & (reads.kind == HANDLE)).any())
+        is_done = mine & (reads.kind == (HANDLE if has_handlers else POLL)) & (reads.type == OK)
+        rows = np.flatnonzero(is_done[entries.read] & (entries.value >= 0))
+        first = np.full(len(history.values), NEVER, dtype=np.int64)
+        np.minimum.at(first, entries.value[rows], history.events.time[reads.returned[entries.read[rows]]])
+        by_group.append(first)
+    return np.max(by_group, axis=0) if by_group else np.full(len(history.values), NEVER, dtype=np.int64)
