@@ -78,14 +78,16 @@ class FilePrograms:
 
     def guide(self) -> ProgramGuide:
         """Return the file's guide. A setting that the user has chosen is no change of the lab's, and a compose file's
-        servers run as it says. Raises PlanError."""
+        servers run as it says, with the tools of their own images. Raises PlanError."""
         file = self._file
         guide = file.call_now("guide", lambda: self._system.guide(self._brokers())) if file.has("guide") else None
         if not isinstance(guide, ProgramGuide):
             return ProgramGuide(waits_for=f"each acknowledgement, as the client of {file.name} does")
         settings = file.resolved(self._plan)
         changed = {key: value for key, value in guide.changed_settings.items() if not settings.is_given(key)}
-        return replace(guide, changed_settings=changed if settings.context.configures_servers else {})
+        if not settings.context.configures_servers:
+            return replace(guide, changed_settings={}, tools={})
+        return replace(guide, changed_settings=changed)
 
     def habits(self, sent: bytes, received: bytes) -> Sequence[Habit]:
         """See `Abilities`. Raises PlanError."""

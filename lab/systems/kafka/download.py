@@ -1,5 +1,6 @@
 """Fetches the jars of Apache Kafka with Maven, or takes those of an unpacked release."""
 
+import contextlib
 import io
 import re
 import zipfile
@@ -24,6 +25,19 @@ KAFKA_POM: Final = """<project xmlns="http://maven.apache.org/POM/4.0.0">
   </dependencies>
 </project>
 """
+TOOLS_POM: Final = """<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>brokerlab</groupId><artifactId>kafka-tools</artifactId><version>1</version><packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>{version}</version>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+  </dependencies>
+</project>
+"""
+TOOLS_FOLDER: Final = "tools"
+"""Holds the jar of Kafka's scripts below those of the server, so that it is not on the server's class path."""
 LOG_SETTINGS: Final = {
     "log4j.properties": (
         "log4j.rootLogger=INFO,err log4j.appender.err=org.apache.log4j.ConsoleAppender "
@@ -43,6 +57,10 @@ def _fetch(version: str, scratch: Path) -> None:
         copy_dependencies(KAFKA_POM.format(version=version), scratch)
     except ToolFailed as failure:
         raise SetupError(f"mvn could not download it: {failure.reason}") from None
+    (scratch / TOOLS_FOLDER).mkdir()
+    with contextlib.suppress(ToolFailed):  # only a plan's commands need it, and those name the tool that is missing
+        copy_dependencies(TOOLS_POM.format(version=version), scratch / TOOLS_FOLDER)
+        (scratch / TOOLS_FOLDER / "server").rename(scratch / "server" / TOOLS_FOLDER)
 
 
 def _recognize(path: Path) -> UsersServer:

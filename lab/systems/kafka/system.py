@@ -26,6 +26,7 @@ from lab.systems.kafka.read_back import reported_settings
 from lab.systems.kafka.servers import server_program
 from lab.systems.kafka.setting_checks import check_settings
 from lab.systems.kafka.settings import DECLARED, JAVA, PORTS, ZOOKEEPER
+from lab.systems.kafka.tools import tools
 from lab.systems.kafka.transactions import Transactor
 from lab.systems.kafka.voters import voters_of
 
@@ -70,7 +71,8 @@ class System:
         return pending_messages(nodes, topic)
 
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
-        return programs.guide(options(nodes), programs.server_deviations(nodes[0].settings))
+        guide = programs.guide(options(nodes), programs.server_deviations(nodes[0].settings))
+        return replace(guide, tools=tools(nodes[0].version))
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
         return programs.habits(sent, has_followers=settings.roles["broker"] > 1)

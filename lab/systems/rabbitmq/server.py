@@ -7,11 +7,15 @@ from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from lab.errors import SetupError
 from lab.systems.files.api import Node
+from lab.systems.servers import server_folder
 
 COOKIE = "brokerlab"  # the nodes can be reached only inside the lab's namespaces
 ERLANG_FLAGS = f"-setcookie {COOKIE} -start_epmd false +S 1:1 +SDcpu 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
 KEEP_STATISTICS = "-rabbit core_metrics_gc_interval 2000000000"  # also those of closed channels (`application_queues`)
+TOOLS = ("rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-queues", "rabbitmq-streams", "rabbitmq-upgrade")
+TOOL_VARIABLES = ("PATH", "HOME", "ERL_ROOTDIR", "RABBITMQ_NODENAME", "RABBITMQ_USE_LONGNAME", "RABBITMQ_CONF_ENV_FILE")
 PING = b"AMQP\x09\x09\x09\x09"  # a node answers the header of an unknown protocol version with its own
 
 
@@ -48,6 +52,19 @@ def environment(node: Node, libraries: Path) -> dict[str, str]:
         "RABBITMQ_SCHEDULER_BIND_TYPE": "u",
         "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": f"{ERLANG_FLAGS} {KEEP_STATISTICS}",
     }
+
+
+def tools(node: Node) -> dict[str, list[str]]:
+    """Return the commands of rabbitmqctl and its siblings, which ask this node unless their option -n names another;
+    none if its release is not on this machine."""
+    try:
+        libraries = server_folder("rabbitmq", node.version) / "lib"
+    except SetupError:
+        return {}
+    variables = {name: value for name, value in environment(node, libraries).items() if name in TOOL_VARIABLES}
+    variables["RABBITMQ_CTL_ERL_ARGS"] = ERLANG_FLAGS
+    start = ["env", *(f"{name}={value}" for name, value in variables.items())]
+    return {name: [*start, str(libraries / "rabbitmq/sbin" / name)] for name in TOOLS}
 
 
 def schema_keys(libraries: Path) -> list[str]:

@@ -8,6 +8,7 @@ The plan's table [broker] goes into rabbitmq.conf, [topic] has the queue's x-arg
 import asyncio
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 from urllib.parse import urlencode
 
@@ -121,7 +122,7 @@ class System:
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         deviations = self.values(nodes[0].settings).deviations()
         changed = {key: value.text for key, value in deviations.items() if DECLARED.scope_of(key) is not Scope.CLIENT}
-        return programs.guide([self.url(node) for node in nodes], changed)
+        return replace(programs.guide([self.url(node) for node in nodes], changed), tools=server.tools(nodes[0]))
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
         return programs.habits(sent, received, is_classic=not is_quorum(self.values(settings)))

@@ -177,6 +177,7 @@ class RocketMQ:
             {"ROCKETMQ_NAME_SERVER": ";".join(self.nodes.name_servers)},
             late_acknowledgement="report success to the library only after the handling",
             changed_settings={name: value.text for name, value in deviations.items()},
+            tools={"mqadmin": self.nodes.admin_command()},
         )
 
     def _endpoints(self) -> str:

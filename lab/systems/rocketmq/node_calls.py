@@ -84,6 +84,10 @@ class RocketMQNodes(ABC):
         """Return the address ``ip:port`` at which the node serves."""
         return f"{self._hosts.address(node)}:{self._port(node)}"
 
+    @abstractmethod
+    def admin_command(self) -> Sequence[str]:
+        """Return the command that runs the mqadmin of these nodes."""
+
     def node_at(self, address: str) -> str | None:
         """Return the node that serves at this address."""
         return self._hosts.name_at(address.rpartition(":")[0])

@@ -60,6 +60,10 @@ class PythonSystem(RocketMQNodes):
 
     # --- configuration
 
+    def admin_command(self) -> Sequence[str]:
+        """See `RocketMQNodes`."""
+        return python_command("nodes.commands.admin")
+
     def version_of(self, node: str) -> str:
         """Return the version with which the node is prepared."""
         return self.plan_of(node).cluster.version or VERSION

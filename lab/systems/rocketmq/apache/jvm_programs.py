@@ -33,6 +33,8 @@ OPENED: Final = tuple(
     )
 )
 TIMER_WHEEL: Final = "timerWheelEnable"
+ADMIN: Final = "org.apache.rocketmq.tools.command.MQAdminStartup"
+_NO_LOGGING: Final = '<configuration><root level="OFF"/></configuration>\n'
 _LOGBACK = """<configuration>
   <appender name="file" class="ch.qos.logback.core.FileAppender">
     <file>{file}</file>
@@ -74,6 +76,7 @@ def java_program(release: Release, kind: str, folder: Path, options: Sequence[st
     # 4.x reads its logging configuration here; 5.x contains its own, which writes below user.home.
     logback = _LOGBACK.format(file=folder / f"{kind}-release.log")
     (conf / f"logback_{kind}.xml").write_text(logback, encoding="utf-8")
+    (conf / "logback_tools.xml").write_text(_NO_LOGGING, encoding="utf-8")  # for `admin_command`
     heap, direct = MEMORY[kind]
     argv = (
         java(),
@@ -96,3 +99,13 @@ def java_program(release: Release, kind: str, folder: Path, options: Sequence[st
         *(("-pc", str(folder / "proxy.json")) if kind == "proxy" else ("-c", str(folder / f"{kind}.conf"))),
     )
     return JavaProgram(argv, {"ROCKETMQ_HOME": str(home), "JDK_JAVA_OPTIONS": " ".join(OPENED)})
+
+
+def admin_command(release: Release, folder: Path) -> list[str]:
+    """Return how to run the release's mqadmin in the home of a node that `java_program` has prepared in ``folder``.
+
+    Raises ReleaseMissing without Java.
+    """
+    home = folder.absolute() / "home"
+    options = ("-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", f"-Duser.home={home}")
+    return ["env", f"ROCKETMQ_HOME={home}", java(), *options, "-cp", release.classpath, ADMIN]

@@ -22,7 +22,7 @@ from lab.plans.topology import BROKER_PORT, HA_PORT, NAMESRV_PORT, Topology
 from lab.recording.rundir import RunDir
 from lab.systems.downloads.class_archives import ClassArchive
 from lab.systems.rocketmq import read_back
-from lab.systems.rocketmq.apache.jvm_programs import compiler_options, java_program
+from lab.systems.rocketmq.apache.jvm_programs import admin_command, compiler_options, java_program
 from lab.systems.rocketmq.apache.property_keys import translated
 from lab.systems.rocketmq.apache.release import Release, java, release_of
 from lab.systems.rocketmq.apache.store_files import StoreFiles
@@ -107,6 +107,10 @@ class RocketMQSystem(RocketMQNodes):
         self.store_of: Callable[[str], Path] = lambda node: folder.node(node) / "store"
         self._reader = ThreadPoolExecutor(max_workers=1, thread_name_prefix="store-files")
         super().__init__(plan, topology, folder, hosts)
+
+    def admin_command(self) -> Sequence[str]:
+        """See `RocketMQNodes`. The server's jars have mqadmin, too."""
+        return admin_command(self.release, self._folder.node(self._topology.namesrvs[0]))
 
     # --- configuration
 
