@@ -11,7 +11,7 @@ import numpy as np
 
 from checkers.explanation.limit_explanations import last_eviction_ns
 from checkers.explanation.loss_evidence import BEHIND_NS, Loss
-from checkers.explanation.loss_sentences import pronoun, sent_text
+from checkers.explanation.loss_sentences import sent_text
 from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.loss_times import surviving_sends
 from checkers.facts.commands import ONSET_NS, recorded_command, removing_commands
@@ -68,7 +68,9 @@ def _by_removal(facts: Facts, loss: Loss, commands: Sequence[Window]) -> LossExp
             suspects.append(command)
     if not suspects or _has_other_fault(facts, loss.sent, loss.missing_by):
         return None
-    subject = "it is" if pronoun(loss) == "it" else "they are"
+    if loss.first_ack > suspects[-1].inject_end:
+        return _explanation(f"{sent_text(loss)}.", f"The loss began right after {_names(suspects)}.", suspects)
+    subject = "it is" if len(loss.rows) == 1 else "they are"
     return _explanation(f"{sent_text(loss)}.", f"After {_names(suspects)}, {subject} missing.", suspects)
 
 

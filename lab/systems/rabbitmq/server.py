@@ -62,7 +62,7 @@ def tools(node: Node) -> dict[str, list[str]]:
     except SetupError:
         return {}
     variables = {name: value for name, value in environment(node, libraries).items() if name in TOOL_VARIABLES}
-    variables["RABBITMQ_CTL_ERL_ARGS"] = ERLANG_FLAGS
+    variables["RABBITMQ_CTL_ERL_ARGS"] = f"{ERLANG_FLAGS} -dist_listen false"  # so it needs no epmd on its own host
     start = ["env", *(f"{name}={value}" for name, value in variables.items())]
     return {name: [*start, str(libraries / "rabbitmq/sbin" / name)] for name in TOOLS}
 

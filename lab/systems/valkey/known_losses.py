@@ -4,6 +4,7 @@ from typing import Final
 
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, KnownLoss
+from lab.systems.valkey.modes import WITH_SENTINELS
 
 KNOWN_LOSSES: Final = (
     KnownLoss(
@@ -21,6 +22,15 @@ KNOWN_LOSSES: Final = (
         affects=BY_DESIGN,
         remedies=(Remedy({"wait": "1"}), Remedy({"wait": "2"})),
         source="Redis' manual, `WAIT`",
+    ),
+    KnownLoss(
+        "what the old master acknowledges after `SENTINEL FAILOVER`",
+        "valkey-sentinel-failover",
+        seen_in=("9.1.0",),
+        affects=BY_DESIGN,
+        procedure="add `COORDINATED` to the command, where the release has it",
+        mode=WITH_SENTINELS,
+        source="redis #6062, valkey #1291",
     ),
     KnownLoss(
         "the last second, when a single node loses power",

@@ -202,6 +202,7 @@ def test_no_cluster_for_other_programs_starts_from_a_simulated_plan(tmp_path):
 
 
 EVERY_FAULT = [
+    "idle",
     "kill:leader,signal=TERM",
     "power:all,tail=zeroed",
     "power:all,state=any",
@@ -224,7 +225,7 @@ EVERY_FAULT = [
 
 
 def test_every_kind_of_fault_is_tried_or_refused():
-    elsewhere = {"starve", "finalize", "block", "add-group", "remove-group"}
+    elsewhere = {"starve", "finalize", "block", "add-group", "remove-group", "command"}
     assert {fault.split(":")[0].split(",")[0] for fault in EVERY_FAULT} | elsewhere == set(KINDS)
 
 
