@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from checkers.checks.soundness.history_sound import recovers_while_idle
+from checkers.checks.soundness.history_sound import last_change, recovers_while_idle
 from checkers.facts.facts import Facts
 from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_windows import Window
@@ -22,7 +22,8 @@ def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
         return
     idle = facts.idle
     riskless = {fault for fault, risk in fault_risks(facts).items() if risk.gap}
-    faults = [fault for fault in facts.windows if fault.injected.holds and fault.targets and fault.id not in riskless]
+    effective = (fault for fault in facts.windows if fault.injected.holds and fault.targets and not fault.no_effect)
+    faults = [fault for fault in effective if fault.id not in riskless]
     first = [fault for fault in faults if fault.inject_end < idle.first_load]
     later = [fault for fault in faults if fault not in first and idle.contains(fault)]
     if first and valid is Validity.VALID:
@@ -31,8 +32,15 @@ def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
         yield f"{_subject(first)} came before the first message."
     if later and valid is Validity.VALID:
         yield f"{_subject(later)} met no send, since the load was idle. Only stored messages were at risk."
-    if recovers_while_idle(facts) and valid is Validity.VALID:
-        yield "No load followed the last fault, so only the final read shows that the cluster has recovered."
+    if valid is Validity.VALID and recovers_while_idle(facts) and not _sends_show_recovery(facts):
+        yield "The load was idle after the last fault, so only the final read shows that the cluster has recovered."
+
+
+def _sends_show_recovery(facts: Facts) -> bool:
+    """Tell whether a brief load after the last fault had as many acknowledged sends as the gate asks for."""
+    history, sends = facts.history, facts.history.sends
+    is_later = (history.events.time[sends.invoked] > (last_change(facts) or 0)) & (sends.sentinel == 0)
+    return int((facts.promised & is_later).sum()) >= max(1, history.meta.gate_values().recovered_send_ok)
 
 
 def _subject(faults: Sequence[Window]) -> str:

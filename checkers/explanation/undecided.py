@@ -96,7 +96,7 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
         elif window.no_effect and not facts.history.meta.skip_missed:
             doubt = ("", f" tested nothing: {window.no_effect}.")
             doubts.setdefault((doubt, window.title), []).append(at(window.inject_begin))
-    for window in unhealed(facts.windows, facts.drain.excluded):
+    for window in unhealed((*facts.windows, *facts.idle.steps), facts.drain.excluded):
         if window.injected.holds:
             doubts.setdefault((_NO_END, window.title), []).append(at(window.inject_begin))
     for ((before, after), title), times in doubts.items():

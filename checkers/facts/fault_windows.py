@@ -324,7 +324,7 @@ def windows(history: History, span: Phases) -> tuple[Window, ...]:
 
 def idle_steps(history: History, span: Phases) -> tuple[Window, ...]:
     """Return the steps that only stop the load, in their order. They do nothing to the cluster, and are no faults."""
-    if not any(_recorded_effects(_value(event)) == {Effect.STOPS_LOAD} for event in history.nemesis):
+    if not any(Effect.STOPS_LOAD in (_recorded_effects(_value(event)) or ()) for event in history.nemesis):
         return ()
     return tuple(step for step in _steps(history, span) if step.has_only(Effect.STOPS_LOAD))
 

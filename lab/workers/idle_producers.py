@@ -8,7 +8,8 @@ from lab.workers.messages import SetIdle
 from lab.workers.pool import WorkerPool
 from nemesis.world import NodeState, PortState
 
-CONFIRMATION_S: Final = 20.0
+PING_S: Final = 1.0
+PINGS: Final = 20
 
 
 class WorkerProducers:
@@ -35,6 +36,16 @@ class WorkerProducers:
     async def silent_hosts(self) -> Sequence[str]:
         """A worker reads its pipe in order, so its answer to a ping shows that it has obeyed the order before. One that
         is paused finds the order when it goes on, and a new one gets it with its start."""
-        hosts = [host for host in self._pool.hosts if self._pool.state(host) is NodeState.RUNNING]
-        answers = await asyncio.gather(*(self._pool.ping(host, CONFIRMATION_S) for host in hosts))
-        return [host for host, answer in zip(hosts, answers, strict=True) if answer is PortState.SILENT]
+        hosts = self._pool.hosts
+        answers = await asyncio.gather(*map(self._is_silent, hosts))
+        return [host for host, is_silent in zip(hosts, answers, strict=True) if is_silent]
+
+    async def _is_silent(self, host: str) -> bool:
+        """Return whether a worker runs and answers no ping. It is asked again and again, since a fault may kill or
+        pause it while a ping is under way."""
+        for _ in range(PINGS):
+            if self._pool.state(host) is not NodeState.RUNNING:
+                return False
+            if await self._pool.ping(host, PING_S) is not PortState.SILENT:
+                return False
+        return True

@@ -84,6 +84,7 @@ def lines_of_trial(trial):
     truth, answer, scenario, record = trial.truth, trial.answer, trial.truth.scenario, trial.truth.record
     yield f"The scenario of seed {scenario.seed}"
     yield from (f"  {part}" for part in (scenario.shape, scenario.behaviour, scenario.settings, *scenario.defects))
+    yield from (f"  {step}" for step in scenario.idle)
     yield "The truth"
     yield f"  not valid: {'; '.join(reasons)}" if (reasons := truth.why_not_valid()) else "  the run may be valid"
     yield from (f"  {', '.join(answer.fault_ids([hit]))}: {hit}" for hit in record.hits)

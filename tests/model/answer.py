@@ -98,7 +98,7 @@ def _is_excused_by_search(run):
     """Tell whether a search exits with 0 if it has drawn this run, and the repetition of the run was valid."""
     folder = run.folder
     outcome = examine(replace(read_outcome(folder.verdict), folder=str(folder.path)))
-    common = {"search": "model", "seed": run.seed, "ended_s": 1.0, "took_s": 1.0}
+    common = {"search": "model", "seed": run.cluster.seed, "ended_s": 1.0, "took_s": 1.0}
     drawn = SearchRun(plan=plan_digest(run.plan), is_repetition=False, outcome=outcome, **common)
     group = group_of(drawn, run.plan)
     valid = ExaminedRun(verdict="valid", passed=True)

@@ -156,6 +156,11 @@ def wrong_words_about_late_messages(truth, answer):
         yield "reader not named", " ".join(answer.summary.why)
 
 
+def wrong_faults(truth, answer):
+    """An idle step is no fault."""
+    yield from (("false fault", row["id"]) for row in answer.faults if row["kind"] == "idle")
+
+
 def wrong_pauses(truth, answer):
     """Virtual time never stands still."""
     sentences = (*answer.summary.why, *(violation.text for violation in answer.violations))
@@ -174,6 +179,7 @@ COMPARISONS = (
     wrong_words_about_late_messages,
     wrong_downtimes,
     wrong_standstills,
+    wrong_faults,
     wrong_pauses,
 )
 

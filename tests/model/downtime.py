@@ -1,7 +1,8 @@
 """Compares the downtime beside each fault with the periods in which the model did not serve.
 
 The lab's figure is an interval. Its lower end must not exceed the longest outage that the fault can have caused, and
-its upper end must reach the longest one that it has certainly caused.
+its upper end must reach the longest one that it has certainly caused. Idle time is no part of either, unless a
+send or a message waited in it.
 """
 
 from math import inf
@@ -24,6 +25,7 @@ TOLERANCE_S = 2 * STEP_S
 
 def wrong_downtimes(truth, answer):
     record = truth.record
+    last_s = _last_request_s(truth)
     for row in answer.faults:
         if not row["rto"] or row["rto"]["state"] == "no data":
             continue
@@ -39,14 +41,19 @@ def wrong_downtimes(truth, answer):
         ]
         if any(not hit.hosts & record.brokers or hit.links for hit in record.hits):
             down = [period for period in down if _was_tried(record, period)]
-        yield from _wrong_interval(
-            "downtime", row, row["rto"]["rto"], _longest(record, down), _longest(record, impaired)
-        )
+        if truth.scenario.idle:
+            down = [period for period in down if _was_tried(record, period)]
+        waits_s = TIMEOUT_S * len(truth.scenario.idle)  # of the sends that are under way when the load stops
+        at_most_s = min(_longest(record, impaired, last_s), _longest_under_load(truth, impaired, last_s) + waits_s)
+        at_least_s = _longest_under_load(truth, down, _last_send_s(record))
+        yield from _wrong_interval("downtime", row, row["rto"]["rto"], at_least_s, at_most_s)
+        if row["rto"]["state"] == "none visible" and truth.loaded_s(begin_s - TIMEOUT_S, end_s + TIMEOUT_S) < STEP_S:
+            yield "uptime in idle time", f"no outage beside {row['id']} ({row['title']}), which no send has met"
         if row["rto"]["state"] == "never" and _serves_in_the_end(record):
             yield "false not back", f"beside {row['id']} ({row['title']})"
         if row["consumer rto"] and not truth.scenario.shape.consumers:  # a read fails only where a send would
             yield from _wrong_interval(
-                "outage of reads", row, row["consumer rto"]["rto"], 0, _longest(record, impaired)
+                "outage of reads", row, row["consumer rto"]["rto"], 0, _longest(record, impaired, last_s)
             )
 
 
@@ -80,9 +87,25 @@ def _is_noticed_by(record, partition, period, next_fault_s):
     return period.end_s < next_fault_s or any(period.begin_s < at_s < next_fault_s - WAIT_S for at_s in sends)
 
 
-def _longest(record, periods):
-    last_s = max(message.sent_s for message in record.messages.values() if message.sent_s < record.load.end_s)
+def _last_send_s(record):
+    sends = (message.sent_s for message in record.messages.values() if message.sent_s < record.load.end_s)
+    return max(sends, default=record.load.begin_s)
+
+
+def _longest(record, periods, last_s=None):
+    """Return the length of the longest period up to an instant, or else up to the last send."""
+    last_s = _last_send_s(record) if last_s is None else last_s
     return max((min(period.end_s, last_s) - period.begin_s for period in periods), default=0.0)
+
+
+def _last_request_s(truth):
+    """Return until when a client can have waited. In a load that ends idle, a backlog may outlast the last send, and
+    the record lacks the transactions that were refused before it."""
+    return truth.record.load.end_s if truth.scenario.idle else _last_send_s(truth.record)
+
+
+def _longest_under_load(truth, periods, last_s):
+    return max((truth.loaded_s(period.begin_s, min(period.end_s, last_s)) for period in periods), default=0.0)
 
 
 def _wrong_interval(what, row, interval, at_least_s, at_most_s):
@@ -101,6 +124,7 @@ def wrong_standstills(truth, answer):
         return
     standstills = [period for number in record.down for period in _standstills(record, {number})]
     of_group = _standstills(record, record.down.keys())
+    last_s = _last_request_s(truth)
     for row in answer.faults:
         if not row["consumer rto"] or row["consumer rto"]["state"] == "no data":
             continue
@@ -111,10 +135,14 @@ def wrong_standstills(truth, answer):
         served_s = min(max((period.end_s for period in outages), default=0.0), end_s + GRACE_S)
         recovered_s = max(end_s + ELECTION_S, served_s) + TIMEOUT_S + behaviour.redelivery_s
         possible = [period for period in standstills if begin_s - usual_s <= period.begin_s <= recovered_s]
+        if truth.loaded_s(end_s, end_s + STEP_S) < STEP_S / 2:
+            # The fault ended in idle time. No history tells whether a standstill that the next messages meet is older.
+            later = (period for period in standstills if period.begin_s > recovered_s)
+            possible += [period for period in later if truth.loaded_s(end_s, period.begin_s) <= recovered_s - end_s]
         certain = [p for p in possible if begin_s <= p.begin_s <= row["to"][0] - WAIT_S and p.length_s > WAIT_S]
         certain = [period for period in certain if not _is_backlog(truth, period)]
         possible += [period for period in of_group if begin_s - usual_s <= period.begin_s <= recovered_s]
-        at_most_s = max([_longest(record, possible), *(min(p.end_s, recovered_s) - begin_s for p in standstills
+        at_most_s = max([_longest(record, possible, last_s), *(min(p.end_s, recovered_s) - begin_s for p in standstills
                                                        if p.begin_s < begin_s < p.end_s)])  # fmt: skip
         yield from _wrong_interval("standstill", row, row["consumer rto"]["rto"], _longest(record, certain), at_most_s)
 

@@ -18,6 +18,7 @@ DIRTY, REWIND = "show open", "rewind progress"
 LATE_SYNC, LATE_COPY, UNREADABLE = "late sync", "late copy", "unreadable"
 FAR_LIMIT = 100_000
 TRANSACTIONS_EVERY, TRANSACTIONS_REMAINDER = 12, 7
+IDLE_EVERY, IDLE_REMAINDERS = 11, (4, 9)
 
 
 @dataclass(frozen=True)
@@ -122,10 +123,16 @@ class Scenario:
     transactions: Transactions | None = None
     sends: int = SENDS
     may_grow: bool = False  # the system file advises three nodes in place of one
+    idle: tuple[Fault, ...] = ()  # the steps that stop the load, in their order; they do not overlap
 
     @property
     def rate(self):
-        return round(self.sends / self.time_limit_s)
+        return round(self.sends / self.loaded_s(0, self.time_limit_s))
+
+    def loaded_s(self, begin_s, end_s):
+        """Return how much of the time between two seconds of the load is not idle."""
+        overlaps = (min(end_s, step.at_s + step.lasting_s) - max(begin_s, step.at_s) for step in self.idle)
+        return end_s - begin_s - sum(max(0, overlap_s) for overlap_s in overlaps)
 
     @property
     def handling_s(self):
@@ -181,7 +188,7 @@ class Scenario:
         if self.adaptive:
             gates["warm_send_ok"] = 10 // shape.partitions  # the first fault waits for twice as many
             return tables | {"nemesis": {"adaptive": True, "faults": list(self.adaptive), "lasting": "400ms"}}
-        return tables | {"fault": [fault.table() for fault in self.faults]}
+        return tables | {"fault": [fault.table() for fault in (*self.idle, *self.faults)]}
 
 
 def _duration(seconds):
@@ -191,8 +198,31 @@ def _duration(seconds):
 def scenario_of(seed):
     """Return the scenario of a seed. Each part has its own random numbers."""
     if seed % TRANSACTIONS_EVERY == TRANSACTIONS_REMAINDER:
-        return _with_roll(_with_isolation(scenario_with_transactions(seed)))
-    return _with_roll(scenario_with_sends(seed))
+        scenario = _with_roll(_with_isolation(scenario_with_transactions(seed)))
+    else:
+        scenario = _with_roll(scenario_with_sends(seed))
+    return with_idle_time(scenario) if seed % IDLE_EVERY in IDLE_REMAINDERS else scenario
+
+
+def with_idle_time(scenario):
+    """Stop the load once or twice: at its start, around or inside a fault, for good, or at any time."""
+    rng, limit_s = random_stream(scenario.seed, "model", "idle"), scenario.time_limit_s
+    if scenario.adaptive:
+        return scenario
+    anywhere_s = rng.uniform(1, limit_s - 2)
+    spans = [(0.0, rng.uniform(1, limit_s / 2)), (rng.uniform(0.6, 0.9) * limit_s, limit_s + 1)]
+    spans.append((anywhere_s, anywhere_s + rng.uniform(0.5, limit_s / 3)))
+    for fault in scenario.faults:
+        begin_s, end_s = fault.at_s, fault.at_s + fault.lasting_s
+        middle_s, later_s = (begin_s + end_s) / 2, end_s + rng.uniform(0.5, 3)
+        spans += [(0.0, later_s), (begin_s - 0.5, later_s), (begin_s - 0.5, middle_s), (middle_s, later_s)]
+    steps = []
+    for begin_s, end_s in sorted(rng.sample(spans, rng.choice([1, 1, 2]))):
+        step = Fault("idle", round(begin_s, 2), round(end_s - begin_s, 2))
+        is_free = not steps or begin_s > steps[-1].at_s + steps[-1].lasting_s + 0.5
+        if is_free and replace(scenario, idle=(*steps, step)).loaded_s(0, limit_s) >= 0.3 * limit_s:
+            steps.append(step)
+    return replace(scenario, idle=tuple(steps))
 
 
 def _with_roll(scenario):

@@ -147,10 +147,21 @@ class Truth:
     def can_be_read_back(self):
         return not self.record.defects.keys() & {HANG, UNREADABLE}
 
+    def loaded_s(self, begin_s, end_s):
+        """Return how much of a time of the run was not idle; negative if it ends before it begins."""
+        zero_s = self.record.load.begin_s
+        return self.scenario.loaded_s(begin_s - zero_s, end_s - zero_s)
+
+    @cached_property
+    def first_load_s(self):
+        """When the first message was due."""
+        return self.record.load.begin_s + sum(step.lasting_s for step in self.scenario.idle if not step.at_s)
+
     def met_only_empty_queues(self):
-        """Tell whether brokers of a work queue had faults, and none of them while a message was sent or waited."""
+        """Tell whether brokers of a work queue had faults, and none of them while a message was sent or waited. A fault
+        before the first message puts all later ones at risk."""
         hits = [hit for hit in self.record.hits if hit.hosts & self.record.brokers]
-        if not hits or not self.scenario.shape.is_work_queue:
+        if not hits or not self.scenario.shape.is_work_queue or hits[0].at_s < self.first_load_s:
             return False
         return not any(self._was_exposed(message, hit) for hit in hits for message in self.record.messages.values())
 
@@ -160,14 +171,19 @@ class Truth:
         return message.sent_s <= last_s and hit.at_s <= done_s
 
     def _owed_s(self, kind, after_faults_s=0.0):
-        """Return the longest part of a defect's time in which a message waited, and no fault or grace period lasted."""
+        """Return the longest part of a defect's time in which a message waited, and no fault or grace period lasted.
+        Producers notice nothing in idle time, and consumers go on."""
         if (period := self.record.defects.get(kind)) is None:
             return 0.0
-        begin_s = max(self._first_wait_s(kind, period), self.record.load.begin_s + GRACE_S)
-        longest_s, end_s = 0.0, min(period.end_s, self.record.load.begin_s + self.scenario.time_limit_s)
+
+        def clock_s(at_s):
+            return self.loaded_s(0, at_s) if kind == STALL else at_s
+
+        begin_s = max(clock_s(self._first_wait_s(kind, period)), clock_s(self.first_load_s) + GRACE_S)
+        longest_s, end_s = 0.0, clock_s(min(period.end_s, self.record.load.begin_s + self.scenario.time_limit_s))
         for hit in self.record.hits:
-            longest_s = max(longest_s, min(hit.at_s, end_s) - begin_s)
-            begin_s = max(begin_s, hit.until_s + GRACE_S + after_faults_s)
+            longest_s = max(longest_s, min(clock_s(hit.at_s), end_s) - begin_s)
+            begin_s = max(begin_s, clock_s(hit.until_s) + GRACE_S + after_faults_s)
         return max(longest_s, end_s - begin_s)
 
     def _first_wait_s(self, kind, period):
@@ -186,6 +202,9 @@ class Truth:
         calm = [
             message
             for message in self.record.messages.values()
-            if not any(hit.overlaps(message.sent_s - GRACE_S, message.sent_s + TIMEOUT_S) for hit in hits)
+            if not any(
+                hit.at_s <= message.sent_s + TIMEOUT_S and self.loaded_s(hit.until_s, message.sent_s) <= GRACE_S
+                for hit in hits
+            )
         ]
         return sum(not message.is_answered for message in calm) / max(len(calm), 20)

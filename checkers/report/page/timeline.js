@@ -87,7 +87,8 @@ class Timeline {
     const visibleSpans = spans.filter(([from, to]) => to >= this.view.from && from <= this.view.to);
     const parts = visibleSpans.map(([from, to]) => {
       const tip = `the load is idle from ${secondsText(from, 2)} to ${secondsText(to, 2)}`;
-      return this.part("idle", "idle", tip, x(from), Math.max(x(to) - x(from), 3), [from, to]);
+      const width = x(to) - x(from);
+      return this.part("idle", widthOf("idle", 500) <= width ? "idle" : "", tip, x(from), width, [from, to]);
     });
     return spans.length ? [this.row("load", parts)] : [];
   }

@@ -16,6 +16,7 @@ sets the clock. The clock may be set back, since events are sorted by their time
     load until 9 s, each second status all    the lab asks all nodes of the Raft group beside it; also after `wait`
     inject kill broker-a-0            a fault that is proven and lasts until `heal kill`
     inject partition cut=a,b|rest     which hosts it separates; `cut=a>b` loses what a sends to b
+    inject idle client-1              the load stops until `heal idle`
     promote broker-a-1                an operator makes it the master
     broker-a-1 leads term 2           who answers the sends that follow; `queue t/broker-a/1` sets their queue
     drain: a@0 b@1                    heal the cluster, append a sentinel, read everything twice, and end the run

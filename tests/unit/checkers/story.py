@@ -166,6 +166,8 @@ class Story:
     ) -> Self:
         """Inject or heal a fault, taking `lasts` seconds."""
         start = {"id": name, "action": action, "kind": kind, "asked": asked}
+        if kind == "idle":  # no release has recorded it without its effects
+            start |= {"asked": "", "effects": ["stops-load"]}
         self.add("nemesis", "info", kind, start)
         self.now += round(lasts * 1e9)
         if ends:

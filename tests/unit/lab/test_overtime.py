@@ -42,6 +42,18 @@ def test_overtime_ends_when_the_gates_are_met(kind, before, rate, gates, seconds
     assert load.seconds == seconds
 
 
+@pytest.mark.parametrize(("is_restarted", "seconds"), [(True, 104), (False, 100)])
+def test_the_end_of_idle_time_renews_the_overtime_of_an_earlier_restart_and_has_none_itself(is_restarted, seconds):
+    load = Load(500, 0)
+    overtime = Overtime(lambda: 500 + int(max(0, load.seconds - 100) * 10), lambda: int(load.seconds * 1e9), 30)
+    if is_restarted:
+        overtime.note_healing(Record("f1", Action.HEAL, "kill", "leader", ("broker-a-0",), "", 0, Verified.TRUE, {}))
+    load.seconds = 100
+    overtime.note_healing(Record("f2", Action.HEAL, "idle", "", ("client-1",), "", 0, Verified.TRUE, {}))
+    asyncio.run(overtime.wait(load, {}, 1))
+    assert load.seconds == seconds
+
+
 def test_weak_answers_do_not_end_the_overtime():
     """A master answers 100 sends a second with SLAVE_NOT_AVAILABLE, and acknowledges 10 a second from second 2 on."""
     load = Load(500, 10)

@@ -55,6 +55,11 @@ def test_a_refusing_cluster_ends_its_run_before_the_first_fault(at, tmp_path):
     assert not list(tmp_path.rglob("faults.jsonl"))
 
 
+def test_a_load_that_begins_idle_ends_as_well_if_all_its_sends_are_refused(tmp_path):
+    with pytest.raises(SendsRefusedError, match="MESSAGE_ILLEGAL"):
+        simulate({**REFUSING, "fault": [{"kind": "idle", "at": "0s", "for": "1s"}]}, tmp_path)
+
+
 def test_refusals_after_the_beginning_of_a_fault_are_judged(tmp_path):
     result = simulate({**REFUSING, "fault": [{"kind": "pause:follower", "at": "0s", "for": "1s"}]}, tmp_path)
     assert not result.verdict
