@@ -165,8 +165,8 @@ def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str]
 def pytest_runtest_call(item: pytest.Item) -> Any:
     """Fail a test that called `lost` and did not use the result, since it lacks an `assert`.
 
-    If the test used the result and failed, the explanation of the loss is added to its error. Calls that
-    Apache's nodes would treat otherwise become warnings of the test.
+    If the test used the result and failed, the explanation of the loss is added to its error, and so are the
+    reasons of a verdict. Calls that Apache's nodes would treat otherwise become warnings of the test.
     """
 
     def lost() -> list[Lost]:
@@ -181,6 +181,8 @@ def pytest_runtest_call(item: pytest.Item) -> Any:
         for lost_keys in lost():
             if lost_keys.explained.partition("\n")[0] not in str(error):
                 error.args = (f"{lost_keys.explained}\n{error}",)
+        if clusters := item.config.stash.get(_CLUSTERS, None):
+            clusters.explain_failure(error)
         raise
     except BaseException:
         lost()

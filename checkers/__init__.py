@@ -8,8 +8,8 @@ The names below are the stable interface (see checkers/api.py); each is imported
 
 `history` reads the recording, `facts` derives what several checks need, `checks` has the checks, `judgement` runs them,
 `run_verdict` makes the verdict, `explanation` explains it, and `report` renders it. `node_logs` reads what the servers
-logged. `linearizability` judges histories of any system, and `audit` compares the logs of a producer and a consumer.
-`text` formats values for all of them.
+logged. `programs` judges users' own programs, `linearizability` histories of any system, and `audit` compares the logs
+of a producer and a consumer. `text` formats values for all of them.
 """
 
 from typing import TYPE_CHECKING, Any, Final

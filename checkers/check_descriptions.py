@@ -259,9 +259,12 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
     ),
     "programs-go-on": Description(
         "Did your own programs go on after the faults, and handle every message?",
-        "after `lab try` or a test that found one of these",
+        "in runs with your own programs",
         {
+            "lost": "Beside the lab's own load: a topic lacks keys that programs have acknowledged.",
             "never-handled": "Consumers went on with later messages, and never handled these.",
+            "still-pending": "Undecided: messages were not handled, and the brokers may still deliver them.",
+            "standby-consumer": "Note: a consumer has handled nothing since its start, and the others every key.",
             "nothing-at-risk": "A fault put no message at risk. Undecided if that holds for all faults of brokers.",
             "idle-consumer": "One of several consumers handled nothing after the last fault, so it may hang.",
             "stored-twice": "Several messages have one key; a note unless `--once stored` is given.",

@@ -23,7 +23,8 @@ from checkers.facts.fault_sends import fault_sends
 from checkers.facts.fault_windows import phases
 from checkers.facts.leaderships import failovers_s
 from checkers.history.columns import History
-from checkers.history.meta import ODD_SETTING
+from checkers.history.meta import APPLICATION, ODD_SETTING
+from checkers.programs.result import result_in
 from checkers.reasons import Sentence, SentenceKind, check_sentence, distinct_sentences
 from checkers.verdict import Record, Validity, Verdict, worst
 from checkers.words import Words
@@ -50,16 +51,19 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
     the advice may name its plan."""
     history = facts.history
     ran = {record.checker for record in records}
+    programs = result_in(_details_of(records, CheckCode.PROGRAMS_GO_ON))
     missing = [name for name in required if name not in ran]
     valid = worst(record.valid for record in records)
     if missing or differences_of(history):
         valid = max(valid, Validity.UNKNOWN)
     is_history_broken = is_broken(history)
-    is_unreliable = is_history_broken or bool(odd_settings(history))
-    if is_history_broken or (is_unreliable and not _has_loss(facts, records)):
+    is_unreliable = is_history_broken or bool(programs.shared_topic or odd_settings(history))
+    if is_history_broken or programs.shared_topic or (is_unreliable and not _has_loss(facts, records)):
         valid = Validity.UNKNOWN
     reasons = [(record, reason) for record in records for reason in record.typed_reasons]
     why = _why(facts, records, missing, is_history_broken, valid)
+    if programs.shared_topic:  # whatever the other checks have found may be due to that
+        why = distinct_sentences([programs.shared_topic])
     plain = Explanation(why, undecided_checks=names_of_undecided(reasons))
     explanation = plain if is_unreliable else _explained(facts, records, valid, missing, folder, plain)
     return Verdict(
@@ -205,6 +209,9 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
     waiting = backlogs(facts) if facts.history.meta.claims.consuming_removes else {}
     met = fault_sends(facts)
     gaps = {fault: risk.gap.value for fault, risk in fault_risks(facts).items() if risk.gap}
+    if facts.history.meta.workload == APPLICATION:
+        flows = result_in(_details_of(records, CheckCode.PROGRAMS_GO_ON)).flows
+        gaps = {fault: gap.value for flow in flows for fault, gap in flow.gaps.items() if gap}
     failovers = failovers_s(facts)
     return [
         {

@@ -346,8 +346,8 @@ class Verdict:
         return Summary(
             verdict=self.valid.word,
             passed=bool(self.valid),
-            acknowledged=counts.get("SEND_OK", 0) if sent else None,
-            lost=counts.get("lost", 0) + counts.get("vanished", 0) if sent else None,
+            acknowledged=counts.get("SEND_OK", 0) + (self._total("acknowledged keys") or 0) if sent else None,
+            lost=counts.get("lost", 0) + counts.get("vanished", 0) + (self._total("lost keys") or 0) if sent else None,
             undecided=counts.get("lost (undecided)", 0) if sent else None,
             rto_s=worst_recovery(self.faults),
             why=self.told or self.why,

@@ -73,7 +73,7 @@ _NEW_PATHS: Final = {
     "lab.background.program_faults": "lab.programs.program_faults",
     "lab.background.program_output": "lab.programs.program_output",
     "lab.background.program_targets": "lab.programs.program_targets",
-    "lab.background.standstill": "lab.programs.standstill",
+    "lab.background.standstill": "checkers.programs.standstill",
     "lab.background.trial_faults": "lab.programs.trial_faults",
     "lab.byhand": "lab.commands.background_cluster",
     "lab.checking": "lab.commands.check_model",

@@ -142,9 +142,9 @@ class Gates(msgspec.Struct, frozen=True):
 ODD_SETTING: Final = "effective-settings"
 """The pattern of a `log-pattern` event about a setting that a node did not confirm."""
 PROGRAM_HANDLING: Final = "program-handling"
-"""The event with the figures of users' consumers: `never_handled`, `redelivered` and `stall_s`."""
+"""Earlier releases' event with the figures of users' consumers: `never_handled`, `redelivered` and `stall_s`."""
 PROGRAM_FINDING: Final = "program-finding"
-"""The event of a finding about users' programs; its value has a `kind`, a `severity` and a `text`."""
+"""Earlier releases' event of a finding about users' programs; its value has a `kind`, a `severity` and a `text`."""
 APPLICATION: Final = "application"
 """The workload of a run in which a user's own program sent the messages. Its output says which were acknowledged."""
 

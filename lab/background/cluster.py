@@ -17,9 +17,12 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from checkers.reasons import SentenceKind
+from checkers.programs.faults import FaultTimes
+from checkers.programs.handling import handled_counts
+from checkers.programs.observations import Observation
+from checkers.programs.result import Finding
+from checkers.programs.standstill import RESUME_MIN_S, interrupted_send
 from checkers.risk import Hit
-from checkers.verdict import Severity
 from lab.background.blocking_clients import BlockingConsumer, BlockingProducer
 from lab.background.client_thread import ClientThread
 from lab.background.cluster_arguments import tables_of_arguments
@@ -36,24 +39,15 @@ from lab.cluster.cleanup.manifest import Owner
 from lab.errors import LabError, PlanError, ProgramError, UnprovenError
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.plans.plan import Plan
-from lab.programs.application_history import Acknowledgement, Finding, Handling
-from lab.programs.application_report import THE_TEST, ApplicationRecording
+from lab.programs.application_report import ApplicationRecording
 from lab.programs.fault_play import AimedFault, FaultPlay
-from lab.programs.handling import (
-    await_handling,
-    await_shared_keys,
-    handled_counts,
-    shared_keys_text,
-    unhandled_advice,
-    unhandled_finding,
-)
-from lab.programs.loss_explanation import FaultTimes, render_loss, render_timeline, render_unhandled
-from lab.programs.message_keys import REPEATS_MAX, count_keys
+from lab.programs.handling import await_interrupted_producer
 from lab.programs.messages import Lost, Messages
 from lab.programs.program import Program, Supervision
 from lab.programs.program_command import command_of, name_of
 from lab.programs.program_targets import PARTITION, checked_action, isolation_of, split_client_fault
-from lab.programs.standstill import RESUME_MIN_S, end_of, interrupting_fault, standstill_text
+from lab.programs.reporter import Reporter
+from lab.programs.unhandled_keys import await_keys_of_test, handling_advice
 from lab.recording.rundir import LATEST
 from lab.show import Plain
 from lab.systems.interface.programs import HABIT_KINDS
@@ -65,10 +59,7 @@ if TYPE_CHECKING:
     from checkers.verdict import Verdict
 
 RUNS: Final = Path("runs")
-LAST_LINES: Final = 10
 HANDLED_S: Final = 60.0
-POLL_S: Final = 0.05
-OWN_TOPIC: Final = "leave it out of topics=[…], and call follow(NAME) so that faults hit its leader."
 SAMPLE_KEYS: Final = 100  # so many first keys of each program are looked for in its connections
 
 
@@ -107,8 +98,6 @@ class Cluster:
         self.keeps_folder = False  # even if nothing has failed
         self.losses: list[Lost] = []
         self._out = out
-        self._faults: list[FaultTimes] = []
-        self._programs: list[Program] = []
         self._consumers: dict[str, BlockingConsumer | SystemConsumer] = {}
         self._numbers = itertools.count(1)
         for sentence in self._checked.about_services:
@@ -139,17 +128,16 @@ class Cluster:
     def _begin_recording(self) -> None:
         answer = ask(self._folder, {"do": "record"})
         self.began_ns = int(answer["start_ns"])  # times in `story` and on the report page are counted from here
-        self._experiment = Experiment(self._folder, self._ask, self._location)
-        self._recording = ApplicationRecording(answer, has_topics=bool(self.topics))
-        self.resume_s = max(RESUME_MIN_S, self._recording.recovery_s)  # for a program to go on after a healing
-        self.redelivery_s = self._recording.redelivery_s  # for which the messages of a dead consumer may wait
+        self.recording = ApplicationRecording(answer, self._ask, has_topics=bool(self.topics))
+        self._faults, self._programs = self.recording.faults, self.recording.programs
+        self.reporter = Reporter(
+            self._folder, self.recording, self.habits, next(iter(self.topics), self.plan.load.topic)
+        )
+        self._experiment = Experiment(self._folder, self._ask, self._location, self.reporter)
+        self.resume_s = max(RESUME_MIN_S, self.recording.recovery_s)  # for a program to go on after a healing
+        self.redelivery_s = self.recording.redelivery_s  # for which the messages of a dead consumer may wait
         self._followed = ""  # the topic of `follow`
-        self._has_news = False  # something was noted after the report was written
-        self._losers: list[Program] = []  # those that have acknowledged lost keys
-        self._loss_text = ""  # the explanation of lost messages
-        self._judgement: list[str] = []  # cause, advice and the place of the report; empty until that is written
-        self.report: Path | None = None  # the page about what the programs reported, once it is written
-        self._sent: dict[str, int] = {}  # when the messages of the test's own producers were acknowledged
+        self._key_patterns: dict[str, str | None] = {}  # by topic, as the test has given them to `messages`
 
     # --- for tests
 
@@ -157,6 +145,11 @@ class Cluster:
     def folder(self) -> Path:
         """The folder with the configuration, the logs and the stores of all nodes, and with the output of programs."""
         return self._folder.path
+
+    @property
+    def report(self) -> Path | None:
+        """The page with the verdict, once it is written."""
+        return self.reporter.report
 
     @property
     def endpoints(self) -> str:
@@ -171,6 +164,7 @@ class Cluster:
         *arguments: object,
         acknowledged: str | None = None,
         handled: str | None = None,
+        topic: str | None = None,
         host: str | None = None,
         env: Mapping[str, str] | None = None,
         cwd: str | Path | None = None,
@@ -182,8 +176,10 @@ class Cluster:
 
         ``acknowledged`` is a regular expression. Its first group matches, in the program's output, the key of each
         message that the program regards as safely stored. ``handled`` does the same for the messages that it has
-        handled as a consumer. The program runs on ``client-1`` unless ``host`` names another of `clients`. It can reach
-        the cluster and the programs that run there, and nothing else. Raises PlanError.
+        handled as a consumer. ``topic`` tells `judge` where those messages are, if several topics may have them.
+
+        The program runs on ``client-1`` unless ``host`` names another of `clients`. It can reach the cluster and the
+        programs that run there, and nothing else. Raises PlanError.
         """
         folder = Path.cwd() if cwd is None else Path(cwd).absolute()
         environment = {"PYTHONUNBUFFERED": "1", **os.environ, **self.environment, **(env or {})}
@@ -200,6 +196,8 @@ class Cluster:
         name = f"{name_of(program, arguments, folder)}-{number}"
         self._experiment.note_unplanned(f"it ran the program {name}")
         self._programs.append(Program(self._folder, name, command, acknowledged, handled))
+        if topic is not None:
+            self.recording.named_topics[name] = topic
         return self._programs[-1]
 
     def load(self, rate: int | None = None, *, idle: bool = False) -> Load:
@@ -210,21 +208,19 @@ class Cluster:
         """
         return self._experiment.load(rate, idle=idle)
 
-    def judge(self) -> "Verdict":
-        """End the load, heal all faults, read all messages back, and return the verdict of all checks.
+    def judge(self, *, key: str | None = None, resume_within: float | None = None) -> "Verdict":
+        """Heal all faults, end the load and the programs that have a pattern, read all messages back, and return the
+        verdict of all checks.
 
-        The cluster's folder is kept, with `report`. No further fault is possible; a second call returns the same
-        verdict. Raises PlanError if there was nothing to judge, and SetupError if the recording is incomplete.
+        ``key`` is as for `messages`. ``resume_within`` is how many seconds the programs have to go on after a fault.
+        The cluster's folder is kept, with `report`. A second call returns the same verdict. Raises PlanError if there
+        was nothing to judge, and SetupError if the recording is incomplete.
         """
-        experiment = self._experiment
-        if not experiment.has_load:
-            raise PlanError("nothing was sent that could be judged: call load() before the faults")
-        verdict = experiment.verdict
+        if self._experiment.verdict is None:
+            topics = [topic for topic in dict.fromkeys([*self.topics, self._followed, *self._key_patterns]) if topic]
+            self._experiment.finish_programs(self, topics, {**self._key_patterns, "": key}, resume_within)
         self.keeps_folder = True
-        if verdict is None:
-            verdict = experiment.judge(self.plan.judge.remove, self._out)
-        self.report = self._folder.report
-        return verdict
+        return self._experiment.judge(self.plan.judge.remove, self._out)
 
     def node(self, word: str) -> Node:
         """Return the node with this name, or the one that a target of faults means now: leader, follower,
@@ -245,7 +241,7 @@ class Cluster:
     def follow(self, topic: str) -> bool:
         """Let faults go by the leaders of a topic that a program creates itself, and that is therefore not among the
         ``topics``, from when it exists. Returns whether it exists now."""
-        self._followed = topic
+        self._followed = self.reporter.topic = topic
         self._experiment.note_unplanned(f"its faults went by the leaders of the topic {topic}")
         return bool(self._ask({"do": "follow", "topic": topic})["exists"])
 
@@ -258,6 +254,7 @@ class Cluster:
         Raises PlanError if the notation is wrong, UnprovenError if the cluster's state does not prove that the fault
         took effect.
         """
+        self._experiment.refuse_after_verdict()
         may_mean_workers = self._experiment.has_load and not any(not one.ended for one in self._programs)
         if not programs and not may_mean_workers and (client_fault := split_client_fault(spec)):
             spec, programs = client_fault[0], self._programs_on(client_fault[1], client_fault[0])
@@ -280,6 +277,7 @@ class Cluster:
     def arm(self, spec: str) -> ArmedFault:
         """Let a fault wait for its moment, as ``kill:that-node,when=log:elected`` does, and return as soon as the lab
         watches for that moment. Raises PlanError if the notation is wrong."""
+        self._experiment.refuse_after_verdict()
         asked_ns = time.monotonic_ns()
         self._experiment.note_fault(spec)
         fault_id = self._ask({"do": "arm", "fault": spec})["id"]
@@ -314,7 +312,8 @@ class Cluster:
 
     def messages(self, topic: str, *, key: str | None = None) -> Messages:
         """Return the messages of a topic. ``key`` is a regular expression that finds the key in a message's body."""
-        record = self._recording.readings.append
+        record = self.recording.readings.append
+        self._key_patterns[topic] = key or self._key_patterns.get(topic)
         return Messages(
             topic, key, None, self._ask, self._explain, record, self._handled_keys, self._standstill, self.habits
         )
@@ -329,22 +328,8 @@ class Cluster:
         ``timeout`` is another name of ``timeout_s``. Raises UnprovenError without keys or programs, and if keys are
         missing while a fault still holds one of the programs.
         """
-        timeout_s = timeout_s if timeout is None else timeout
-        expected = list(counts := count_keys(keys))
-        if not expected or not programs:
-            raise UnprovenError("unhandled() needs keys that were acknowledged, and programs that handle them")
-        if not (missing := await_handling(expected, programs, timeout_s)):
-            shared = {key: count for key, count in counts.items() if count > REPEATS_MAX}
-            if behind := await_shared_keys(shared, programs, timeout_s):
-                raise UnprovenError(f"{shared_keys_text(behind)}; or use unhandled(set(keys))")
-            return Lost()
-        if still_open := [fault.spec for fault in self._faults_of(programs) if fault.healed_ns is None]:
-            raise UnprovenError(f"{len(missing)} keys are not handled yet: heal {still_open[0]} first")
-        names, ended = ", ".join(program.name for program in programs), all(program.ended for program in programs)
-        waited_for = f"{names} ({'exited' if ended else f'timeout {timeout_s:g} s'})"
-        text = render_unhandled(missing, len(expected), waited_for, self._times(), self._faults, self.began_ns)
-        self.note(unhandled_finding(missing, expected, programs, self._faults))
-        return self._record_loss(missing, "\n".join([text, *self.handling_advice(programs, missing, expected)]))
+        missing, explanation = await_keys_of_test(self, keys, programs, timeout_s if timeout is None else timeout)
+        return self._record_loss(missing, explanation) if missing else Lost()
 
     def producer(self, group: str = "brokerlab-test") -> BlockingProducer | SystemProducer:
         """Return a producer for the test's own code."""
@@ -420,7 +405,7 @@ class Cluster:
         or about all of the test. Nothing if the cluster is gone."""
         names = [program.name for program in programs]
         keys = [key[:200] for program in self._programs for key in list(program.times)[:SAMPLE_KEYS]]
-        topics = topics or (*self.topics, self._followed, *(reading.topic for reading in self._recording.readings))
+        topics = topics or (*self.topics, self._followed, *(reading.topic for reading in self.recording.readings))
         try:
             return self._ask({"do": "habits", "topics": topics, "keys": keys[: 2 * SAMPLE_KEYS], "programs": names})
         except LabError:
@@ -428,19 +413,17 @@ class Cluster:
 
     def handling_advice(self, programs: Sequence[Program], missing: Sequence[str], keys: Sequence[str]) -> list[str]:
         """Return sentences about why these consumers may have left some of the keys unhandled."""
-        was_killed = any(fault.spec.startswith("kill") for fault in self._faults_of(programs))
-        return unhandled_advice(
-            missing, keys, self.habits(programs=programs), self._recording.guide, was_killed=was_killed
-        )
+        return handling_advice(self, programs, missing, keys)
 
-    def note(self, finding: Finding) -> None:
-        """Add a finding about the programs to the report."""
-        self._recording.findings.append(finding)
-        self._has_news = True
+    def note(self, finding: Observation | Finding) -> None:
+        """Add an observation about the programs to the history, or a finding that the test has made itself."""
+        self.recording.notes.append(finding)
 
-    def note_handling(self, handling: Handling) -> None:
-        """Add the figures of the consumers to the report."""
-        self._recording.handling, self._has_news = handling, True
+    def explain_failure(self, error: BaseException | None) -> None:
+        """Add the reasons of a verdict that is not valid to the error of a failed `assert`."""
+        text, verdict = self.reporter.verdict_text, self._experiment.verdict
+        if isinstance(error, AssertionError) and text and not verdict and text not in getattr(error, "__notes__", ()):
+            error.add_note(text)
 
     # --- between tests, and the end
 
@@ -456,13 +439,12 @@ class Cluster:
             with contextlib.suppress(LabError, CommandFailed, TimeoutError):
                 consumer.close()
         self._experiment.close()
-        is_used_up = self._experiment.has_load or self._experiment.has_armed or any(one.lasts for one in self._faults)
+        has_run = self._experiment.has_load or self._experiment.verdict is not None
+        is_used_up = has_run or self._experiment.has_armed or any(one.lasts for one in self._faults)
         if is_used_up or self._differences.read() or not self._restore():
             self.close()
-            self.keeps_folder = self.keeps_folder and not self._experiment.has_load  # that was for the judged run
+            self.keeps_folder = self.keeps_folder and not has_run  # that was for the judged run
             self._open()
-        self._faults.clear()
-        self._programs.clear()
         self._consumers.clear()
         self._begin_recording()
 
@@ -481,29 +463,10 @@ class Cluster:
                 program.kill()
 
     def story(self, *, brief: bool = False) -> str:
-        """Return a report for the reader of a failed test: the faults with their times, the last output of each
-        program, and the folder of the logs. With ``brief`` it has the faults only, and the report of a folder that
-        is kept."""
-        times = self._acknowledged_ns()
-        lines = (
-            [self._loss_text] if self._loss_text else list(render_timeline(self._faults, self.began_ns, times=times))
-        )
-        lines += self._recording.caveats
-        if brief and not self.keeps_folder:
-            return "\n".join(lines)
-        if not self._judgement:
-            self._write_report(has_loss=False)
-            lines = [*self._judgement, *lines]
-        elif self._has_news:
-            self._write_report(has_loss=False)
-        if brief:
-            return visible("\n".join(lines))
-        for refusal in self.habits(*self.topics)["creates"] if self.topics else ():
-            lines.append(f"A program creates a topic that the lab has made ({refusal}): {OWN_TOPIC}")
-        for program in self._programs:
-            last = program.output.splitlines()[-LAST_LINES:]
-            lines += [f"last output of {program.name}:", *(f"  {line}" for line in last or ["nothing"])]
-        return visible("\n".join([*lines, f"logs of all nodes: {self.folder}"]))
+        """Return a report for the reader of a failed test: the verdict if it has one, the faults with their times, the
+        last output of each program, and the folder of the logs. With ``brief`` it has the faults only, and the report
+        of a folder that is kept."""
+        return self.reporter.text(self.topics, brief=brief, keeps_folder=self.keeps_folder)
 
     def close(self) -> None:
         """Stop the cluster and all programs. The folder is deleted unless something has `failed`. A second call does
@@ -535,6 +498,7 @@ class Cluster:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         self.failed = self.failed or error is not None
+        self.explain_failure(error)
         try:
             self.refuse_unnoticed()
         finally:
@@ -565,9 +529,6 @@ class Cluster:
             )
         return programs
 
-    def _faults_of(self, programs: Sequence[Program]) -> list[FaultTimes]:
-        return [fault for fault in self._faults if any(program.name in fault.programs for program in programs)]
-
     def _handled_keys(self) -> Collection[str]:
         return handled_counts([program for program in self._programs if program.is_consumer])
 
@@ -575,22 +536,14 @@ class Cluster:
         """Wait for a program that a fault has interrupted to acknowledge a further key, and say so if it does not. One
         whose last key the test has waited for may have done its work."""
         program = next((program for program in self._programs if program.name == name), None)
-        if program is None or not program.has_unawaited_keys:
+        wait = None if program is None else await_interrupted_producer(program, self._faults, self.resume_s)
+        if wait is None:
             return ""
-        last_ns, is_open = program.acknowledged_ns[-1], any(not (f.lasts or f.healed_ns) for f in self._faults)
-        fault = interrupting_fault(self._faults, program.acknowledged_ns, program.last_key_seen_ns)
-        if is_open or fault is None:
-            return ""
-        while program.acknowledged_ns[-1] == last_ns and not program.ended:
-            if time.monotonic() >= max(map(end_of, self._faults)) / 1e9 + self.resume_s:
-                silence = f"it still runs, and nothing was acknowledged for {self.resume_s:g} s after the healing"
-                self.note(Finding("standstill", Severity.UNDECIDED, text := standstill_text(name, fault, silence)))
-                return (
-                    f"{text}. It was sending when the fault began, so it may hang. If it has only done its work, "
-                    "call its stop() before lost(), or wait_for() its last line"
-                )
-            time.sleep(POLL_S)
-        return ""
+        self.note(wait)
+        return (
+            f"{interrupted_send(wait, self._faults).text}. It was sending when the fault began, so it may hang. If it "
+            "has only done its work, call its stop() before lost(), or wait_for() its last line"
+        )
 
     def _note_healing(self) -> None:
         for program in self._programs:
@@ -599,7 +552,7 @@ class Cluster:
     def _note_sent(self, texts: Sequence[str]) -> None:
         self._experiment.note_unplanned("its own code sent messages")
         for text in texts:
-            self._sent.setdefault(text, time.monotonic_ns())
+            self.recording.sent_ns.setdefault(text, time.monotonic_ns())
 
     def _ask(self, command: Mapping[str, Any]) -> dict[str, Any]:
         if self._closed:
@@ -607,51 +560,11 @@ class Cluster:
         return ask(self._folder, command)
 
     def _explain(self, topic: str, lost: Sequence[str], checked: Sequence[str]) -> Lost:
-        self._losers += [program for program in self._programs if not program.times.keys().isdisjoint(lost)]
-        self._write_report(has_loss=True)
-        times, all_ns = self._times(), self._acknowledged_ns()
-        text = render_loss(topic, lost, len(checked), times, self._faults, self.began_ns, self._judgement, all_ns)
-        return self._record_loss(lost, text)
-
-    def _write_report(self, *, has_loss: bool) -> None:
-        """Judge what the programs reported, and write the page about it into the cluster's folder."""
-        acknowledgements = [
-            Acknowledgement(key, program.name, t_ns)
-            for program in self._programs
-            for key, t_ns in dict(program.times).items()
-        ]
-        if not acknowledgements and not self._recording.readings:
-            return
-        programs = [program.name for program in self._programs]
-        looked_for = {text for reading in self._recording.readings for text in reading.found}
-        if own := [Acknowledgement(text, THE_TEST, t_ns) for text, t_ns in self._sent.items() if text in looked_for]:
-            acknowledgements, programs = [*acknowledgements, *own], [*programs, THE_TEST]
-        topic = self._followed or next(iter(self.topics), self.plan.load.topic)
-        habits = self.habits(programs=self._losers)["sends"]
-        result = self._recording.write_report(self._folder, acknowledgements, programs or [THE_TEST], topic, habits)
-        self._has_news = False
-        if isinstance(result, str):
-            self._judgement = [f"no report: {result}"]
-            return
-        self.report = self._folder.report
-        shown_elsewhere = (SentenceKind.RESULT, SentenceKind.CAVEAT)
-        causes = [one.text for one in result.sentences if has_loss and one.kind not in shown_elsewhere]
-        advice = [f"try: {command}" for command in result.advice]
-        self._judgement = [*causes, *result.edits, f"report: {self._folder.report}", *advice]
-
-    def _acknowledged_ns(self) -> list[int]:
-        return [t_ns for program in self._programs for t_ns in program.acknowledged_ns]
-
-    def _times(self) -> dict[str, int]:
-        """Return, for each key, when a program or the test's producer acknowledged it first."""
-        times = dict(self._sent)
-        for key, t_ns in (entry for program in self._programs for entry in program.times.items()):
-            times[key] = min(t_ns, times.get(key, t_ns))
-        return times
+        return self._record_loss(lost, self.reporter.explain_loss(topic, lost, len(checked)))
 
     def _record_loss(self, lost: Sequence[str], explanation: str) -> Lost:
         self.failed = True
         explanation = visible(explanation)
-        self._loss_text = explanation
+        self.reporter.loss_text = explanation
         self.losses.append(Lost(lost, explanation))
         return self.losses[-1]

@@ -108,6 +108,11 @@ class ClusterPool:
         if cluster.report is not None:
             self.pages.append(cluster.report)
 
+    def explain_failure(self, error: AssertionError) -> None:
+        """Add the verdicts of the clusters that fixtures keep open to the error of a test."""
+        for cluster in self._lent:
+            cluster.explain_failure(error)
+
     def refuse_unnoticed(self) -> None:
         """Raise ProgramError if a program failed in a cluster that a fixture keeps open, and the test has not asked how
         it ended."""
@@ -152,8 +157,9 @@ class ClusterPool:
         try:
             yield cluster
             cluster.refuse_unnoticed()
-        except BaseException:
+        except BaseException as error:
             cluster.failed = True
+            cluster.explain_failure(error)
             raise
         finally:
             self._lent.remove(cluster)

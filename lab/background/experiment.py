@@ -1,19 +1,28 @@
-"""An experiment in Python: the lab's own load, the nodes' logs, and the verdict, as `Cluster` offers them."""
+"""An experiment in Python: the lab's own load, the nodes' logs, and the verdict about load and programs."""
 
 import contextlib
 import re
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from checkers.programs.observations import Obstacle
+from checkers.programs.standstill import RESUME_MIN_S
 from lab.background.driven_load import Ask, Load, drain_cluster
 from lab.background.node_logs import ExpectedLine, Node, NodeLog, expected_line
-from lab.errors import PlanError
+from lab.errors import PlanError, ProgramError, UnprovenError
 from lab.programs.application_report import test_and_command
+from lab.programs.finishing import record_stores
+from lab.programs.flows_of_test import finish_programs_of_test
+from lab.programs.program_cluster import ProgramCluster
+from lab.programs.program_output import compiled
+from lab.programs.reporter import Reporter
 from lab.recording.rundir import RunDir
 from lab.run.judging_phase import judge_recording
 from lab.show import Silent
+from lab.stored.unplanned import write_unplanned
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict
@@ -24,13 +33,15 @@ RATES: Final = range(1, 100_001)
 class Experiment:
     """One recording of a background cluster. ``location`` is the cluster's answer to the command ``where``."""
 
-    def __init__(self, folder: RunDir, ask: Ask, location: Mapping[str, Any]) -> None:
+    def __init__(self, folder: RunDir, ask: Ask, location: Mapping[str, Any], reporter: Reporter) -> None:
+        self._reporter = reporter
         self._folder = folder
         self._ask = ask
         self._logs = {node: NodeLog(node, folder.node(node), location["log_files"]) for node in location["nodes"]}
         self._nodes_from_logs: set[str] = set()
         self._unplanned: list[str] = []
         self._sizes: Mapping[str, int] | None = None  # of the journals, after the drain
+        self._are_programs_finished = False
         self.has_load = False
         self.has_armed = False  # whether a fault may still be waiting for its moment
         self.verdict: Verdict | None = None
@@ -39,7 +50,8 @@ class Experiment:
         """See `Cluster.load`."""
         if rate is not None and (not isinstance(rate, int) or isinstance(rate, bool) or rate not in RATES):
             raise PlanError(f"rate={rate!r}: write the sends a second, from {RATES[0]} to {RATES[-1]:,}")
-        self.has_load = True
+        self.refuse_after_verdict()
+        self.has_load = self._reporter.has_load = True
         self._ask({"do": "load", "rate": rate, "idle": idle, "command": test_and_command()[1]})
         return Load(self._ask)
 
@@ -73,13 +85,56 @@ class Experiment:
         if self._sizes is None:
             self._sizes = drain_cluster(self._ask, Silent(), self._unplanned)
 
+    def refuse_after_verdict(self) -> None:
+        """Raise PlanError if the run is judged, since its history could not record another change."""
+        if self.verdict is not None:
+            raise PlanError("the run is over: judge() has read its messages back")
+
+    def finish_programs(
+        self, cluster: ProgramCluster, topics: Sequence[str], keys: Mapping[str, str | None], resume_s: float | None
+    ) -> None:
+        """Heal the faults, end the programs that have a pattern, and write the journals about all programs. See
+        `finish_programs_of_test` for the arguments. Raises PlanError if there is nothing to judge."""
+        recording = cluster.recording
+        if not (self.has_load or any(program.is_producer for program in recording.programs)):
+            raise PlanError("nothing was sent that could be judged: call load(), or spawn() with acknowledged=PATTERN")
+        if resume_s is not None and not resume_s > 0:
+            raise PlanError(f"resume_within={resume_s!r}: write a number of seconds above 0")
+        compiled("key", keys.get(""))
+        if not self._are_programs_finished and any(one.is_producer or one.is_consumer for one in recording.programs):
+            self._are_programs_finished = True
+            topics = [topic for topic in topics if not self.has_load or topic != cluster.plan.load.topic]
+            try:
+                cluster.heal()
+            except UnprovenError as error:
+                cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=str(error)))
+            try:
+                finish_programs_of_test(
+                    cluster, topics, keys, resume_s or max(RESUME_MIN_S, recording.recovery_s), resume_s
+                )
+            except (ProgramError, UnprovenError) as error:
+                cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=str(error)))
+            cluster.note(recording.habits_observation(cluster.habits()))
+            if not self.has_load:  # the drain of a load examines the stores itself
+                record_stores(cluster)
+        if self.has_load:
+            recording.write_beside_load(self._folder)
+
     def judge(self, without: Sequence[str], out: Path) -> "Verdict":
-        """Drain the load's run, judge it without these checks, and list it in the index of the folder ``out``."""
+        """Return the verdict, and list the run in the index of the folder ``out``. The load is drained first, and is
+        judged ``without`` these checks."""
         from lab.stored.index_page import write_index  # imported late, since tests without a verdict need no templates
 
-        self.drain()
-        verdict = judge_recording(self._folder, self._sizes or {}, without, Silent())
+        if self.verdict is not None:
+            return self.verdict
+        if self.has_load:
+            self.drain()
+            verdict = judge_recording(self._folder, self._sizes or {}, without, Silent())
+        else:
+            write_unplanned(self._folder, self._unplanned)
+            verdict = self._reporter.judge_programs()
         write_index(out)
+        self._reporter.take_verdict(verdict)
         self.verdict = replace(verdict, folder=str(self._folder.path))
         return self.verdict
 

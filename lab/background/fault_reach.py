@@ -1,16 +1,20 @@
 """What the faults of a background cluster have hit, and how far they are proven."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Final
 
 from checkers.risk import Hit
 from checkers.text.passwords import masked_text
+from lab.programs.fault_names import AT_KILL, AT_RESTART
 from lab.programs.fault_play import Half
 from lab.run.store_evidence import STORE_FAULTS
 from lab.run.testcluster import TestCluster
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Action, Record, Verified
 from nemesis.vocabulary import effects_of
+
+SEEN: Final = ("service", "reaction", AT_KILL, AT_RESTART)
+"""What the user's process gets of a fault's evidence."""
 
 
 class FaultReach:
@@ -45,7 +49,7 @@ class FaultReach:
             done_ns=start_ns + record.t_done_ns,
             proven_ns=self._cluster.clock.monotonic_ns(),
             doubt=_doubt_about(masked_text(spec), record),
-            seen={key: record.evidence[key] for key in ("service", "reaction") if key in record.evidence},
+            seen={key: record.evidence[key] for key in SEEN if key in record.evidence},
             windows_ns=tuple((start_ns + begin_ns, start_ns + end_ns) for begin_ns, end_ns in _windows_of(record)),
             **({} if is_healing else self.of_injection(spec, record)),
         )

@@ -121,6 +121,7 @@ class Server:
             "read": self._read,
             "other-topics": self._other_topics,
             "habits": self._programs.habits,
+            "pending": self._programs.pending,
             "send": self._send,
             "program": self._programs.state,
             "playing": self._exchange_with_play,

@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Self
 
+from checkers.programs.faults import FaultTimes
 from lab.background.control_socket import ask
 from lab.errors import LabError, PlanError, UnprovenError
-from lab.programs.loss_explanation import FaultTimes
 from lab.recording.rundir import RunDir
 
 

@@ -2,14 +2,18 @@
 which the producer regards as stored is there or was handled."""
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+import time
+from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
 from msgspec.structs import replace
 
-from checkers.text.formatting import many
+from checkers.check_names import CheckCode
+from checkers.programs.observations import Flow, Obstacle
+from checkers.programs.result import Finding, FlowFigures, result_in
 from checkers.verdict import Severity
 from lab.background.cluster import Cluster
 from lab.background.startup import with_spare_hosts
@@ -18,29 +22,25 @@ from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
-from lab.programs.application_history import Finding, Handling
 from lab.programs.consumer_start import await_connections
+from lab.programs.finishing import RunningFlow, finish_programs, record_stores, usual_return_s
 from lab.programs.program import Supervision
 from lab.programs.program_command import command_of
 from lab.programs.program_output import compiled
 from lab.programs.program_targets import aimed_at_hosts
-from lab.programs.standstill import RESUME_MIN_S, longest_silence_s
-from lab.programs.trial_faults import FaultedPrograms, doubt
-from lab.programs.trial_judging import judge
+from lab.programs.trial_faults import FaultedPrograms
 from lab.programs.trial_result import Application as Application
-from lab.programs.trial_result import Tally
 from lab.programs.trial_result import Trial as Trial
 from lab.programs.trial_start import TopicRefusedError, await_first_keys
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Live, Plain, Show
 from lab.systems.registry import product_of
+from nodes.terminal import visible
 
-HANDLE_MIN_S: Final = 90.0
-"""Consumers get at least so long to go on. Common libraries take over a dead one's messages after up to a minute."""
 PROBE_TOPIC: Final = "brokerlab-probe"
 """The lab's own topic if the program creates its own. It shows when the cluster serves."""
-WEAK_ACKNOWLEDGEMENT: Final = "weak-acknowledgement"
-RESTARTED: Final = "restarted"
+OF_OTHER_CHECKS: Final = "other-checks"
+"""The kind of the finding that has the verdict's reasons, if no finding about the programs explains it."""
 
 
 def with_topic(plan: Plan, topic: str) -> Plan:
@@ -108,39 +108,48 @@ def _trial(cluster: Cluster, plan: Plan, application: Application, show: Show) -
         show.count_from(cluster.began_ns / 1e9)  # times on the screen then match those of the cluster's report
     roles = ", ".join(f"{node} {role}" for node, role in cluster.nodes(own_words=True).items())
     show.line(f"cluster up, seed {cluster.plan.seed}: {roles}")
-    programs = _started_programs(cluster, application, show)
-    findings, tally, summary = list[Finding](), Tally(), ""
     try:
-        await_first_keys(programs, application.topic)
-        findings += programs.play(plan)
-        summary = judge(programs, application, findings, tally)
-    except (ProgramError, UnprovenError) as error:
-        findings.append(doubt(str(error)))
+        _record_programs(cluster, plan, application, show)
     finally:
         for text in cluster.new_differences():
             show.line(f"warning: {text}")
-    findings += _remarks(programs, application)
-    findings.sort(key=lambda finding: list(Severity).index(finding.severity))
-    for finding in findings:
-        cluster.note(finding)
-    stall_s = _stall_of_consumers(programs, findings)
-    if programs.consumers and tally.acknowledged is not None:
-        cluster.note_handling(
-            Handling(len(tally.never_handled) + len(tally.skipped_at_start), tally.redelivered, stall_s)
-        )
-    verdict = _verdict(tally, findings)
-    cluster.failed, cluster.keeps_folder = verdict != "valid", True
-    texts = [finding.text for finding in findings]
-    texts += [] if stall_s is None else [f"The consumers handled nothing for up to {stall_s:.1f} s."]
-    lines = _explanation(cluster, verdict, summary, texts)
-    producer, faults, has_created_topic = programs.producer, programs.faults, not cluster.topics
-    times = list(producer.acknowledged_ns), programs.handled_ns()
-    return Trial(
-        verdict, "\n".join(lines), tally, findings, faults, *times, producer.name, has_created_topic, cluster.report
+    cluster.note(cluster.recording.habits_observation(cluster.habits()))
+    cluster.keeps_folder = True
+    return _judged_trial(cluster)
+
+
+def _record_programs(cluster: Cluster, plan: Plan, application: Application, show: Show) -> None:
+    """Start the programs, play the faults, and end the programs."""
+    return_s = application.resume_s or usual_return_s(cluster.redelivery_s)
+    programs = _started_programs(cluster, application, return_s, show)
+    flow = Flow(
+        t_ns=time.monotonic_ns(),
+        topic=application.topic,
+        producers=(programs.producer.name,),
+        consumers=tuple(consumer.name for consumer in programs.consumers),
+        handle_s=programs.handle_s,
+        once=tuple(application.once),
+        restarts=application.restarts,
     )
+    cluster.note(flow)
+    try:
+        await_first_keys(programs, application.topic)
+        programs.play(plan)
+        running = RunningFlow(
+            flow=flow,
+            producers=[programs.producer],
+            consumers=programs.consumers,
+            key=application.key,
+            return_s=return_s,
+            have_consumers_hung=programs.have_consumers_hung,
+        )
+        finish_programs(cluster, [running], show)
+        record_stores(cluster)
+    except (ProgramError, UnprovenError) as error:
+        cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=str(error)))
 
 
-def _started_programs(cluster: Cluster, application: Application, show: Show) -> FaultedPrograms:
+def _started_programs(cluster: Cluster, application: Application, return_s: float, show: Show) -> FaultedPrograms:
     spawn = partial(cluster.spawn, supervision=Supervision.EXITS if application.restarts else Supervision.FAULTS)
     host, handled = cluster.clients[-1], application.handled
     consumers = [spawn(*command, handled=handled, host=host) for command in application.consumers]
@@ -149,44 +158,49 @@ def _started_programs(cluster: Cluster, application: Application, show: Show) ->
         *application.command, acknowledged=application.acknowledged, handled=None if consumers else handled
     )
     resume_s = application.resume_s or cluster.resume_s
-    return_s = application.resume_s or max(HANDLE_MIN_S, cluster.redelivery_s + RESUME_MIN_S)
-    handle_s = max(resume_s, return_s)
-    return FaultedPrograms(
-        cluster, producer, consumers or [producer] * bool(handled), resume_s, handle_s, show, return_s
+    consumers = consumers or [producer] * bool(handled)
+    return FaultedPrograms(cluster, producer, consumers, resume_s, max(resume_s, return_s), show, application.topic)
+
+
+def _judged_trial(cluster: Cluster) -> Trial:
+    """Let the checkers judge the recording, and return what their verdict.json says."""
+    verdict_json = cluster.reporter.judge_programs().encode()
+    stored = msgspec.json.decode(verdict_json)
+    details = (record["details"] for record in stored["records"] if record["checker"] == CheckCode.PROGRAMS_GO_ON)
+    result = result_in(next(details, {}))
+    figures = next(iter(result.flows), FlowFigures())
+    findings = list(result.findings)
+    if stored["verdict"] != "valid" and not figures.lost and all(one.severity is Severity.NOTE for one in findings):
+        severity = Severity.VIOLATION if stored["verdict"] == "invalid" else Severity.UNDECIDED
+        findings.insert(0, Finding(OF_OTHER_CHECKS, severity, "\n".join(stored["why"])))
+    cluster.failed = stored["verdict"] != "valid"
+    return Trial(
+        verdict=stored["verdict"],
+        explanation="\n".join(_explanation(cluster, stored["verdict"], figures, findings)),
+        figures=figures,
+        findings=findings,
+        verdict_json=verdict_json,
+        faults=cluster.recording.faults,
+        has_created_topic=not cluster.topics,
+        report=cluster.report,
     )
 
 
-def _remarks(programs: FaultedPrograms, application: Application) -> Iterator[Finding]:
-    """Yield what the reader of any result must know: weak acknowledgements, and restarts."""
-    habits = programs.cluster.habits()
-    for text in (*habits["sends"], *habits["receives"]):
-        yield Finding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text)
-    for program in dict.fromkeys([programs.producer, *programs.consumers]) if application.restarts else ():
-        if exits := program.exits:
-            yield Finding(
-                RESTARTED, Severity.NOTE, f"{program.name} exited {many(exits, 'time')}, and was started again."
-            )
-
-
-def _stall_of_consumers(programs: FaultedPrograms, findings: Sequence[Finding]) -> float | None:
-    """Return their longest time without a key, from the first fault to the producer's end; None if one is stuck."""
-    stuck = {name for finding in findings for name in finding.stuck}
-    if not programs.faults or any(consumer.name in stuck for consumer in programs.consumers):
-        return None
-    return longest_silence_s(programs.handled_ns(), programs.faults[0].at_ns, programs.producer.acknowledged_ns[-1])
-
-
-def _verdict(tally: Tally, findings: Sequence[Finding]) -> str:
-    severities = {finding.severity for finding in findings}
-    if tally.lost or Severity.VIOLATION in severities:
-        return "invalid"
-    return "valid" if severities <= {Severity.NOTE} else "unknown"
-
-
-def _explanation(cluster: Cluster, verdict: str, summary: str, texts: Sequence[str]) -> list[str]:
-    """Return the lines of a result: the loss with its cause, the ``texts``, and the rest of the cluster's story."""
+def _explanation(cluster: Cluster, verdict: str, figures: FlowFigures, findings: Sequence[Finding]) -> list[str]:
+    """Return the lines of a result: the loss with its cause, the findings, and the rest of the cluster's story."""
+    reporter = cluster.reporter
+    if figures.lost:
+        reporter.loss_text = visible(reporter.explain_loss(figures.topic, figures.lost, figures.acknowledged or 0))
+    texts = [_valid_text(figures) if verdict == "valid" else reporter.loss_text, *(one.text for one in findings)]
+    if figures.stall_s is not None:
+        texts.append(f"The consumers handled nothing for up to {figures.stall_s:.1f} s.")
+    lines = dict.fromkeys(line for text in texts for line in text.splitlines())
     story = cluster.story(brief=verdict == "valid").splitlines()
-    first = [summary] if verdict == "valid" else [loss.explained for loss in cluster.losses[-1:]]
-    lines = dict.fromkeys(line for text in (*first, *texts) for line in text.splitlines())
     repeat = [f"to repeat it: --seed {cluster.plan.seed}"] if verdict == "invalid" else []
     return [*lines, *(line for line in story if line not in lines), *repeat]
+
+
+def _valid_text(figures: FlowFigures) -> str:
+    state = "were handled" if figures.has_consumers else f"are in {figures.topic}"
+    later = f"; {figures.unchecked:,} more came after the end, and were not checked" if figures.unchecked else ""
+    return f"all {figures.acknowledged:,} acknowledged keys {state}{later}"

@@ -114,9 +114,10 @@ def room_was_needed(_: Outcome, observed: Observed) -> NoRisk | None:
     return NoRisk(Gap.NO_ROOM_NEEDED, text)
 
 
-def consumer_held_messages(outcome: Outcome, _: Observed) -> NoRisk | None:
-    """Some message was delivered again."""
-    if outcome.redelivered:
+def consumer_held_messages(outcome: Outcome, observed: Observed) -> NoRisk | None:
+    """Some message was delivered again. For a user's consumer, the checks have tied that or the brokers' state to a
+    kill."""
+    if outcome.redelivered if observed.kills_with_messages is None else observed.kills_with_messages:
         return None
     return NoRisk(Gap.IDLE_CONSUMER, "The consumer held no message when it was killed, so nothing was at risk.")
 

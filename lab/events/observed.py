@@ -5,11 +5,13 @@ from typing import Any, Final
 
 import msgspec
 
+from checkers.check_names import CheckCode
 from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
 from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
 from checkers.facts.fault_sends import FaultSends
 from checkers.facts.group_outages import GroupOutage
 from checkers.history.older_verdicts import handover_in
+from checkers.programs.result import result_in
 from checkers.risk import RiskGap
 from checkers.summary import Interval, RecoveryState
 from lab.stored.outcome import Outcome
@@ -95,6 +97,7 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     unsupported: str = ""  # sentences, if the vendor does not support a change of the version
     never_recovered: bool = msgspec.field(default=False, name=NEVER_RECOVERED)
     failed_sends: int = msgspec.field(default=0, name="failed sends")
+    kills_with_messages: int | None = None  # at which a user's consumer provably held one; None without programs
 
 
 def observed_in(outcome: Outcome) -> Observed:
@@ -111,11 +114,14 @@ def observed_from(verdict: Mapping[str, Any]) -> Observed:
     records = verdict["records"]
     anomalies = {(each["type"], each["severity"]) for record in records for each in record["anomalies"]}
     counts = {record["checker"]: record["counts"] for record in records}.get(HISTORY_SOUND, {})
+    programs = (record["details"] for record in records if record["checker"] == CheckCode.PROGRAMS_GO_ON)
+    flows = result_in(next(programs, {})).flows
     return Observed(
         faults={fault["id"]: _fault(fault) for fault in verdict["faults"]},
         unsupported=" ".join(dict.fromkeys(filter(None, (way["unsupported"] for way in verdict.get("ways", ()))))),
         never_recovered=(NEVER_RECOVERED, "violation") in anomalies,
         failed_sends=counts.get("send fail", 0) + counts.get("send info", 0),
+        kills_with_messages=sum(flow.kills_with_messages for flow in flows) if flows else None,
     )
 
 

@@ -4,15 +4,21 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
+from checkers.programs.standstill import RESUME_MIN_S
 from lab.errors import PlanError
 from lab.events.catalogue import EVENTS
 from lab.events.event import Event, Victim
-from lab.events.faults import BACKLOG, BRIEF_S, CONSUMER, KILL, LEADER, PAUSE, Step, duration, first_step
+from lab.events.faults import BACKLOG, BRIEF_S, KILL, LEADER, PAUSE, Step, duration, first_step
 from lab.events.target import NotApplicableError, Target
 from lab.plans.fault_tables import SERVICE
-from lab.programs.own_nodes import OF_SPARED_NODES, OWN_NODE_DIES, OWN_NODE_FREEZES
-from lab.programs.program_targets import CONNECTED
-from lab.programs.standstill import RESUME_MIN_S
+from lab.programs.fault_names import (
+    CONNECTED,
+    FURTHER_BACKLOGS,
+    KILLS_AT_WORK,
+    OF_SPARED_NODES,
+    OWN_NODE_DIES,
+    OWN_NODE_FREEZES,
+)
 
 KILL_LEADER, ISOLATE_LEADER, PAUSE_LEADER = "kill-leader", "isolate-leader", "pause-leader"
 FOR_PROGRAMS: Final = (KILL_LEADER, ISOLATE_LEADER, PAUSE_LEADER, "restart", "kill-consumer")
@@ -20,6 +26,10 @@ FOR_PROGRAMS: Final = (KILL_LEADER, ISOLATE_LEADER, PAUSE_LEADER, "restart", "ki
 BETWEEN_FAULTS: Final = "2s"
 BEFORE_SPARED_NODE: Final = "1s"
 FROZEN: Final = "1s"
+KILLS_TIME_LIMIT: Final = "60s"
+"""The time limit of a plan with all kills of a consumer. Its run ends with the last kill that is needed."""
+AWAY_AGAIN: Final = "1s"
+"""So long a consumer stays dead after each kill but the first."""
 BACKLOG_BEFORE_S, BACKLOG_S = 2.0, 6.0
 """Consumers that would empty the queue are frozen from so long before a fault, for so long in all."""
 
@@ -27,8 +37,8 @@ BACKLOG_BEFORE_S, BACKLOG_S = 2.0, 6.0
 def program_steps(event: Event, target: Target) -> list[Step]:
     """Return the faults of one of the events `FOR_PROGRAMS`. Raises what `Event.steps` raises."""
     steps = event.steps(target)
-    if event.victim is Victim.CONSUMER:  # the kill comes with the first key after the pause, before the backlog is gone
-        return [step | {"at": "0s"} if step["id"] == CONSUMER and step.get("after") else step for step in steps]
+    if event.victim is Victim.CONSUMER:
+        return _kills_at_work()
     kind = {KILL_LEADER: KILL, PAUSE_LEADER: PAUSE}.get(event.name)
     if kind is None or "until" not in steps[0]:  # without a failover, the leader's fault stops every program
         return _with_backlog(steps, target)
@@ -47,6 +57,21 @@ def default_steps(target: Target) -> list[Step]:
         return [*steps, *_on_own_node(target, LEADER)]
     later = isolation[0] | {"id": "isolation", "after": LEADER, "at": BETWEEN_FAULTS}
     return [*steps, later, *_on_own_node(target, later["id"])]
+
+
+def _kills_at_work() -> list[Step]:
+    """Return pairs of faults: a pause leaves the consumer a backlog, and a kill ends the pause and hits it at work."""
+    steps: list[Step] = []
+    for backlog, kill in zip((BACKLOG, *FURTHER_BACKLOGS), KILLS_AT_WORK, strict=True):
+        pause = first_step(backlog, "pause:consumer", until=kill)
+        if steps:
+            pause |= {"after": steps[-1]["id"], "at": BETWEEN_FAULTS}
+        away = {"for": AWAY_AGAIN if steps else duration(BRIEF_S)}
+        steps += [
+            pause,
+            {"id": kill, "kind": "kill:consumer", "during": backlog, "at": duration(BACKLOG_BEFORE_S)} | away,
+        ]
+    return steps
 
 
 def _possible_steps(name: str, target: Target) -> list[Step]:

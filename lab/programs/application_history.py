@@ -6,13 +6,15 @@ each acknowledged key becomes a send that takes no time, and whose queue is its 
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from typing import Any, Final
 
 from checkers.drain_rules import DrainRule
 from checkers.history.event import SEND_OK
-from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING, with_declared
-from checkers.verdict import Severity
+from checkers.history.meta import APPLICATION, PROGRAM_FINDING, with_declared
+from checkers.programs.observations import EVENTS, Observation
+from checkers.programs.recording import event_value
+from checkers.programs.result import Finding as Finding
 from lab.recording.event import LAB, Event, event
 from lab.systems.interface.programs import ProgramGuide
 
@@ -28,7 +30,9 @@ NOT_APPLICABLE: Final = {
     "latency": "a program's output does not say when a message was sent",
 }
 """Checks of a run that cannot judge programs by their output, each with the reason."""
-UNKNOWN_TOPIC: Final = "a topic that the test did not read"
+GATES: Final = {"send_ok": 1, "deliveries": 0, "warm_send_ok": 0, "recovered_send_ok": 0, "attempts_per_fault": 0}
+KEPT_GATES: Final = ("faults_with_risk",)
+"""The gates of a plan that hold for programs, too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,25 +56,6 @@ class Reading:
     begun_ns: int
     ended_ns: int
     found: Mapping[str, Mapping[str, Sequence[tuple[str, int]]]]
-
-
-@dataclass(frozen=True, slots=True)
-class Finding:
-    """Something other than a loss that was found while the programs ran; `programs-go-on` lists the kinds."""
-
-    kind: str
-    severity: Severity
-    text: str
-    stuck: tuple[str, ...] = ()  # the programs that have never gone on, if it is about those
-
-
-@dataclass(frozen=True, slots=True)
-class Handling:
-    """The figures of the consumers. One that was not measured is None."""
-
-    never_handled: int
-    redelivered: int | None
-    stall_s: float | None  # their longest time without a key, if they went on
 
 
 def with_other_client(cluster_meta: Mapping[str, Any], guide: ProgramGuide, habits: Sequence[str]) -> dict[str, Any]:
@@ -105,7 +90,7 @@ def application_meta(
         "programs": list(programs),
         "topics": {},
         "consumer_groups": [],
-        "gates": {"send_ok": 1, "deliveries": 0, "warm_send_ok": 0, "recovered_send_ok": 0, "attempts_per_fault": 0},
+        "gates": GATES | {name: least for name, least in cluster_meta.get("gates", {}).items() if name in KEPT_GATES},
         "required": [],
         "not_applicable": {**cluster_meta["not_applicable"], **NOT_APPLICABLE},
         "expected_faults": {},
@@ -121,8 +106,6 @@ def application_events(
     topic: str,
     start_ns: int,
     end_ns: int,
-    findings: Iterable[Finding] = (),
-    handling: Handling | None = None,
 ) -> Iterator[Event]:
     """Yield what the programs reported and what the readings found, in the order of time. Each time is later than the
     one before.
@@ -154,15 +137,22 @@ def application_events(
     timed += [(start_ns, _phase("load-begin")), (load_end, _phase("load-end"))]
     if last_readings:
         timed.append((max(reading.ended_ns for reading in last_readings.values()), _phase("drain-end")))
-    for finding in findings:
-        value = {"kind": finding.kind, "severity": finding.severity.value, "text": finding.text}
-        timed.append((end_ns, event(0, LAB, "info", PROGRAM_FINDING, value)))
-    if handling is not None:
-        timed.append((end_ns, event(0, LAB, "info", PROGRAM_HANDLING, asdict(handling))))
     previous = 0
     for t_ns, item in sorted(timed, key=lambda pair: pair[0]):
         previous = max(previous + 1, t_ns - start_ns)
         yield {**item, "time": previous}
+
+
+def observation_events(observations: Iterable[Observation], start_ns: int) -> Iterator[Event]:
+    """Yield the event of each observation. ``start_ns`` is the beginning of the history on the monotonic clock."""
+    for seen in observations:
+        yield event(seen.t_ns - start_ns, LAB, "info", EVENTS[type(seen)], event_value(seen))
+
+
+def finding_event(finding: Finding, time_ns: int) -> Event:
+    """Return the event of a finding that a test has made itself."""
+    value = {"kind": finding.kind, "severity": finding.severity.value, "text": finding.text}
+    return event(time_ns, LAB, "info", PROGRAM_FINDING, value)
 
 
 def _phase(name: str) -> Event:

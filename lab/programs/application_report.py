@@ -1,52 +1,60 @@
-"""Judges the recording of a user's own programs, and writes its report page: the same as for a run of the lab."""
+"""Collects what one test or `lab try` sees of the user's programs, and writes it into the journals of their cluster."""
 
-import contextlib
 import os
 import shlex
-import subprocess
 import sys
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
+
+from checkers.programs.faults import FaultTimes
+from checkers.programs.observations import GroupState, Habits, KillAtWork, Observation, Pending, Start
+from checkers.programs.recording import Recording, fault_observation
+from checkers.programs.result import Finding
 from checkers.safe_files import replace_file
 from checkers.text.passwords import masked_command
-from lab.errors import LabError
-from lab.interpreter import python_command
 from lab.programs.application_history import (
     Acknowledgement,
-    Finding,
-    Handling,
     Reading,
     application_events,
     application_meta,
+    finding_event,
+    observation_events,
     with_other_client,
 )
+from lab.programs.fault_names import AT_KILL, AT_RESTART
+from lab.programs.program import Program
 from lab.recording.event import Event, encode_line
-from lab.recording.merge import merge_journals
 from lab.recording.rundir import RunDir
 from lab.run.lab_journal import started
-from lab.stored.outcome import Outcome, read_outcome
 from lab.systems.interface.programs import ProgramGuide
 
 PROGRAMS: Final = "programs"
-"""The journal with what the programs reported. The faults are in the journal of the lab."""
-SUMMARY: Final = "summary.md"
-JUDGE_S: Final = 120.0
+"""The journal with the observations. The faults are in the journal of the lab."""
+SENDS: Final = "program-sends"
+"""The journal with the meta event, and with the keys and readings as sends and drains. It is empty beside a load."""
 THE_TEST: Final = "the test"  # stands for a program in the report
 
 
 class ApplicationRecording:
-    """What one test saw of the user's programs. ``answer`` is that of the cluster to the command ``record``.
-    ``has_topics`` says whether the lab has created topics for them."""
+    """What one test saw of the user's programs. ``answer`` is that of the cluster to the command ``record``, and
+    ``ask`` sends further ones. ``has_topics`` says whether the lab has created topics for the programs."""
 
-    def __init__(self, answer: Mapping[str, Any], *, has_topics: bool = True) -> None:
-        self._start_ns = int(answer["start_ns"])
+    def __init__(
+        self, answer: Mapping[str, Any], ask: Callable[[Mapping[str, Any]], dict[str, Any]], *, has_topics: bool = True
+    ) -> None:
+        self._ask = ask
+        self.start_ns = int(answer["start_ns"])
         self.guide = ProgramGuide(**answer["guide"])
+        self.programs: list[Program] = []
+        self.named_topics: dict[str, str] = {}  # by program, where the test has said which topic it uses
+        self.faults: list[FaultTimes] = []
         self.readings: list[Reading] = []
-        self.findings: list[Finding] = []
-        self.handling: Handling | None = None
+        self.notes: list[Observation | Finding] = []
+        self.sent_ns: dict[str, int] = {}  # when the messages of the test's own producers were acknowledged
         claims = answer["meta"]["claims"]
         self.recovery_s: float = claims.get("recovery_s", 0.0)
         self.redelivery_s: float = (claims.get("consumer_timer") or {}).get("seconds", 0.0)
@@ -57,32 +65,86 @@ class ApplicationRecording:
             self.caveats = [*self.caveats, f"The servers differ from their vendor's defaults: {changed}."]
         self._cluster_meta: Mapping[str, Any] = {**answer["meta"], "claims": {**claims, "caveats": self.caveats}}
 
-    def write_report(
-        self,
-        folder: RunDir,
-        acknowledgements: Sequence[Acknowledgement],
-        programs: Sequence[str],
-        topic: str,
-        habits: Sequence[str] = (),
-    ) -> Outcome | str:
-        """Judge what was recorded so far and write its page, as the function `write_report` does. ``programs`` has the
-        names of all programs, and ``topic`` is that of keys that the test has looked for nowhere. ``habits`` say how
-        the programs were seen to send."""
-        name, command = test_and_command()
-        start, cluster_meta = {**started(self._start_ns), "command": command}, self._cluster_meta
-        if {one.program for one in acknowledgements} != {THE_TEST}:
-            cluster_meta = with_other_client(cluster_meta, self.guide, habits)
-        events = application_events(
-            acknowledgements,
-            self.readings,
-            programs,
-            topic,
-            self._start_ns,
-            time.monotonic_ns(),
-            self.findings,
-            self.handling,
+    def so_far(self) -> Recording:
+        """Return what the history would have now, with the times of the machine's monotonic clock."""
+        return Recording(self._observations())
+
+    def ask_pending(self, topic: str) -> Pending | None:
+        """Return what the brokers say of a topic's pending messages; None on a system that can never tell."""
+        if not (answer := self._ask({"do": "pending", "topic": topic})):
+            return None
+        groups = _groups(answer.get("groups", ()))
+        return Pending(t_ns=time.monotonic_ns(), topic=topic, groups=groups, error=answer.get("unanswered", ""))
+
+    def habits_observation(self, habits: Mapping[str, list[str]], topic: str = "") -> Habits:
+        """Return the observation of the habits of all programs, or of the consumers of a topic."""
+        return Habits(
+            t_ns=time.monotonic_ns(),
+            topic=topic,
+            seen=dict(habits),
+            early_start=self.guide.early_start,
+            late_acknowledgement=self.guide.late_acknowledgement,
         )
-        return write_report(folder, [application_meta(cluster_meta, name, start, programs), *events])
+
+    def acknowledged_ns(self) -> list[int]:
+        """Return when the programs have printed lines with acknowledged keys."""
+        return [t_ns for program in self.programs for t_ns in program.acknowledged_ns]
+
+    def key_times_ns(self) -> dict[str, int]:
+        """Return, for each key, when a program or the test's producer acknowledged it first."""
+        times = dict(self.sent_ns)
+        for key, t_ns in (entry for program in self.programs for entry in dict(program.times).items()):
+            times[key] = min(t_ns, times.get(key, t_ns))
+        return times
+
+    def losers(self) -> list[Program]:
+        """Return the programs that have acknowledged keys which a reading has not found."""
+        lost = {text for one in self.readings for text, keys in one.found.items() if not all(keys.values())}
+        return [program for program in self.programs if not lost.isdisjoint(dict(program.times))]
+
+    def write_beside_load(self, folder: RunDir) -> None:
+        """Write the journals of a run whose meta event and sends are those of the lab's own load."""
+        self._write_observations(folder)
+        _write_journal(folder, SENDS, ())
+
+    def write_without_load(self, folder: RunDir, topic: str, habits: Sequence[str]) -> None:
+        """Write the journals of a run that has only programs. ``topic`` is that of keys that were looked for nowhere.
+        ``habits`` say how the programs were seen to send."""
+        acknowledgements = [
+            Acknowledgement(key, program.name, t_ns)
+            for program in self.programs
+            for key, t_ns in dict(program.times).items()
+        ]
+        looked_for = {text for reading in self.readings for text in reading.found}
+        own = [Acknowledgement(text, THE_TEST, t_ns) for text, t_ns in self.sent_ns.items() if text in looked_for]
+        names = [program.name for program in self.programs]
+        if own or not names:
+            names.append(THE_TEST)
+        cluster_meta = self._cluster_meta
+        if acknowledgements or not own:
+            cluster_meta = with_other_client(cluster_meta, self.guide, habits)
+        name, command = test_and_command()
+        meta = application_meta(cluster_meta, name, {**started(self.start_ns), "command": command}, names)
+        events = application_events(
+            [*acknowledgements, *own], self.readings, names, topic, self.start_ns, time.monotonic_ns()
+        )
+        self._write_observations(folder)
+        _write_journal(folder, SENDS, [meta, *events])
+
+    def _write_observations(self, folder: RunDir) -> None:
+        now_ns = time.monotonic_ns() - self.start_ns
+        findings = [finding_event(note, now_ns) for note in self.notes if isinstance(note, Finding)]
+        events = [*observation_events(self._observations(), self.start_ns), *findings]
+        _write_journal(folder, PROGRAMS, sorted(events, key=lambda event: event["time"]))
+
+    def _observations(self) -> list[Observation]:
+        observations = [seen for program in self.programs for seen in program.observations()]
+        if self.sent_ns:
+            observations.append(Start(t_ns=min(self.sent_ns.values()), program=THE_TEST))
+        observations += map(fault_observation, self.faults)
+        observations += (_kill_at_work(fault) for fault in self.faults if AT_KILL in fault.seen)
+        observations += (note for note in self.notes if isinstance(note, Observation))
+        return sorted(observations, key=lambda seen: seen.t_ns)
 
 
 def test_and_command() -> tuple[str, str]:
@@ -94,33 +156,14 @@ def test_and_command() -> tuple[str, str]:
     return program, masked_command([program, *sys.argv[1:]])
 
 
-def write_report(folder: RunDir, events: Iterable[Event]) -> Outcome | str:
-    """Write the history, the verdict and the page into the folder of a background cluster. Returns the outcome, or the
-    reason why there is none.
-
-    Another process judges the history: its imports take long, and warnings of theirs could fail the user's test.
-    """
-    try:
-        replace_file(folder.journal(PROGRAMS), b"".join(encode_line(event) + b"\n" for event in events))
-        merge_journals(folder, {})
-        judging = subprocess.run(
-            python_command("lab", "report", str(folder.path)),
-            capture_output=True,
-            text=True,
-            timeout=JUDGE_S,
-            check=False,
-            env={**os.environ, "OPENBLAS_NUM_THREADS": "1"},
-        )
-        outcome = read_outcome(folder.verdict) if folder.verdict.exists() else None
-    except (LabError, OSError, ValueError, subprocess.TimeoutExpired) as error:
-        return str(error)
-    if outcome is None or not folder.report.exists():
-        return judging.stderr.strip()[-500:] or f"lab report ended with {judging.returncode}"
-    with contextlib.suppress(OSError):  # the page has all of it
-        replace_file(folder.path / SUMMARY, _summary(outcome, folder.report.name).encode())
-    return outcome
+def _groups(values: object) -> tuple[GroupState, ...]:
+    return msgspec.convert(values, tuple[GroupState, ...])
 
 
-def _summary(outcome: Outcome, report: str) -> str:
-    """Render verdict, cause and advice as Markdown, for the summary of a CI job."""
-    return "\n".join([f"### brokerlab: {outcome.verdict}", "", *outcome.markdown_items(report), ""])
+def _kill_at_work(fault: FaultTimes) -> KillAtWork:
+    at_restart = _groups(fault.seen.get(AT_RESTART, ()))
+    return KillAtWork(t_ns=fault.at_ns, fault=fault.id, at_kill=_groups(fault.seen[AT_KILL]), at_restart=at_restart)
+
+
+def _write_journal(folder: RunDir, name: str, events: Iterable[Event]) -> None:
+    replace_file(folder.journal(name), b"".join(encode_line(event) + b"\n" for event in events))

@@ -7,9 +7,9 @@ from typing import Any, Final
 
 import msgspec
 
+from checkers.programs.faults import FaultTimes
 from checkers.risk import Hit
 from lab.generator.faults import FaultPlan
-from lab.programs.loss_explanation import FaultTimes
 from lab.programs.program import Program
 from lab.programs.program_targets import PARTITION, checked_action, isolation_of, program_fault
 

@@ -10,6 +10,8 @@ from typing import Any, Final
 
 from lab.infrastructure import NodeSpec
 from lab.programs.host_connections import peer_addresses, program_with_port
+from lab.programs.kill_at_work import KillAtWorkFault
+from lab.programs.pending_messages import pending_answer
 from lab.programs.program import Supervision
 from lab.programs.program_connections import ProgramConnections, relevant_texts, with_program
 from lab.programs.program_faults import ProgramFault
@@ -77,7 +79,7 @@ class HostedPrograms:
 
     async def state(self, command: Mapping[str, Any]) -> dict[str, Any]:
         """Return whether a program is running, and otherwise how it ended. One that ``returns`` will get a new process,
-        and ``exits`` counts those that have ended by themselves."""
+        ``exits`` counts those that have ended by themselves, and ``ends`` lists all."""
         supervisor, name = self._cluster.supervisor, self._named(command)
         running = supervisor.state(name) in ALIVE
         ended = None if running else next((ended for ended in reversed(supervisor.exits) if ended.node == name), None)
@@ -86,6 +88,11 @@ class HostedPrograms:
             "running": running,
             "returns": name not in self._retired and (is_held or self._known[name] is Supervision.EXITS),
             "exits": sum(one.node == name and not one.expected for one in supervisor.exits),
+            "ends": [
+                {"t_ns": one.t_ns, "code": one.code, "signal": one.signal, "is_own": not one.expected}
+                for one in supervisor.exits
+                if one.node == name
+            ],
             "pid": supervisor.pid(name),
             "code": None if ended is None else ended.code,
             "signal": None if ended is None else ended.signal,
@@ -117,6 +124,14 @@ class HostedPrograms:
             is_graceful=bool(signal_option),
             is_retired=self._retired.__contains__,
         )
+
+    def kill_at_work(self, name: str, attempt: int) -> KillAtWorkFault:
+        """Return the kill of a frozen consumer, which is not injected yet. ``attempt`` counts such kills from 0."""
+        return KillAtWorkFault(self._named({"name": name}), self._cluster, attempt, self._retired.__contains__)
+
+    async def pending(self, command: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the result of `pending_answer` for a ``topic``."""
+        return await pending_answer(self._cluster, str(command["topic"]))
 
     def connected_brokers(self, name: str) -> list[str]:
         """Return the brokers to which a program is connected now."""

@@ -2,33 +2,10 @@
 active when they were acknowledged. Pure."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Any, Final
 
-from checkers.risk import Hit
-
-SHOWN: Final = 10
-SHOWN_CHARS: Final = 100
-"""How many characters the shown keys may have together. Pytest shows 640 characters of an explanation, in 8 lines."""
-
-
-@dataclass(slots=True)
-class FaultTimes:
-    """When one fault of a test began and when it was healed, by the machine's monotonic clock."""
-
-    id: str
-    spec: str
-    done: str
-    lasts: bool  # the fault cannot be healed
-    at_ns: int
-    healed_ns: int | None = None
-    programs: tuple[str, ...] = ()  # the user's programs at which it is aimed
-    asked_ns: int = 0  # when the test asked for it; a shutdown takes seconds from then on
-    hit: Hit = Hit.BROKERS
-    misses_replicas: bool = False  # it hit only brokers that hold no replica of the topic
-    seen: dict[str, Any] = field(default_factory=dict)  # by the waits of its plan: "service" and "reaction"
-    windows_ns: Sequence[tuple[int, int]] = ()  # when replication or fsyncs were stopped just before it
+from checkers.programs.faults import FaultTimes as FaultTimes
+from checkers.programs.keys import keys_text
 
 
 def render_loss(
@@ -50,15 +27,6 @@ def render_loss(
     lines = [f"{len(lost)} of {checked} acknowledged keys are missing in {topic}: {keys_text(lost)}"]
     acknowledged_ns = sorted(times[key] for key in lost if key in times)
     return "\n".join([*lines, *judgement, *render_timeline(faults, began_ns, acknowledged_ns, all_ns)])
-
-
-def keys_text(keys: Sequence[str]) -> str:
-    """Return the first keys and the last one, as many as fit; a single long key is cut."""
-    count = min(len(keys), SHOWN)
-    while count > 1 and len(", ".join(keys[:count])) > SHOWN_CHARS:
-        count -= 1
-    shown = [key if len(key) <= SHOWN_CHARS else f"{key[:SHOWN_CHARS]}…" for key in (*keys[:count], keys[-1])]
-    return ", ".join(shown[:-1]) + (f", … {shown[-1]}" if len(keys) > count else "")
 
 
 def render_unhandled(

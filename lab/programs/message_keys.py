@@ -2,21 +2,17 @@
 
 import re
 from collections import Counter
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from checkers.programs.keys import DELIMITERS, SHARE_MIN, found_too_seldom, single_keys
+from checkers.programs.observations import KeyMessages
+from checkers.programs.stored_keys import StoredKeys
 from lab.errors import PlanError
 from lab.programs.program_output import Acknowledged, words_in
 from nodes.client.messages import Message
 
 SHOWN: Final = 60
-SHARE_MIN: Final = 0.25
-"""From this share of the keys on, a pattern (several messages with the same key, keys in another place) is taken for
-intended, and below it for chance."""
-REPEATS_MAX: Final = 5
-"""A program may print the key of one message so often: to several logs, or again after restarts."""
-DELIMITERS: Final = " \t.,;:[](){}<>'\""
-"""Characters that surround keys in a line of output and do not belong to them."""
 ONLY_KEY: Final = -1
 """The position that stands for a key that is the whole of a field, and not one of several."""
 
@@ -34,51 +30,7 @@ def count_keys(keys: Iterable[object]) -> Counter[str]:
     return counts
 
 
-def is_among(text: str, keys: Container[str]) -> bool:
-    """Return whether an acknowledged text is one of these keys, or a batch of them with commas between them."""
-    return text in keys or ("," in text and all(part in keys for part in _parts(text)))
-
-
-def _parts(text: str) -> list[str]:
-    return [part.strip(DELIMITERS) for part in text.split(",")]
-
-
-def separate(texts: Iterable[str], known: Container[str]) -> dict[str, list[str]]:
-    """Return for each printed text the keys that it names, given the keys that are `known` from elsewhere.
-
-    A program may print the keys of a batch as one text, with commas between them. If few of the texts with a known part
-    consist of known parts only, the commas are taken for something else, and the whole texts count as keys.
-    """
-    texts = list(texts)
-    batches = {text: _parts(text) for text in texts if text not in known and "," in text.strip(DELIMITERS)}
-    partly_known = [parts for parts in batches.values() if any(part in known for part in parts)]
-    complete = sum(all(part in known for part in parts) for parts in partly_known)
-    are_batches = complete > 0 and complete >= len(partly_known) * SHARE_MIN
-    return {text: batches.get(text, [text]) if are_batches else [text] for text in texts}
-
-
-def single_keys(printed: Mapping[str, int], known: Container[str]) -> Counter[str]:
-    """Return how often each key was printed, alone or in a batch; see `separate`."""
-    counts = Counter[str]()
-    for text, keys in separate(printed, known).items():
-        for key in keys:
-            counts[key] += printed[text]
-    return counts
-
-
-def found_too_seldom(acknowledged: Mapping[str, int], found: Mapping[str, int]) -> list[str]:
-    """Return the keys that were found, but less often than they were acknowledged, if messages share keys.
-
-    That is assumed if many of the keys that were acknowledged several times were also found several times. It is not so
-    for a program that merely prints each line twice: then only messages that were sent again are found several times.
-    """
-    repeated = [key for key, count in acknowledged.items() if count > 1 and found.get(key)]
-    are_shared = sum(found[key] > 1 for key in repeated) >= len(repeated) * SHARE_MIN
-    too_seldom = (key for key in repeated if found[key] < acknowledged[key])
-    return [key for key in too_seldom if are_shared or acknowledged[key] > REPEATS_MAX]
-
-
-class MessagesByKey:
+class MessagesByKey(StoredKeys):
     """The messages of one topic by their keys. With a ``pattern`` the keys are what it matches in a message's body;
     without one they are the message's keys, its ids and its whole body."""
 
@@ -94,22 +46,7 @@ class MessagesByKey:
                 self._by_key.setdefault(key, []).append(message)
             for place, key in set(placed_keys):
                 self._places.setdefault(key, Counter())[place] += 1
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(self._by_key)
-
-    def missing(self, acknowledged: Iterable[str]) -> list[str]:
-        """Return the acknowledged keys that no message has; of a batch (see `separate`) only its missing keys."""
-        keys = dict.fromkeys(key for parts in self.separate(acknowledged).values() for key in parts)
-        return [key for key in keys if key not in self._by_key]
-
-    def copies(self, acknowledged: Iterable[str]) -> dict[str, int]:
-        """Return how many messages have each of the acknowledged keys that any has. They are counted in the position in
-        which most keys are found, since the same text may mean something else in another one."""
-        keys = [key for parts in self.separate(acknowledged).values() for key in parts if key in self._places]
-        usual = Counter(place for key in keys for place in self._places[key])
-        places = {key: self._places[key] for key in keys}
-        return {key: counts[max(counts, key=lambda at: (usual[at], -counts[at]))] for key, counts in places.items()}
+        super().__init__({key: self._described(key) for key in self._by_key})
 
     def mentioned(self, keys: Iterable[str]) -> list[str]:
         """Return the keys that are a word in the body of any message."""
@@ -120,24 +57,6 @@ class MessagesByKey:
         """Return the acknowledged keys for which a further message could change the result."""
         doubtful = (*self.acknowledged_more_often(acknowledged), *self.matched_elsewhere(acknowledged))
         return [*self.missing(acknowledged), *doubtful]
-
-    def places_of(self, acknowledged: Iterable[str]) -> dict[str, dict[str, list[tuple[str, int]]]]:
-        """Return for each acknowledged text the keys that it names, and for each of them the queue and the offset of
-        every message with it."""
-        return {
-            text: {
-                key: [
-                    (f"{self.topic}/{message.broker_name}/{message.queue_id}", message.queue_offset)
-                    for message in self._by_key.get(key, ())
-                ]
-                for key in keys
-            }
-            for text, keys in self.separate(acknowledged).items()
-        }
-
-    def separate(self, acknowledged: Iterable[str]) -> dict[str, list[str]]:
-        """Return for each acknowledged text the keys that it names; see the function `separate`."""
-        return separate(acknowledged, self._by_key)
 
     def overlooked_keys(self, keys: Iterable[object]) -> list[str]:
         """Return keys of stored messages that the program printed beside acknowledged keys, and that the pattern did
@@ -165,14 +84,6 @@ class MessagesByKey:
         for key, messages in self._by_key.items():
             found[key] += len({message.message_id for message in messages})
         return found_too_seldom(single_keys(acknowledged, found), found)
-
-    def are_shared(self, acknowledged: Mapping[str, int]) -> bool:
-        """Return whether different messages have the same keys, so that a second one with a key is no duplicate."""
-        shared = sum(
-            count > REPEATS_MAX or (count > 1 and len({message.body for message in self._by_key.get(key, ())}) > 1)
-            for key, count in acknowledged.items()
-        )
-        return shared > 0 and shared >= len(acknowledged) * SHARE_MIN
 
     def matched_elsewhere(self, acknowledged: Iterable[str]) -> list[str]:
         """Return the keys that are found only in a position in which most other keys are not found. If user 5 is stored
@@ -228,6 +139,11 @@ class MessagesByKey:
                 f"{remedy}"
             )
         return ""
+
+    def _described(self, key: str) -> KeyMessages:
+        messages = self._by_key[key]
+        places = [(f"{self.topic}/{one.broker_name}/{one.queue_id}", one.queue_offset) for one in messages]
+        return KeyMessages(places, self._places[key], len({one.body for one in messages}))
 
     def _keys(self, message: Message) -> Iterator[tuple[int, str]]:
         """Yield each key of a message with its position among the keys."""

@@ -9,9 +9,11 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from checkers.programs.keys import is_among, single_keys
+from checkers.programs.observations import TopicReading
 from lab.errors import UnprovenError
 from lab.programs.application_history import Reading
-from lab.programs.message_keys import MessagesByKey, count_keys, is_among, single_keys
+from lab.programs.message_keys import MessagesByKey, count_keys
 from lab.programs.program_output import Acknowledged, compiled
 from nodes.client.messages import Message
 
@@ -122,6 +124,14 @@ class Messages:
         there are no keys, since a program without any acknowledgement proves nothing. Where consumers remove messages,
         the keys that a program has printed as ``handled`` are not missing.
         """
+        missing, checked = self.missing_and_checked(keys)
+        printed = None if missing or not isinstance(keys, Acknowledged) else keys
+        if printed is not None and (problem := printed.failure_text or self._standstill(printed.program)):
+            raise UnprovenError(f"all acknowledged keys are in {self.topic}, but {problem}")
+        return self._explain(self.topic, missing, checked) if missing else Lost()
+
+    def missing_and_checked(self, keys: Iterable[str]) -> tuple[list[str], list[str]]:
+        """Return the keys that `lost` returns, without an explanation, and all that were looked for."""
         acknowledged = count_keys(keys)
         if not acknowledged:
             no_keys_text = f": {keys.no_keys_text}" if isinstance(keys, Acknowledged) else ""
@@ -172,10 +182,7 @@ class Messages:
         places = stored.places_of(acknowledged)
         places |= {key: {key: [(f"{self.topic}/handled/0", at)]} for at, key in enumerate(removed)}
         self._record(Reading(self.topic, begun_ns, time.monotonic_ns(), places))
-        printed = None if missing or not isinstance(keys, Acknowledged) else keys
-        if printed is not None and (problem := printed.failure_text or self._standstill(printed.program)):
-            raise UnprovenError(f"all acknowledged keys are in {self.topic}, but {problem}")
-        return self._explain(self.topic, missing, list(single_keys(acknowledged, {*stored}))) if missing else Lost()
+        return missing, list(single_keys(acknowledged, {*stored}))
 
     def duplicates(self, keys: Iterable[str]) -> list[str]:
         """Return those of the keys that more than one message has. Raises UnprovenError unless the read is proven
@@ -192,14 +199,33 @@ class Messages:
         body."""
         return {*self._last.copies(keys), *self._last.mentioned(keys)}
 
-    def were_passed(self, keys: Collection[str], handled: Iterable[str]) -> bool:
-        """Return whether the last call of `lost` has seen each of these keys before a handled one of its partition."""
+    def last_reading(self, printed: Collection[str], doubt: str = "") -> TopicReading:
+        """Return what the last call of `lost` has seen of these keys. ``doubt`` is the error with which it ended."""
+        return TopicReading(
+            t_ns=time.monotonic_ns(),
+            topic=self.topic,
+            keys=self._last.only(printed),
+            mentioned=tuple(self._last.mentioned(key for key in printed if key not in self._last.keys)),
+            removes=self.is_never_complete,
+            doubt=doubt,
+        )
 
-        def places(texts: Iterable[str]) -> list[list[tuple[str, int]]]:
-            return [of_key for of_text in self._last.places_of(texts).values() for of_key in of_text.values()]
+    def counting_reading(self, printed: Collection[str]) -> TopicReading:
+        """Read the topic as `duplicates` does, and return what that has shown of these keys."""
+        try:
+            stored = MessagesByKey(self.topic, self.read(whole=True), self._key)
+        except UnprovenError as error:
+            return TopicReading(t_ns=time.monotonic_ns(), topic=self.topic, doubt=str(error), counts_copies=True)
+        return TopicReading(t_ns=time.monotonic_ns(), topic=self.topic, keys=stored.only(printed), counts_copies=True)
 
-        newest = dict(sorted(place for of_key in places(handled) for place in of_key[:1]))
-        return all(any(offset < newest.get(queue, -1) for queue, offset in of_key) for of_key in places(keys))
+    def has_any(self, keys: Iterable[str]) -> bool:
+        """Return whether one read, which need not be complete, finds any of these keys."""
+        return bool(self._read_once(self.topic, whole=False)[0].copies(keys))
+
+    @property
+    def last_stored(self) -> MessagesByKey:
+        """The messages that the last call of `lost` has seen."""
+        return self._last
 
     def last_keys(self) -> set[str]:
         """Return the keys of all messages that the last call of `lost` has seen."""

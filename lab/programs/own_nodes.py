@@ -4,13 +4,8 @@ Clients of NATS or RabbitMQ talk to any node, so they may not notice a fault of 
 """
 
 from collections.abc import Callable, Collection, Sequence
-from typing import Final
 
-OWN_NODE_FREEZES, OWN_NODE_DIES = "own-node-freezes", "own-node-dies"
-"""The ids of two faults that hit the same broker, and only if the producer is connected to no other."""
-OF_SPARED_NODES: Final = ("spared-node-1", "spared-node-2")
-"""The ids of faults that each hit the only broker of a program whose connections the earlier faults have spared."""
-OF_OWN_NODE: Final = (OWN_NODE_FREEZES, OWN_NODE_DIES, *OF_SPARED_NODES)
+from lab.programs.fault_names import OF_SPARED_NODES, OWN_NODE_DIES, OWN_NODE_FREEZES
 
 
 class OwnNodes:

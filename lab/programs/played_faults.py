@@ -12,9 +12,10 @@ from typing import Any, Final
 import msgspec
 
 from lab.generator.faults import FaultPlan, with_leader
+from lab.programs.fault_names import KILLS_AT_WORK, OF_OWN_NODE
 from lab.programs.fault_play import AimedFault, Half, PlayState
 from lab.programs.hosted_programs import HostedPrograms
-from lab.programs.own_nodes import OF_OWN_NODE, OwnNodes
+from lab.programs.own_nodes import OwnNodes
 from lab.programs.program_service import ProgramCounts, ProgramService
 from lab.programs.program_targets import with_connected
 from lab.recording.journal import Journal
@@ -126,8 +127,11 @@ class PlayedFaults(FaultRecorder):
         return not self._clock.stopped.is_set()
 
     def _fault_of(self, fault: FaultPlan) -> Fault:
-        if action := self._aimed[fault.id].action:
-            return self._programs.fault(action, self._aimed[fault.id].programs)
+        aimed = self._aimed[fault.id]
+        if fault.id in KILLS_AT_WORK and aimed.action == "kill" and len(aimed.programs) == 1:
+            return self._programs.kill_at_work(aimed.programs[0], KILLS_AT_WORK.index(fault.id))
+        if aimed.action:
+            return self._programs.fault(aimed.action, aimed.programs)
         connected, leaders = self._programs.connected_brokers(self._producer), self._leaders()
         node = min(connected, key=lambda broker: broker not in leaders, default="leader")
         node = self._own_nodes.target if fault.id in OF_OWN_NODE else node

@@ -13,6 +13,7 @@ from enum import StrEnum, auto
 from pathlib import Path
 from typing import Any, Final
 
+from checkers.programs.observations import Exit, Keys, Observation, Start, Stop
 from lab.background.control_socket import ask
 from lab.errors import LabError, PlanError, ProgramError
 from lab.programs.program_output import Acknowledged, PrintedKeys, decode_line
@@ -49,6 +50,7 @@ class Program:
         self._handled = self._acknowledged if handled is None else PrintedKeys("handled", handled)
         self.is_consumer = handled is not None
         """Whether it was started with a pattern for the keys that it has handled."""
+        self.is_producer = acknowledged is not None
         answer = ask(folder, {"do": "start", "name": name, **command})
         self.name = name
         self.host = str(command.get("host", ""))
@@ -72,6 +74,7 @@ class Program:
         self._lines_searched = 0  # how many lines `wait_for` has searched
         self._changed = threading.Condition()
         self._bytes_read = 0  # of the output file, to which a restarted program appends
+        self._observations: list[Observation] = []
         self._follow(int(answer["pid"]))
 
     def _follow(self, pid: int) -> None:
@@ -83,6 +86,7 @@ class Program:
             self._process_ended = False  # whether the process has ended
             self._output_complete = False  # whether all of its output has been read
             self._end_observed = False  # whether the test has asked how it ended
+        self._note_start()
         self._reader = threading.Thread(target=self._read, name=f"output of {self.name}", daemon=True)
         self._reader.start()
 
@@ -99,6 +103,12 @@ class Program:
         """The same for the keys that it has handled as a consumer. Without a pattern of their own, they are those of
         `acknowledged`."""
         return self._keys(self._handled)
+
+    @property
+    def has_handled_since_start(self) -> bool:
+        """Whether its newest process has printed a key of `handled`."""
+        with self._changed:
+            return self._handled.has_keys_of_newest_process()
 
     @property
     def has_unawaited_keys(self) -> bool:
@@ -175,15 +185,17 @@ class Program:
             raise ProgramError(f"{self.name} has not ended within {timeout_s:g} s{self._last_lines_text()}")
         state = self._state()
         self._end_observed = True
-        return int(state["code"]) if state["signal"] is None else -signal.Signals[state["signal"]]
+        return _exit_code(state)
 
     def stop(self, grace_s: float = 5.0) -> int:
         """Ask the program to end (SIGTERM), and kill it after the grace period. Returns the same as `wait`."""
+        self._note_stop()
         ask(self._folder, {"do": "end", "name": self.name, "grace": grace_s})
         return self.wait()
 
     def kill(self) -> int:
         """Kill the program and all of its child processes (SIGKILL). Returns the same as `wait`."""
+        self._note_stop()
         ask(self._folder, {"do": "end", "name": self.name, "signal": "SIGKILL"})
         return self.wait()
 
@@ -203,7 +215,30 @@ class Program:
             if pid != self.pid:
                 self._follow(pid)
 
+    def observations(self) -> list[Observation]:
+        """Return each start and exit of its processes, and each line with keys. The exits are left out if the cluster
+        is gone."""
+        ends: list[dict[str, Any]] = []
+        with contextlib.suppress(LabError):
+            ends = ask(self._folder, {"do": "program", "name": self.name})["ends"]
+        exits = [Exit(t_ns=end["t_ns"], program=self.name, code=_exit_code(end), is_own=end["is_own"]) for end in ends]
+        with self._changed:
+            return [*self._observations, *exits]
+
     # --- internal
+
+    def _note_start(self) -> None:
+        now_ns = time.monotonic_ns()
+        with self._changed:
+            self._acknowledged.begin_process()
+            self._handled.begin_process()
+            start = Start(t_ns=now_ns, program=self.name, acknowledges=self.is_producer, handles=self.is_consumer)
+            self._observations.append(start)
+
+    def _note_stop(self) -> None:
+        if self.killed or not self.ended:
+            with self._changed:
+                self._observations.append(Stop(t_ns=time.monotonic_ns(), program=self.name))
 
     def _keys(self, printed: PrintedKeys) -> Acknowledged:
         if printed.pattern is None:
@@ -225,7 +260,7 @@ class Program:
         self._read_process()
         while self._is_supervised and (pid := self._next_pid()) is not None:
             self.pid, self._process_ended = pid, False
-            self._acknowledged.begin_process()
+            self._note_start()
             self._read_process()
         with self._changed:
             self._output_complete = True
@@ -270,10 +305,12 @@ class Program:
         with self._changed:
             for line in lines:
                 self._lines.append(line)
-                if self._acknowledged.add(line, now_ns, cut=cut):
+                if acknowledged := self._acknowledged.add(line, now_ns, cut=cut):
                     self._lines_to_last_key, self.last_key_seen_ns = len(self._lines), None
-                if self.is_consumer:
-                    self._handled.add(line, now_ns, cut=cut)
+                handled = self._handled.add(line, now_ns, cut=cut) if self.is_consumer else ()
+                if acknowledged or handled:
+                    keys = Keys(t_ns=now_ns, program=self.name, acknowledged=acknowledged, handled=handled)
+                    self._observations.append(keys)
             self._changed.notify_all()
 
     def _exited_with_0(self) -> bool:
@@ -318,6 +355,11 @@ class Program:
             return "; it has printed nothing (if it buffers its output, start it with stdbuf -oL PROGRAM)"
         last_lines = "\n  ".join(self._lines[-LINES_SHOWN:])
         return f"; its last lines:\n  {last_lines}"
+
+
+def _exit_code(end: Mapping[str, Any]) -> int:
+    """Return the exit code of a process, or the negative number of the signal that ended it."""
+    return int(end["code"]) if end["signal"] is None else -signal.Signals[end["signal"]]
 
 
 def _pattern_text(text: str | re.Pattern[str]) -> str:

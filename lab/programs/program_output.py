@@ -5,6 +5,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from checkers.programs.output import KeyLines
 from lab.errors import PlanError
 
 ENCODINGS: Final = ("utf-8", "gb18030")
@@ -45,35 +46,22 @@ class Acknowledged(list[str]):
         self.program = program
 
 
-class PrintedKeys:
+class PrintedKeys(KeyLines):
     """The keys that one pattern has found in the output of a program. Times are of the machine's monotonic clock."""
 
     def __init__(self, option: str, pattern: str | None) -> None:
+        super().__init__()
         self.option = option
         self.pattern = compiled(option, pattern)
-        self.counts: Counter[str] = Counter()
-        self.first_ns: dict[str, int] = {}  # when each key was read first
-        self.lines_ns: list[int] = []  # when each line with keys was read
-        self.processes: Counter[str] = Counter()  # how many processes of the program have printed each key
-        self._of_process: set[str] = set()
-        self.other_words: set[str] = set()  # the other words of those lines
+        self.other_words: set[str] = set()  # the other words of the lines with keys
 
-    def begin_process(self) -> None:
-        """Take note that the following lines come from a new process."""
-        self._of_process = set()
-
-    def add(self, line: str, now_ns: int, *, cut: bool) -> bool:
-        """Take the keys of a line, and return whether it has any. ``cut`` is as for `keys_in`."""
-        keys = {} if self.pattern is None else dict.fromkeys(keys_in(self.pattern, line, cut=cut))
-        for key in keys:
-            self.first_ns.setdefault(key, now_ns)
-            self.counts[key] += 1
-        self.processes.update(keys.keys() - self._of_process)
-        self._of_process.update(keys)
+    def add(self, line: str, now_ns: int, *, cut: bool) -> tuple[str, ...]:
+        """Take the keys of a line, and return them. ``cut`` is as for `keys_in`."""
+        keys = () if self.pattern is None else tuple(dict.fromkeys(keys_in(self.pattern, line, cut=cut)))
         if keys:
-            self.lines_ns.append(now_ns)
+            self.add_keys(keys, now_ns)
             self.other_words.update(words_in(line))
-        return bool(keys)
+        return keys
 
 
 def compiled(option: str, pattern: str | None) -> re.Pattern[str] | None:

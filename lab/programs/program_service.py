@@ -5,8 +5,8 @@ from bisect import bisect_right
 from collections.abc import Callable, Collection, Sequence
 from itertools import pairwise
 
+from checkers.programs.standstill import PACE_NS, READ_DELAY_NS, RESUME_MIN_S
 from lab.plans.topology import Queue
-from lab.programs.standstill import PACE_NS, READ_DELAY_NS, RESUME_MIN_S
 from lab.run.service_watch import ServiceWatch
 from lab.run.status_polling import STATUS_EVERY_S
 from lab.run.testcluster import TestCluster

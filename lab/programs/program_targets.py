@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from lab.errors import PlanError
 from lab.plans.plan import Plan
+from lab.programs.fault_names import CONNECTED
 from lab.programs.program import Program
 
 PROCESS_SPECS: Final = ("kill", "kill,signal=TERM", "pause")
@@ -16,8 +17,6 @@ PARTITION: Final = "partition"
 _CLIENTS: Final = r"(?:client|producer|consumer)s?"
 _PROCESS_FAULT: Final = re.compile(rf"(kill|pause):({_CLIENTS}|client-\d+(?:\+client-\d+)*)(,.*)?")
 _ISOLATION: Final = re.compile(rf"partition:isolate[-:]({_CLIENTS}|client-\d+)")
-CONNECTED: Final = "connected"
-"""The target word for the broker to which the producer is connected; of several, one that leads."""
 _CONNECTED: Final = re.compile(rf"(?:(isolate)-|(?<![^:\[+, ])){CONNECTED}(?![^\]+,])")
 _PROGRAM_WORD: Final = re.compile(r"(?:(isolate)-|(?<![^:\[+, ]))(producer|consumer)s?(?![^\]+,])")
 

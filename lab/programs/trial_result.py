@@ -1,12 +1,11 @@
 """What `lab try` is asked to run, and what it finds."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from checkers.risk import RiskGap
-from lab.programs.application_history import Finding
-from lab.programs.loss_explanation import FaultTimes
+from checkers.programs.faults import FaultTimes
+from checkers.programs.result import Finding, FlowFigures
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,38 +24,21 @@ class Application:
     restarts: bool = False  # a program that exits is started again
 
 
-@dataclass(slots=True)
-class Tally:
-    """What became of the acknowledged keys. A number that was not counted is None."""
-
-    acknowledged: int | None = None
-    lost: Sequence[str] = ()
-    never_handled: Sequence[str] = ()  # although the consumers went on with later ones; without the next
-    skipped_at_start: Sequence[str] = ()  # from before the consumers handled their first key
-    start_finding: Finding | None = None  # about those
-    stored_twice: int | None = None
-    handled_twice: int | None = None
-    redelivered: int | None = None  # handlings after a key's first
-    gaps: Mapping[str, RiskGap | None] = field(default_factory=dict)  # by fault: why it put nothing at risk
-
-
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """The result of a trial: valid, invalid or unknown, its explanation, and the values behind that. Times are of the
-    machine's monotonic clock."""
+    """The result of a trial. ``verdict``, ``figures`` and ``findings`` are read from ``verdict_json``, which is the
+    content of its verdict.json."""
 
     verdict: str
     explanation: str
-    tally: Tally = field(default_factory=Tally)
+    figures: FlowFigures = field(default_factory=FlowFigures)
     findings: Sequence[Finding] = ()
+    verdict_json: bytes = b""
     faults: Sequence[FaultTimes] = ()
-    acknowledged_ns: Sequence[int] = ()
-    handled_ns: Sequence[int] = ()
-    producer: str = ""  # its name
     has_created_topic: bool = False  # the programs did, so it does not have the plan's settings
     report: Path | None = None
 
     @property
     def has_begun(self) -> bool:
         """Whether the programs got to work, so that the faults could begin."""
-        return bool(self.faults) or self.tally.acknowledged is not None
+        return bool(self.faults) or self.figures.acknowledged is not None

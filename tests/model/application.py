@@ -19,6 +19,10 @@ REPORTS_FAILED_SENDS, GIVES_UP, EXITS, STARTS_LATE, DROPS_AT_START = (
     "the consumer skips the first three messages",
     "the consumer skips the first message after a restart",
 )
+ACKNOWLEDGES_FIRST = "the consumer acknowledges each message before its work"
+WORKS_AT_ONCE = "the consumer needs no time for a message, and acknowledges it at once"
+SECOND_WAITS = "a second consumer waits as a standby"
+SECOND_HANGS = "a second consumer hangs after its first messages"
 
 
 @dataclass(frozen=True)
@@ -63,12 +67,12 @@ class Programs:
     that of each. Both programs print with `say`, and end when `stop` is set."""
 
     def __init__(self, shop, broker):
-        self._shop, self._broker, self._scenario = shop, broker, shop.scenario
+        self._shop, self.broker, self._scenario = shop, broker, shop.scenario
         self._numbers = itertools.count()
         self.placed, self.billed = [], Counter()
 
     async def produce(self, say, stop):
-        shop, client = self._shop, Client(self._broker)
+        shop, client = self._shop, Client(self.broker)
         while not stop.is_set():
             try:
                 batch = [await self._send(client) for _ in range(shop.batch)]
@@ -89,7 +93,23 @@ class Programs:
         body = f"{value} {self._shop.key_of(value)} of a shop".encode()
         with contextlib.suppress(*((OSError, NotStored) if self._shop.flaw == REPORTS_FAILED_SENDS else ())):
             await client.send(TOPIC, body, TIMEOUT_S, number % self._scenario.shape.partitions)
-        return self._broker.record.messages[value]
+        return self.broker.record.messages[value]
+
+    async def assist(self, say, stop):
+        """A second consumer."""
+        if self._shop.flaw == SECOND_HANGS:
+            consumer = await ModelSystem().consumer((), TOPIC, "billing", "assistant")
+            while not (deliveries := await consumer.receive(3 * RETRY_S)):
+                pass
+            for delivery in deliveries:
+                self._bill(delivery.receipt[1].message, say)
+                consumer.acknowledge(delivery)
+        await stop.wait()
+
+    def _bill(self, message, say):
+        message.handled_s = message.handled_s or self.broker.now
+        self.billed[message] += 1
+        say(f"billed {self._shop.key_of(message.value)}")
 
     async def consume(self, say, stop):
         """Acknowledge the deliveries only after the next ones have come, so that a kill brings some again."""
@@ -105,12 +125,13 @@ class Programs:
                 await asyncio.sleep(RETRY_S)
                 continue
             for delivery in deliveries:
-                await asyncio.sleep(self._scenario.handling_s)
+                if self._shop.flaw in (ACKNOWLEDGES_FIRST, WORKS_AT_ONCE):
+                    consumer.acknowledge(delivery)
+                if self._shop.flaw != WORKS_AT_ONCE:
+                    await asyncio.sleep(self._scenario.handling_s)
                 message = delivery.receipt[1].message
                 if to_skip and not self.billed.get(message):
                     to_skip -= 1
                     continue
-                message.handled_s = message.handled_s or self._broker.now
-                self.billed[message] += 1
-                say(f"billed {self._shop.key_of(message.value)}")
+                self._bill(message, say)
             handled = deliveries

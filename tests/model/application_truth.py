@@ -24,9 +24,19 @@ def wrong_statements_of_try(shop, truth, programs, answer):
         yield "false loss", f"{min(invented)}; {headline}"
     if answer.lost and not shop.customers and (missed := failures["lost"] - answer.lost):
         yield "missed loss", f"{min(missed)}; {headline}"
+    if answer.verdict == "invalid" and (waiting := answer.skipped & _still_pending(shop, programs)):
+        yield "false skip", f"{min(waiting)} is still pending; {headline}"
     for finding in answer.findings:
         if finding.severity is Severity.VIOLATION and not failures.get(finding.kind):
             yield f"false {finding.kind}", finding.text
+
+
+def _still_pending(shop, programs):
+    """Return the keys that the broker would still deliver, if it can tell where they are and they are unique."""
+    if shop.customers or not shop.scenario.shape.has_positions:
+        return set()
+    entries = (entry for log in programs.broker.partitions for entry in log.readable(log.leader))
+    return {shop.key_of(entry.message.value) for entry in entries if not entry.is_consumed}
 
 
 def _failures(shop, truth, programs):

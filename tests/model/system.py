@@ -4,7 +4,7 @@ import asyncio
 from contextvars import ContextVar
 from dataclasses import replace
 
-from brokerlab.system import Delivery, Limit, NotStored, Program, Promise, Status
+from brokerlab.system import Delivery, Limit, NotStored, Pending, Program, Promise, Status
 from tests.model.record import Period
 from tests.model.scenario import ELECTION_S, STALL_S, TIMEOUT_S, UNREADABLE
 
@@ -81,6 +81,21 @@ class ModelSystem:
         if BROKER.get().acts(UNREADABLE, partition):
             raise ConnectionResetError
         return [(entry.position, entry.body) for entry in BROKER.get().partitions[partition].readable(node.name)]
+
+    def pending(self, nodes, topic):
+        """A broker that names no partition in its deliveries cannot tell which messages are held, either."""
+        broker = BROKER.get()
+        scenario, logs = broker.scenario, broker.partitions
+        left = [(log.number, entry) for log in logs for entry in log.readable(log.leader) if not entry.is_consumed]
+        held = sum(bool(entry.lent_until_s) for _, entry in left) if scenario.behaviour.names_partition else None
+        ranges = [(number, entry.position, entry.position + 1) for number, entry in left]
+        ranges = ranges if scenario.shape.has_positions else None
+        timer_s = scenario.behaviour.redelivery_s
+        return [
+            Pending(
+                group="billing", unacknowledged=len(left), held=held, redelivery_s=timer_s, ranges=ranges, is_exact=True
+            )
+        ]
 
     def client(self, nodes):
         return Client(BROKER.get())

@@ -1,7 +1,7 @@
 """Carries out `lab try` with the model in virtual time.
 
 The command, its cluster and the server of the background process are the lab's own. They call each other without a
-socket, and virtual time passes whenever the command waits. No report is written.
+socket, and virtual time passes whenever the command waits. The checkers judge the history, and no page is written.
 """
 
 import asyncio
@@ -13,12 +13,12 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from unittest import mock
 
+from checkers.programs.result import Finding
 from lab.background.cluster import Cluster
 from lab.background.server import Server
 from lab.background.trial import Application, checked_trial, try_program
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE
-from lab.programs.application_history import Finding
 from lab.programs.program import Program
 from lab.run.testcluster import TestCluster
 from lab.show import Silent
@@ -35,6 +35,7 @@ class TryAnswer:
     explanation: str
     lost: frozenset[str]
     findings: tuple[Finding, ...]
+    skipped: frozenset[str]
 
 
 def tried(shop, folder):
@@ -52,9 +53,9 @@ def tried(shop, folder):
     )
     checked, written = checked_trial(scenario.plan_tables(write_system_file(scenario, folder)), NOWHERE, application)
     trial, background, record = model_trial(shop, checked, application, folder, written)
-    cluster = background.cluster
-    lost = frozenset(key for keys in cluster.losses for key in keys)
-    answer = TryAnswer(trial.verdict, trial.explanation, lost, tuple(cluster._recording.findings))
+    figures = trial.figures
+    skipped = frozenset({*figures.never_handled, *figures.skipped_at_start})
+    answer = TryAnswer(trial.verdict, trial.explanation, frozenset(figures.lost), tuple(trial.findings), skipped)
     return answer, background.programs, record
 
 
@@ -92,7 +93,8 @@ class _Background:
             "lab.programs.consumer_start.connections_of": lambda pid: None,  # its pid is none of this machine
             "lab.programs.hosted_programs.peer_addresses": self._peer_addresses,
             "lab.background.cluster.wait_for_end": lambda pid: None,
-            "lab.programs.application_report.write_report": lambda *_: "the model writes none",
+            "lab.programs.kill_at_work.output_size": lambda spec: len(self._outputs[spec.name]._lines),
+            "lab.run.judging.write_report": lambda *_, **__: None,
         }
 
     def close(self):
@@ -137,15 +139,22 @@ class _Background:
         return self._outputs[name]
 
     async def _run_program(self, spec, stop):
-        await getattr(self.programs, spec.argv[1])(self._outputs[spec.name].say, stop)
+        program = self._outputs[spec.name]
+        program.begin_process()
+        await getattr(self.programs, spec.argv[1])(program.say, stop)
 
 
 class _Program(Program):
     """It is given each line of its output, and reads no file."""
 
     def __init__(self, processes, *arguments):
-        self._processes = processes
+        self._processes, self._has_run = processes, False
         super().__init__(*arguments)
+
+    def begin_process(self):
+        if self._has_run:
+            self._note_start()
+        self._has_run = True
 
     def say(self, line):
         self._add_lines([line])

@@ -1,6 +1,7 @@
 """C26, programs-go-on: did a user's own programs go on after the faults, and handle each message as often as demanded?
 
-`lab try` and the pytest fixture watch the programs while they run, and record what they find.
+`checkers.programs` decides that from the events about the programs. A history of an earlier release has findings and
+figures in their place, which are taken as they are.
 """
 
 from __future__ import annotations
@@ -12,7 +13,14 @@ import msgspec
 
 from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
-from checkers.history.meta import PROGRAM_FINDING, PROGRAM_HANDLING
+from checkers.history.columns import History
+from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING
+from checkers.programs.judge import judge_programs
+from checkers.programs.keys import keys_text
+from checkers.programs.observations import EVENTS
+from checkers.programs.recording import Recording, observation_in
+from checkers.programs.result import ACKNOWLEDGED_KEYS, LOST, LOST_KEYS, UNPROVEN, FlowFigures, ProgramsResult
+from checkers.programs.shared_topic import shared_topic_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.PROGRAMS_GO_ON
@@ -27,20 +35,72 @@ KINDS: Final = (
     "restarted",
     "idle-consumer",
 )
+"""Those that a stored finding can have."""
+PROGRAM_EVENTS: Final = (*EVENTS.values(), PROGRAM_FINDING, PROGRAM_HANDLING)
+"""The check applies to a history with any of these."""
 
 
 def check_programs(facts: Facts) -> Record:
-    """Run C26. A severity that is not known makes the finding undecided."""
-    findings, severities = Findings(NAME, TITLE), {severity.value: severity for severity in Severity}
+    """Run C26."""
+    findings = Findings(NAME, TITLE)
+    result = _result_of(facts.history)
+    findings.details = msgspec.to_builtins(result)
+    for finding in result.findings:
+        findings.found(Anomaly(finding.kind, finding.severity, finding.text))
+    if result.shared_topic:
+        findings.doubt(result.shared_topic)
+    counted = [flow for flow in result.flows if flow.acknowledged is not None]
+    is_beside_load = facts.history.meta.workload != APPLICATION
+    if counted and is_beside_load:
+        _add_losses(findings, counted)
+    if consumed := [flow for flow in counted if flow.has_consumers]:
+        _add_figures(findings, _handling_of(consumed, is_beside_load=is_beside_load))
+    _add_stored_findings(findings, facts)
+    return findings.record()
+
+
+def _result_of(history: History) -> ProgramsResult:
+    events = sorted((event for name in EVENTS.values() for event in history.lab(name)), key=lambda event: event.index)
+    recording = Recording(observation_in(event.f, event.time, event.value) for event in events)
+    meta = history.meta
+    result = judge_programs(recording, meta.gates.get("faults_with_risk", 1))
+    if meta.workload == APPLICATION:
+        return result
+    shared = shared_topic_text(recording, history.values, meta.run, consuming_removes=meta.claims.consuming_removes)
+    return msgspec.structs.replace(result, shared_topic=shared)
+
+
+def _add_losses(findings: Findings, flows: list[FlowFigures]) -> None:
+    """Count the keys here, since the sends that `acknowledged-survive` counts are those of the load."""
+    findings.counts[ACKNOWLEDGED_KEYS] = sum(flow.acknowledged or 0 for flow in flows)
+    findings.counts[LOST_KEYS] = sum(len(flow.lost) for flow in flows)
+    for flow in (flow for flow in flows if flow.lost):
+        text = f"{len(flow.lost)} of {flow.acknowledged} acknowledged keys are missing in {flow.topic}"
+        findings.found(Anomaly(LOST, Severity.VIOLATION, f"{text}: {keys_text(flow.lost)}", scope=flow.topic))
+
+
+def _handling_of(flows: list[FlowFigures], *, is_beside_load: bool) -> _Handling:
+    """Beside a load, the consumers' downtime in the summary stays that of the lab's own."""
+    redelivered = [flow.redelivered for flow in flows if flow.redelivered is not None]
+    stalls_s = [flow.stall_s for flow in flows if flow.stall_s is not None and not is_beside_load]
+    return _Handling(
+        never_handled=sum(len(flow.never_handled) + len(flow.skipped_at_start) for flow in flows),
+        redelivered=sum(redelivered) if redelivered else None,
+        stall_s=max(stalls_s, default=None),
+    )
+
+
+def _add_stored_findings(findings: Findings, facts: Facts) -> None:
+    """A severity that is not known makes a finding undecided."""
+    severities = {severity.value: severity for severity in Severity}
     for event in facts.history.lab(PROGRAM_FINDING):
         value, place = event.value if isinstance(event.value, dict) else {}, (event.index,)
         severity = severities.get(str(value.get("severity")), Severity.UNDECIDED)
-        kind = str(value["kind"]) if value.get("kind") in KINDS else "unproven"
+        kind = str(value["kind"]) if value.get("kind") in KINDS else UNPROVEN
         findings.found(Anomaly(kind, severity, str(value.get("text")), ops=place, core=place))
     for event in facts.history.lab(PROGRAM_HANDLING):
         with contextlib.suppress(msgspec.ValidationError):  # no verdict depends on the figures
             _add_figures(findings, msgspec.convert(event.value, _Handling))
-    return findings.record()
 
 
 class _Handling(msgspec.Struct):

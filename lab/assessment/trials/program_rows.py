@@ -1,51 +1,54 @@
-"""Makes the programs' row of an event from the result of `lab try`, with the proofs that the lab's own runs need."""
+"""Makes the programs' row of an event from the verdict of `lab try`, with the proofs that the lab's own runs need."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
 import msgspec
 
-from checkers.reasons import Sentence, SentenceKind
-from checkers.risk import NOTHING_AT_RISK, RiskGap
-from checkers.summary import RecoveryState
+from checkers.programs.keys import keys_text
+from checkers.programs.result import RESTARTED, STANDBY_CONSUMER, UNPROVEN, WEAK_ACKNOWLEDGEMENT, Finding
+from checkers.risk import NOTHING_AT_RISK
 from checkers.text.formatting import listed, many
 from checkers.text.passwords import masked_text
 from checkers.verdict import Severity
 from lab.assessment.program_result import ProgramResult, ProgramRow
-from lab.background.trial import RESTARTED, WEAK_ACKNOWLEDGEMENT, Trial
 from lab.events import Event
-from lab.events.evidence import NoRisk, missing_proof
-from lab.events.faults import BACKLOG, CONSUMER, LEADER
-from lab.events.observed import Observed, ObservedFault, Reaction, Service
-from lab.plans.fault_tables import SERVING
-from lab.programs.application_history import Finding
-from lab.programs.loss_explanation import FaultTimes, keys_text
-from lab.programs.own_nodes import OF_SPARED_NODES
-from lab.programs.standstill import LATE_OUTPUT_NS, end_of, longest_silence_s
-from lab.programs.trial_faults import UNPROVEN
-from lab.stored.outcome import Outcome
+from lab.events.evidence import Gap, NoRisk, missing_proof
+from lab.events.faults import BACKLOG, LEADER
+from lab.events.observed import Observed, ObservedFault, observed_from
+from lab.programs.fault_names import FURTHER_BACKLOGS, KILLS_AT_WORK, OF_SPARED_NODES
+from lab.programs.trial_result import Trial
+from lab.stored.outcome import decode_outcome
 
 _WAITED: Final = "A program went on only when the lab had ended the fault; a longer fault stops it longer."
 
 
 def program_row(event: Event, trial: Trial, downtime_s: float | None) -> ProgramRow:
     """Return the row of one run. Its result is at best `UNPROMISED`, since only the cluster's row tells the promise."""
-    tally, findings = trial.tally, [finding for finding in trial.findings if finding is not trial.tally.start_finding]
-    lost = len(tally.lost) + len(tally.never_handled)
+    figures, observed = trial.figures, _observed(trial)
+    findings = [finding for finding in trial.findings if not finding.is_about_start]
+    lost = len(figures.lost) + len(figures.never_handled)
     stuck = tuple(dict.fromkeys(name for finding in findings for name in finding.stuck))
-    reasons = [f"{many(len(tally.lost), 'key is', 'keys are')} missing: {keys_text(tally.lost)}"] if tally.lost else []
-    reasons += [finding.text for finding in findings if _leaves_doubt(finding)]
+    reasons = [finding.text for finding in findings if _leaves_doubt(finding)]
+    if figures.lost:
+        reasons.insert(0, f"{many(len(figures.lost), 'key is', 'keys are')} missing: {keys_text(figures.lost)}")
     if not reasons and (no_risk := missing_proof_of(event, trial)) is not None:
         reasons.append(no_risk.text)
-    producer_s = None if trial.producer in stuck else _longest_silence_s(event, trial, handled=False)
-    consumers_s = None if stuck else _longest_silence_s(event, trial, handled=True)
-    has_waited = any(_has_waited(fault, trial) for fault in trial.faults if fault.id in (LEADER, *OF_SPARED_NODES))
+    is_prepared = any(_is_preparation(event, fault_id) for fault_id in list(observed.faults)[:1])
+    producer_s = figures.producer_stall_s
+    consumers_s = None if stuck else figures.stall_after_first_fault_s if is_prepared else figures.stall_s
+    has_waited = any(
+        _has_waited(fault, is_served=fault_id in figures.served_during)
+        for fault_id, fault in observed.faults.items()
+        if fault_id in (LEADER, *OF_SPARED_NODES)
+    )
     is_too_slow = downtime_s is not None and (has_waited or max(producer_s or 0, consumers_s or 0) > downtime_s)
     conditions = {
         ProgramResult.LOSS: lost,
         ProgramResult.LONG_DOWNTIME: is_too_slow and not stuck,
         ProgramResult.STUCK: stuck,
-        ProgramResult.UNDECIDED: reasons or tally.acknowledged is None,
+        ProgramResult.UNDECIDED: reasons or figures.acknowledged is None,
         ProgramResult.STALL: has_waited,
         ProgramResult.AT_RISK: weak_acknowledgements(trial),
     }
@@ -53,11 +56,11 @@ def program_row(event: Event, trial: Trial, downtime_s: float | None) -> Program
     return ProgramRow(
         result,
         " ".join(map(as_sentences, reasons)),
-        tally.acknowledged,
+        figures.acknowledged,
         lost if lost or not reasons else None,
-        len(tally.never_handled),
-        tally.stored_twice,
-        tally.handled_twice,
+        len(figures.never_handled),
+        figures.stored_twice,
+        figures.handled_twice,
         stuck,
         producer_s,
         consumers_s,
@@ -73,12 +76,17 @@ def _leaves_doubt(finding: Finding) -> bool:
 
 def _notes(event: Event, trial: Trial, reasons: Sequence[str]) -> Iterator[str]:
     """Yield what the lab has done beyond the event, and what it has not put at risk."""
-    remarks = (finding.text for finding in trial.findings if finding.kind in (RESTARTED, NOTHING_AT_RISK))
+    remarks = (
+        finding.text for finding in trial.findings if finding.kind in (RESTARTED, NOTHING_AT_RISK, STANDBY_CONSUMER)
+    )
     yield from (text for text in remarks if text not in reasons)
     if spared := [fault.spec for fault in trial.faults if fault.id in OF_SPARED_NODES]:
         yield f"A program used only a node that did not lead, so the lab went on with {listed(spared)}."
-    if trial.faults and _is_preparation(event, trial.faults[0]):
+    if trial.faults and _is_preparation(event, trial.faults[0].id):
         yield "The lab froze a consumer to make a backlog, and counts the consumers' downtime from the end of that."
+    if (kills := sum(fault.id in KILLS_AT_WORK for fault in trial.faults)) > 1:
+        held = trial.figures.kills_with_messages
+        yield f"The lab killed the consumer {kills} times; at {held or 'none'} of them it provably held a message."
 
 
 def weak_acknowledgements(trial: Trial) -> list[str]:
@@ -94,55 +102,38 @@ def as_sentences(text: str) -> str:
 
 def missing_proof_of(event: Event, trial: Trial) -> NoRisk | None:
     """Return the first proof of the event that a run with programs lacks."""
-    risks = (finding for finding in trial.findings if finding.kind == NOTHING_AT_RISK)
-    kills = [fault for fault in trial.faults if fault.id == CONSUMER]
-    outcome = Outcome(
-        # A program does not print what it holds, so a message counts as held if it waited for the killed consumer.
-        redelivered=sum(trial.tally.gaps.get(kill.id, RiskGap.IDLE_CONSUMER) is None for kill in kills),
-        sentences=tuple(Sentence(SentenceKind.NO_RISK, finding.text) for finding in risks),
-        examined=msgspec.to_builtins(Observed(faults=dict(_observed_faults(event, trial)))),
-    )
-    return missing_proof(event.evidence, outcome)
+    examined = msgspec.to_builtins(_without_preparations(event, _observed(trial)))
+    no_risk = missing_proof(event.evidence, replace(decode_outcome(trial.verdict_json), examined=examined))
+    texts = (finding.text for finding in trial.findings if finding.kind == NOTHING_AT_RISK)
+    is_empty = no_risk is not None and no_risk.gap is Gap.EMPTY_QUEUE
+    return replace(no_risk, text=next(texts, no_risk.text)) if no_risk and is_empty else no_risk
 
 
-def _observed_faults(event: Event, trial: Trial) -> Iterator[tuple[str, ObservedFault]]:
-    """Yield the faults as proofs take them. The first of the event gets the state from before its preparation."""
-    before = next((fault.seen["service"] for fault in trial.faults if "service" in fault.seen), None)
-    for fault in (fault for fault in trial.faults if not _is_preparation(event, fault)):
-        silence_s = longest_silence_s(trial.acknowledged_ns, fault.at_ns, end_of(fault)) or 0.0
-        observed = ObservedFault(
-            lasted_s=(end_of(fault) - fault.at_ns) / 1e9,
-            no_risk=trial.tally.gaps.get(fault.id),
-            before=msgspec.convert(before, Service | None),
-            reaction=msgspec.convert(fault.seen.get("reaction", {}), Reaction),
-            producers=RecoveryState.RECOVERED if silence_s > SERVING.s else RecoveryState.NONE_VISIBLE,
-        )
-        yield fault.id, observed
+def _observed(trial: Trial) -> Observed:
+    return observed_from(msgspec.json.decode(trial.verdict_json))
 
 
-def _is_preparation(event: Event, fault: FaultTimes) -> bool:
-    return fault.id in (BACKLOG, *event.preparations)
+def _without_preparations(event: Event, observed: Observed) -> Observed:
+    """Return the faults as proofs take them. Those of the event get the state from before their preparation."""
+    before = next((fault.before for fault in observed.faults.values() if fault.before is not None), None)
+    faults = {
+        fault_id: msgspec.structs.replace(fault, before=before)
+        for fault_id, fault in observed.faults.items()
+        if not _is_preparation(event, fault_id)
+    }
+    return msgspec.structs.replace(observed, faults=faults)
 
 
-def _longest_silence_s(event: Event, trial: Trial, *, handled: bool) -> float | None:
-    """Return the longest time between two keys since the event began. The consumers' begins when the lab has let them
-    go on, if it has frozen them to make a backlog."""
-    if not trial.faults:
-        return None
-    since_ns, times_ns = trial.faults[0].at_ns, trial.handled_ns if handled else trial.acknowledged_ns
-    if handled and times_ns and _is_preparation(event, trial.faults[0]):
-        since_ns = end_of(trial.faults[0])
-        times_ns = [since_ns, *(t_ns for t_ns in times_ns if t_ns > since_ns)]
-    return longest_silence_s(times_ns, since_ns, trial.acknowledged_ns[-1])
+def _is_preparation(event: Event, fault_id: str) -> bool:
+    return fault_id in (BACKLOG, *FURTHER_BACKLOGS, *event.preparations)
 
 
-def _has_waited(fault: FaultTimes, trial: Trial) -> bool:
-    """Return whether the producer or the consumers were not seen to be served again while the leader was away."""
-    if "producers" in (reaction := fault.seen.get("reaction", {})):
-        return not reaction["producers"] or reaction.get("consumers") is False
-    return not any(
-        fault.at_ns + LATE_OUTPUT_NS < t_ns < (fault.at_ns + end_of(fault)) / 2 for t_ns in trial.acknowledged_ns
-    )
+def _has_waited(fault: ObservedFault, *, is_served: bool) -> bool:
+    """Return whether the producer or the consumers were not seen to be served again while the leader was away.
+    ``is_served`` says whether a key came in the first half of the fault, and decides if the lab has not watched."""
+    if fault.reaction.producers is None:
+        return not is_served
+    return not fault.reaction.producers or fault.reaction.consumers is False
 
 
 def lacks_only_risk(event: Event, trial: Trial) -> bool:

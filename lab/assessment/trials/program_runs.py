@@ -18,7 +18,8 @@ from lab.background.trial import Application, Trial, checked_trial, try_program
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.errors import PlanError, SetupError
 from lab.events import Event, NotApplicableError
-from lab.events.program_steps import FOR_PROGRAMS, program_steps
+from lab.events.event import Victim
+from lab.events.program_steps import FOR_PROGRAMS, KILLS_TIME_LIMIT, program_steps
 from lab.plan_checks.remedied import with_changes
 from lab.plans.planfile import write_short_plan
 from lab.show import Silent
@@ -56,13 +57,11 @@ class ProgramRuns:
         """Return the candidate with the programs' column, as far as their runs have come."""
         events = {event.name: event for event in self.events}
         rows = [self._with_programs(row, events[row.event]) if row.event in events else row for row in candidate.rows]
-        skipping = max(
-            (trial.tally for trial in self._trials), key=lambda tally: len(tally.skipped_at_start), default=None
-        )
+        skipping = max(self._trials, key=lambda trial: len(trial.figures.skipped_at_start), default=Trial("", ""))
         programs = Programs(
             tuple(dict.fromkeys(text for trial in self._trials for text in weak_acknowledgements(trial))),
-            len(skipping.skipped_at_start) if skipping else 0,
-            as_sentences(skipping.start_finding.text) if skipping and skipping.start_finding else "",
+            len(skipping.figures.skipped_at_start),
+            next((as_sentences(finding.text) for finding in skipping.findings if finding.is_about_start), ""),
             CONSUMER_START in self._gate.accepted,
             tuple(row.event for row in rows if row.programs is None and row.is_applicable),
             (OWN_TOPIC,) if self._application.creates_topic else (),
@@ -87,8 +86,10 @@ class ProgramRuns:
         return True
 
     def _row_of_runs(self, event: Event) -> ProgramRow:
-        """Only a run that has put nothing at risk is repeated, so no repetition removes a finding."""
-        for seed in range(SEED, SEED + 1 + event.repeats):
+        """Only a run that has put nothing at risk is repeated, so no repetition removes a finding. The kill of a
+        consumer is repeated within one run."""
+        repeats = 0 if event.victim is Victim.CONSUMER else event.repeats
+        for seed in range(SEED, SEED + 1 + repeats):
             try:
                 trial, command = self._trial(event, seed)
             except (PlanError, SetupError) as error:
@@ -102,6 +103,8 @@ class ProgramRuns:
         """Return the result of one run, and the command that repeats it. Raises PlanError and SetupError."""
         tables, source = self._variant.tables_for_programs(event.name, program_steps(event, self._target))
         tables = with_proxy(with_changes(tables, self._settings) | {"seed": seed})
+        if event.victim is Victim.CONSUMER:
+            tables["time_limit"] = KILLS_TIME_LIMIT
         checked, written = checked_trial(tables, source, self._application)
         file = self._folder / f"{event.name}.toml"
         try:

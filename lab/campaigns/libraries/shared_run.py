@@ -13,6 +13,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from checkers.programs.faults import FaultTimes, end_of
+from checkers.programs.handling import handled_counts
+from checkers.programs.judge import fault_findings
+from checkers.programs.standstill import LATE_ANSWER_NS, longest_silence_s
 from lab.background.cluster import Cluster
 from lab.background.trial import Application, checked_trial, with_probe_topic
 from lab.campaigns.libraries.catalogue import Case
@@ -20,12 +24,10 @@ from lab.campaigns.libraries.results import Circumstances, Result, counts_of, un
 from lab.errors import UnprovenError
 from lab.plans.plan import Plan
 from lab.plans.toml_reader import read_source
-from lab.programs.handling import await_handling, handled_counts
-from lab.programs.loss_explanation import FaultTimes
+from lab.programs.handling import await_handling
 from lab.programs.message_keys import MessagesByKey
 from lab.programs.program import Program, Supervision
-from lab.programs.standstill import end_of, longest_silence_s
-from lab.programs.trial_faults import LATE_ANSWER_NS, FaultedPrograms
+from lab.programs.trial_faults import FaultedPrograms
 from lab.show import Show
 
 START_S: Final = 90.0
@@ -114,7 +116,8 @@ def _started_shops(
 def _played_faults(cluster: Cluster, plan: Plan, shops: Sequence[_Shop], show: Show) -> list[FaultTimes]:
     """Play the plan and return its faults. Raises UnprovenError unless all were injected and healed."""
     programs = FaultedPrograms(cluster, shops[0].producer, [shops[0].consumer], RESUME_S, RESUME_S, show)
-    doubts = programs.play(plan)
+    programs.play(plan)
+    doubts = fault_findings(cluster.recording.so_far())
     if len(programs.faults) < len(plan.fault) or any(not doubt.stuck for doubt in doubts):
         raise UnprovenError("; ".join(doubt.text for doubt in doubts) or "not all faults were injected")
     return programs.faults

@@ -1,35 +1,46 @@
 """The options with which an assessment takes a user's programs, and the row that follows from one of their runs."""
 
-from dataclasses import replace
+import json
 
 import pytest
 from click.testing import CliRunner
 
+from checkers.programs.faults import FaultTimes
+from checkers.programs.result import WEAK_ACKNOWLEDGEMENT, Finding, FlowFigures
 from checkers.risk import RiskGap
 from checkers.verdict import Severity
 from lab.assessment.program_result import ProgramResult
 from lab.assessment.trials.program_rows import lacks_only_risk, program_row
-from lab.background.trial import WEAK_ACKNOWLEDGEMENT
 from lab.commands.cli import main
 from lab.events import EVENTS
-from lab.programs.application_history import Finding
-from lab.programs.loss_explanation import FaultTimes
-from lab.programs.own_nodes import OF_SPARED_NODES
-from lab.programs.trial_result import Tally, Trial
+from lab.programs.fault_names import KILLS_AT_WORK, OF_SPARED_NODES
+from lab.programs.trial_result import Trial
 
-S = 1_000_000_000
 KILL_LEADER, KILL_CONSUMER = (event for event in EVENTS if event.name in ("kill-leader", "kill-consumer"))
 SERVED = {"failover": True, "producers": True}
 STUCK = Finding("standstill", Severity.UNDECIDED, "shop-1 stalled; its last lines:\n  \rmy secret", ("shop-1",))
 
 
-def trial_with(*findings, fault_id="leader", is_steady=True, reaction=SERVED, silent=range(6, 8), **tally):
-    """Return a run whose fault lasts from 5 s to 15 s. Its producer prints a key in each second that is not silent."""
-    seen = {"service": {"producers": is_steady}, "reaction": reaction}
-    fault = FaultTimes(fault_id, "kill:leader", "", False, 5 * S, 15 * S, seen=seen)
-    times_ns = [second * S for second in range(20) if second not in silent]
-    counts = Tally(**{"acknowledged": 18, "gaps": {fault_id: None}, **tally})
-    return Trial("", "", counts, findings, [fault], times_ns, times_ns, "shop-2")
+def fault_row(fault_id="leader", is_steady=True, reaction=SERVED, gap=None, state="recovered"):
+    """Return a fault from 5 s to 15 s as verdict.json has it."""
+    evidence = {"inject": {"service": {"producers": is_steady}}, "heal": {"reaction": reaction}}
+    row = {"id": fault_id, "kind": "kill", "targets": ["a"], "from": [5, 5], "to": [15, 15], "evidence": evidence}
+    return row | {"rto": {"state": state}, "consumer rto": None, "no_risk": gap}
+
+
+def trial_with(*findings, faults=(), redelivered=None, **figures):
+    """Return a run in which the producer has waited for up to 3 s."""
+    rows, figures = faults or [fault_row()], {"acknowledged": 18, "producer_stall_s": 3.0, **figures}
+    record = {"checker": "C26", "anomalies": [], "counts": {}, "details": {"flows": [figures]}}
+    verdict = {
+        "verdict": "valid",
+        "interrupted": False,
+        "redelivered": redelivered,
+        "faults": rows,
+        "records": [record],
+    }
+    times = [FaultTimes(row["id"], "kill:leader", "", False, 0) for row in rows]
+    return Trial("", "", FlowFigures(**figures), findings, json.dumps(verdict).encode(), times)
 
 
 @pytest.mark.parametrize(
@@ -41,14 +52,14 @@ def trial_with(*findings, fault_id="leader", is_steady=True, reaction=SERVED, si
         (trial_with(skipped_at_start=["1"]), ProgramResult.UNPROMISED, False),
         (trial_with(STUCK), ProgramResult.STUCK, False),
         (trial_with(Finding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, "acks=1")), ProgramResult.AT_RISK, False),
-        (trial_with(reaction={"failover": True, "producers": False}), ProgramResult.STALL, False),
+        (trial_with(faults=[fault_row(reaction={"failover": True, "producers": False})]), ProgramResult.STALL, False),
         (trial_with(Finding("unproven", Severity.UNDECIDED, "no read")), ProgramResult.UNDECIDED, False),
         (trial_with(Finding("unproven", Severity.NOTE, "shared keys")), ProgramResult.UNDECIDED, False),
-        (trial_with(gaps={"leader": RiskGap.IDLE_WINDOW}), ProgramResult.UNDECIDED, True),
-        (trial_with(reaction=SERVED | {"consumers": False}), ProgramResult.STALL, False),
-        (trial_with(is_steady=False), ProgramResult.UNDECIDED, True),
-        (trial_with(gaps={"leader": RiskGap.EMPTY_QUEUE}), ProgramResult.UNDECIDED, True),
-        (trial_with(reaction={"failover": False}, silent=()), ProgramResult.UNDECIDED, True),
+        (trial_with(faults=[fault_row(gap=RiskGap.IDLE_WINDOW)]), ProgramResult.UNDECIDED, True),
+        (trial_with(faults=[fault_row(reaction=SERVED | {"consumers": False})]), ProgramResult.STALL, False),
+        (trial_with(faults=[fault_row(is_steady=False)]), ProgramResult.UNDECIDED, True),
+        (trial_with(faults=[fault_row(gap=RiskGap.EMPTY_QUEUE)]), ProgramResult.UNDECIDED, True),
+        (trial_with(faults=[fault_row(reaction={"failover": False}, state=None)]), ProgramResult.UNDECIDED, True),
     ],
 )
 def test_only_a_run_with_the_proofs_of_its_event_passes(trial, result, is_repeated):
@@ -58,16 +69,14 @@ def test_only_a_run_with_the_proofs_of_its_event_passes(trial, result, is_repeat
 
 
 def test_a_program_that_waits_for_its_own_frozen_node_stalls():
-    trial, seen = trial_with(), {"reaction": {"producers": False}}
-    own_node = FaultTimes(OF_SPARED_NODES[0], "pause:broker-2", "", False, 16 * S, 18 * S, seen=seen)
-    assert (
-        program_row(KILL_LEADER, replace(trial, faults=[*trial.faults, own_node]), None).result is ProgramResult.STALL
-    )
+    trial = trial_with(faults=[fault_row(), fault_row(OF_SPARED_NODES[0], reaction={"producers": False})])
+    assert program_row(KILL_LEADER, trial, None).result is ProgramResult.STALL
 
 
-@pytest.mark.parametrize(("gap", "lost"), [(None, 0), (RiskGap.IDLE_CONSUMER, None)])
-def test_a_killed_consumer_must_have_had_work(gap, lost):
-    assert program_row(KILL_CONSUMER, trial_with(fault_id="consumer", gaps={"consumer": gap}), None).lost == lost
+@pytest.mark.parametrize(("kills_with_messages", "lost"), [(1, 0), (0, None)])
+def test_a_killed_consumer_must_have_held_a_message_whatever_else_was_handled_twice(kills_with_messages, lost):
+    trial = trial_with(faults=[fault_row(KILLS_AT_WORK[0])], redelivered=2, kills_with_messages=kills_with_messages)
+    assert program_row(KILL_CONSUMER, trial, None).lost == lost
 
 
 @pytest.mark.parametrize(("allowed_s", "gate"), [(3.0, "valid"), (2.9, "invalid")])

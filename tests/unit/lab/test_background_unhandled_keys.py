@@ -7,9 +7,9 @@ import pytest
 
 from lab.background.cluster import Cluster
 from lab.errors import UnprovenError
+from lab.programs.application_report import ApplicationRecording
 from lab.programs.loss_explanation import FaultTimes
 from lab.programs.program_output import Acknowledged
-from lab.systems.interface.programs import ProgramGuide
 
 
 def program(name, keys, *, ended=False):
@@ -20,10 +20,13 @@ def program(name, keys, *, ended=False):
 @pytest.fixture
 def cluster():
     cluster_object = object.__new__(Cluster)  # nothing runs
-    cluster_object._sent, cluster_object.habits = {}, lambda programs: {"receives": []}
-    cluster_object._recording = SimpleNamespace(findings=[], guide=ProgramGuide(late_acknowledgement="commit later"))
-    cluster_object._programs, cluster_object.losses, cluster_object.began_ns = [program("shop-1", "1234")], [], 0
-    cluster_object._faults = [FaultTimes("f1", "kill:leader", "killed", False, 1_000_000_000, 3_000_000_000)]
+    answer = {"start_ns": 0, "guide": {"late_acknowledgement": "commit later"}, "meta": {"claims": {}}}
+    recording = cluster_object.recording = ApplicationRecording(answer, lambda command: cluster_object.pending)
+    recording.programs.append(program("shop-1", "1234"))
+    recording.faults.append(FaultTimes("f1", "kill:leader", "killed", False, 1_000_000_000, 3_000_000_000))
+    cluster_object._programs, cluster_object._faults = recording.programs, recording.faults
+    cluster_object.habits, cluster_object.reporter = lambda programs: {"receives": []}, SimpleNamespace()
+    cluster_object.topics, cluster_object.losses, cluster_object.pending = ("orders",), [], {}
     return cluster_object
 
 
@@ -60,6 +63,14 @@ def test_a_consumer_that_skips_the_first_keys_is_told_to_begin_earlier(cluster, 
     cluster._faults[0] = FaultTimes("f1", "kill:one", "killed", False, 1, 2, programs=("one",))
     explained = cluster.unhandled([*"1234"], program("one", handled), timeout_s=0).explained
     assert ("sent before it joined" in explained, "commit later" in explained) == (True, blames_kill)
+
+
+@pytest.mark.parametrize(("count", "blames_kill"), [(0, True), (1, False)])
+def test_a_key_that_is_still_pending_gets_no_advice_about_acknowledgements(cluster, count, blames_kill):
+    cluster._faults[0] = FaultTimes("f1", "kill:one", "killed", False, 1, 2, programs=("one",))
+    cluster.pending = {"groups": [{"group": "billing", "held": count, "unacknowledged": count}]}
+    left = cluster.unhandled([*"1234"], program("one", "134"), timeout_s=0)
+    assert (left, "commit later" in left.explained) == (["2"], blames_kill)
 
 
 def test_a_consumer_may_print_batches(cluster):

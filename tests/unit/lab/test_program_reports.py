@@ -15,6 +15,7 @@ from lab.programs.application_history import (
     Reading,
     application_events,
     application_meta,
+    finding_event,
     with_other_client,
 )
 from lab.programs.application_report import ApplicationRecording
@@ -37,7 +38,8 @@ WEAK = "A program sent with acks=1."
 
 def judged(*, is_lost=False, kind="kill", habits=(), findings=()):
     reading = Reading("orders", 9 * S, 10 * S, {"1": {"1": [] if is_lost else [("orders/p/0", 0)]}})
-    events = list(application_events([Acknowledgement("1", "a", S)], [reading], ["a"], "orders", 0, 11 * S, findings))
+    events = list(application_events([Acknowledgement("1", "a", S)], [reading], ["a"], "orders", 0, 11 * S))
+    events += [finding_event(finding, 11 * S) for finding in findings]
     value = {"id": "f1", "action": "inject", "kind": kind, "asked": "leader"}
     for step, one in enumerate((value, {**value, "targets": ["a"], "t_done": 3 * S, "done": "", "verified": True})):
         events += [
@@ -49,7 +51,7 @@ def judged(*, is_lost=False, kind="kill", habits=(), findings=()):
 
 
 @pytest.mark.parametrize(("severity", "word"), list(zip(Severity, ("invalid", "unknown", "valid"), strict=True)))
-def test_the_page_has_the_verdict_of_the_findings(severity, word):
+def test_the_stored_findings_of_an_earlier_release_give_their_verdict(severity, word):
     verdict = judged(findings=[Finding("stored-twice", severity, "1 was stored twice")])
     assert verdict.valid.word == word
     assert "the cluster broke" not in " ".join(verdict.summary.why)
@@ -79,7 +81,7 @@ def test_the_promise_of_a_system_file_without_a_guide_is_not_quoted_for_a_progra
 def test_every_result_names_the_settings_that_the_lab_has_changed():
     answer = {"start_ns": 0, "meta": CLUSTER, "guide": {"changed_settings": {"appendonly": "yes", "save": ""}}}
     answer["guide"]["changed_settings"]["topic.num_replicas"] = "3"
-    assert "topic.num_replicas=3" in ApplicationRecording(answer).caveats[0]
-    assert ApplicationRecording(answer, has_topics=False).caveats == [
+    assert "topic.num_replicas=3" in ApplicationRecording(answer, None).caveats[0]
+    assert ApplicationRecording(answer, None, has_topics=False).caveats == [
         "The servers differ from their vendor's defaults: appendonly=yes, save=''."
     ]

@@ -1,17 +1,20 @@
 """`lab try`: when the end of its programs proves that their messages are safe, and when it proves nothing. The clock
 is simulated."""
 
+import base64
 import io
 import json
 from collections import Counter
 from contextlib import nullcontext
 from pathlib import Path
-from types import SimpleNamespace
 
 import msgspec
 import pytest
 from click.testing import CliRunner
 
+from checkers.programs.faults import FaultTimes
+from checkers.programs.observations import Exit, Keys, Start, Stop
+from checkers.programs.risks import fault_risks
 from checkers.risk import RiskGap
 from checkers.verdict import Severity
 from lab.background import trial
@@ -21,11 +24,12 @@ from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.remedied import with_changes
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.planfile import build_plan
-from lab.programs import handling, trial_faults, trial_start
+from lab.programs import application_report, finishing, handling, messages, trial_faults, trial_start
 from lab.programs.fault_play import FaultPlay, Half, PlayState, chained
-from lab.programs.loss_explanation import FaultTimes
+from lab.programs.finishing import HANDLE_MIN_S
 from lab.programs.program_output import Acknowledged
-from lab.programs.trial_risks import fault_risks
+from lab.programs.reporter import Reporter
+from lab.recording.rundir import RunDir
 from lab.show import Plain
 from lab.sources.reading import configuration_of
 from nodes import proxy
@@ -50,11 +54,13 @@ class Clock:
 
 
 class Program:
-    """Prints the key N at second N, for each of the ``seconds``. It ends by itself at ``ends`` with ``code``."""
+    """Prints the key N at second N, for each of the ``seconds``. It ends by itself at ``ends`` with ``code``. At the
+    second ``restarts`` it has exited, and gets a new process."""
 
-    output, pid, exits, keys_of_processes = "sent 1\nsent 2", 0, 0, Counter()
+    output, pid, was_stopped = "sent 1\nsent 2", 0, False
 
-    def __init__(self, seconds=range(NEVER), *, ends=NEVER, code=0, late=(), name=""):
+    def __init__(self, seconds=range(NEVER), *, ends=NEVER, code=0, late=(), name="", restarts=None):
+        self.restarts = restarts
         self.printed = sorted([*((second, str(second)) for second in seconds), *late])
         self.ends, self.code, self.name = ends, code, name
 
@@ -79,7 +85,26 @@ class Program:
 
     handled, handled_ns, handled_times = acknowledged, acknowledged_ns, times
 
+    @property
+    def has_handled_since_start(self):
+        return any(at >= (self.restarts or 0) for at, _ in self.so_far())
+
+    def observations(self):
+        name, flags = self.name, {"acknowledges": self.is_producer, "handles": self.is_consumer}
+        seen = [Start(t_ns=0, program=name, **flags)]
+        if self.restarts is not None and self.restarts <= self.clock.now:
+            t_ns = round(self.restarts * S)
+            seen += [Exit(t_ns=t_ns, program=name, code=1, is_own=True), Start(t_ns=t_ns, program=name, **flags)]
+        role = "acknowledged" if self.is_producer else "handled"
+        seen += [Keys(t_ns=round(at * S), program=name, **{role: (key,)}) for at, key in self.so_far()]
+        if self.was_stopped:
+            seen.append(Stop(t_ns=round(self.ends * S), program=name))
+        if self.ended:
+            seen.append(Exit(t_ns=round(self.ends * S), program=name, code=self.code, is_own=not self.was_stopped))
+        return seen
+
     def stop(self):
+        self.was_stopped = not self.ended
         self.ends = min(self.ends, self.clock.now)
 
     def wait(self):
@@ -122,50 +147,60 @@ class Background:
 
 
 class Cluster:
-    """Its topic has each key once, except the ``lost`` ones and the ``copies``."""
+    """Its topic has each key once, except the ``lost`` ones and the ``copies``. With ``is_passed`` all are in one
+    queue, and otherwise each is in its own. The recording, the checkers and the explanations are the real ones."""
 
-    clients, resume_s, began_ns, topic, is_never_complete = ("client-1", "client-2"), 35, 0, "orders", False
+    clients, resume_s, began_ns, redelivery_s = ("client-1", "client-2"), 35, 0, 0.0
+    is_passed = is_never_complete = False
 
     def __init__(self, producer, *consumers, lost=(), copies=(), refused="", creates=(), sends=()):
         self.programs, self.missing, self.copies = [*consumers, producer], list(lost), dict(copies)
         self.refused, self.creates, self.failed, self.hit, self.opened = refused, creates, False, [], []
-        self.sends, self.report, self.losses = sends, None, [SimpleNamespace(explained="the loss")] * bool(lost)
+        self.sends, self.pending = sends, {}
 
     def open(self, plan, topics, out):
         self.plan, self.topics, self.unstarted = getattr(plan, "plan", plan), topics, list(self.programs)
         self.opened.append((self.plan.load.topic, topics))
+        meta = {"format": 1, "not_applicable": {}, "claims": {}, "groups": {"p": {"nodes": ["a"], "copies": 1}}}
+        self.recording = application_report.ApplicationRecording({"start_ns": 0, "guide": {}, "meta": meta}, self.ask)
+        self.recording.redelivery_s = self.redelivery_s
+        folder = RunDir(out)
+        folder.journals.mkdir(exist_ok=True)
+        self.reporter = Reporter(folder, self.recording, self.habits, "orders")
+        self.note, self.report = self.recording.notes.append, folder.report
         return nullcontext(self)
 
-    def spawn(self, name, host="client-1", **patterns):
+    def spawn(self, name, host="client-1", acknowledged=None, handled=None, supervision=None):
         program = self.unstarted.pop(0)
-        program.name, program.host, program.clock = program.name or name, host, self.clock
+        twins = sum(other.name.startswith(name) for other in self.recording.programs)
+        program.name, program.host, program.clock = program.name or name + "2" * twins, host, self.clock
+        program.is_producer, program.is_consumer = bool(acknowledged), bool(handled)
+        self.recording.programs.append(program)
         return program
 
     def play(self, faults, producer, consumers):
-        return FaultPlay(Background(self, faults).ask, [], faults, producer, consumers)
+        return FaultPlay(Background(self, faults).ask, self.recording.faults, faults, producer, consumers)
 
-    def last_copies(self, keys):
-        return {key: self.copies.get(key, 1) for key in keys if key not in self.missing}
+    def ask(self, command):
+        if command["do"] != "read":
+            return {"pending": self.pending, "other-topics": {"names": []}}[command["do"]]
+        keys = [key for key in self.programs[-1].acknowledged if key not in self.missing]
+        stored = [
+            ("p" if self.is_passed else f"p{key}", 10 * int(key) + copy, base64.b64encode(key.encode()), [], None)
+            for key in keys
+            for copy in range(self.copies.get(key, 1))
+        ]
+        final = "consumers remove messages" if self.is_never_complete else ""
+        return {"messages": stored, "why": [], "doubts": [], "standstill_s": 0, "final": final}
 
-    last_seen, redelivery_s, is_passed = last_copies, 0.0, False
-
-    def were_passed(self, keys, handled):
-        return self.is_passed
-
-    def duplicates(self, keys):
-        return list(self.copies)
-
-    def habits(self):
-        return {"sends": self.sends, "receives": [], "creates": self.creates}
+    def habits(self, programs=()):
+        return {"sends": list(self.sends), "receives": [], "creates": list(self.creates)}
 
     def new_differences(self):
         return ["the property TTL: Apache's proxy refuses the send"]
 
     def messages(self, topic, key=None):
-        return self
-
-    def lost(self, keys):
-        return self.missing
+        return messages.Messages(topic, key, None, self.ask, None, self.recording.readings.append)
 
     def story(self, *, brief=False):
         return "the story"
@@ -177,9 +212,7 @@ class Cluster:
     def nodes(self, own_words):
         return {}
 
-    last_keys = are_shared = heal = end_programs = note = note_handling = store_doubts = handling_advice = (
-        lambda self, *arguments: []
-    )
+    heal = end_programs = store_doubts = lambda self: []
 
 
 @pytest.fixture
@@ -188,8 +221,9 @@ def tried(monkeypatch, tmp_path):
 
     def run(cluster, faults=("pause:leader", RESTART), second_at=8.5, until="", **demands):
         cluster.clock = Clock()
-        for module in (trial_start, trial_faults, handling):
+        for module in (trial, trial_start, trial_faults, handling, finishing, messages, application_report):
             monkeypatch.setattr(module, "time", cluster.clock)
+        monkeypatch.setattr("lab.run.judging.write_report", lambda *_, **__: None)
         monkeypatch.setattr(trial, "Cluster", cluster.open)
         steps = [{"kind": kind, "at": f"{at}s", "for": "2s"} for kind, at in zip(faults, (2.5, second_at), strict=True)]
         steps[-1]["until"] = until
@@ -247,7 +281,7 @@ def test_no_further_fault_can_wake_up_a_program_that_hangs(tried, target, second
     [
         ("kill:consumer", 0, ("kill", "true")),
         ("kill:consumer", 2, ("kill", "env")),
-        ("pause:consumers", 2, ("pause", "env", "env")),
+        ("pause:consumers", 2, ("pause", "env", "env2")),
         ("pause:client-1", 1, ("pause", "true")),
         ("partition:isolate-consumer", 1, ("partition:isolate:client-2", "env")),
         ("partition:isolate-client", 1, ("partition:isolate:client-1", "true")),
@@ -275,7 +309,7 @@ WITHOUT_5 = [second for second in range(NEVER) if second != 5]
         ),
         (Program(WITHOUT_5, late=[(80, "5")]), {}, (), "valid"),
         (Program(WITHOUT_5), {}, (), "invalid: 1 of 16 acknowledged keys were never handled"),
-        (Program(WITHOUT_5), {"lost": ["5"]}, (), "invalid: the loss\n"),
+        (Program(WITHOUT_5), {"lost": ["5"]}, (), "invalid: 1 of 16 acknowledged keys are missing in orders: 5\n"),
         (Program(range(9)), {}, (), f"unknown: env stalled after {RESTART} (f2): 7 of 16"),
         (Program([]), {}, (), "unknown: nothing was handled within 60 s"),
         (Program(late=[(6, "5")]), {}, ("stored",), "valid: all 16 acknowledged keys were handled\n1 of 16"),
@@ -293,11 +327,11 @@ def test_consumers_must_handle_every_key(tried, consumer, others, once, beginnin
 def test_keys_from_before_the_consumers_start_are_named_apart_and_not_waited_for(tried):
     cluster = Cluster(Program(), Program(range(2, NEVER)))
     assert tried(cluster).startswith("invalid: 2 of 18 acknowledged keys were never handled")
-    assert cluster.clock.now < trial.HANDLE_MIN_S
-    assert (cluster.result.tally.skipped_at_start, cluster.result.tally.never_handled) == (["0", "1"], ())
+    assert cluster.clock.now < HANDLE_MIN_S
+    assert (cluster.result.figures.skipped_at_start, cluster.result.figures.never_handled) == (("0", "1"), ())
     cluster = Cluster(Program(), Program(WITHOUT_5[2:]))
     tried(cluster)
-    assert (cluster.result.tally.skipped_at_start, cluster.result.tally.never_handled) == (["0", "1"], ["5"])
+    assert (cluster.result.figures.skipped_at_start, cluster.result.figures.never_handled) == (("0", "1"), ("5",))
 
 
 @pytest.mark.parametrize(("lost", "verdict"), [([], "valid"), (["5"], "invalid")])
@@ -308,22 +342,20 @@ def test_weak_acknowledgements_are_named_whatever_the_result_is(tried, lost, ver
 
 @pytest.mark.parametrize(("copies", "verdict"), [({}, "unknown"), ({"1": 2}, "valid")])
 def test_a_key_that_comes_again_after_a_restart_needs_a_message_of_its_own(tried, copies, verdict):
-    producer = Program()
-    producer.exits, producer.keys_of_processes = 1, Counter({"1": 2, "2": 1})
+    producer = Program(late=[(6.5, "1")], restarts=6.25)
     result = tried(Cluster(producer, copies=copies), restarts=True)
     assert (result.partition(":")[0], "true exited 1 time, and was started again" in result) == (verdict, True)
 
 
 @pytest.mark.parametrize(("copies", "verdict"), [({}, "unknown"), ({"1": 2}, "valid")])
 def test_the_same_holds_for_a_producer_that_a_fault_has_killed(tried, copies, verdict):
-    producer = Program()
-    producer.keys_of_processes = Counter({"1": 2, "2": 1})
+    producer = Program(late=[(4.75, "1")], restarts=4.5)
     assert tried(Cluster(producer, copies=copies), ("kill:producer", RESTART)).startswith(verdict)
 
 
 def test_a_key_that_was_skipped_at_the_start_is_no_work_for_a_killed_consumer(tried):
     tried(cluster := Cluster(Program(), Program(range(2, NEVER))), ("pause:leader", "kill:consumer"))
-    assert cluster.result.tally.gaps["f2"] is RiskGap.IDLE_CONSUMER
+    assert cluster.result.figures.gaps["f2"] is RiskGap.IDLE_CONSUMER
 
 
 @pytest.mark.parametrize(
@@ -350,7 +382,7 @@ def test_fixed_times_count_from_the_step_before_them():
 def test_consumers_are_not_waited_for_with_keys_that_the_cluster_has_lost(tried):
     cluster = Cluster(Program(), Program(WITHOUT_5), lost=["5"])
     assert tried(cluster).startswith("invalid")
-    assert cluster.clock.now < trial.HANDLE_MIN_S
+    assert cluster.clock.now < HANDLE_MIN_S
 
 
 @pytest.mark.parametrize(
@@ -380,7 +412,8 @@ EVEN, ODD = range(0, NEVER, 2), range(1, NEVER, 2)
         (Program(EVEN), Program(ODD), False, "valid", set(), set()),
         (Program([0, *range(40, NEVER)]), Program(range(1, 40)), False, "valid", set(), set()),  # it is waited for
         (Program([0, 2]), Program(), False, "unknown", {"idle-consumer"}, set()),
-        (Program([]), Program(), False, "unknown", {"idle-consumer"}, set()),
+        (Program([]), Program(), False, "valid", set(), set()),  # a standby
+        (Program([0, 2], restarts=4), Program(), False, "valid", set(), set()),  # it has become one
         (Program(ends=3), Program(), False, "unknown", {"idle-consumer"}, {"first"}),
         (Program(EVEN[:2]), Program(ODD), False, "unknown", {"standstill"}, {"first"}),  # its partition waits
         (Program(ODD[:2]), Program(EVEN), False, "unknown", {"standstill"}, {"first"}),
@@ -400,9 +433,8 @@ def test_each_of_several_consumers_must_go_on(tried, first, second, is_passed, v
 @pytest.mark.parametrize(("handles_again", "verdict"), [(True, "valid"), (False, "unknown")])
 def test_keys_that_come_again_after_a_restart_do_not_hide_a_consumer_that_hangs(tried, handles_again, verdict):
     again = [(second, str(second - 9)) for second in range(9, 18)]
-    producer, consumer = Program(range(9), late=again), Program(range(9), late=again * handles_again)
-    producer.keys_of_processes = Counter(dict.fromkeys("0123456", 2))
-    cluster = Cluster(producer, consumer, copies=producer.keys_of_processes)
+    producer, consumer = Program(range(9), late=again, restarts=8.5), Program(range(9), late=again * handles_again)
+    cluster = Cluster(producer, consumer, copies=dict.fromkeys("012345678", 2))
     assert tried(cluster, restarts=True).startswith(verdict)
 
 
@@ -488,6 +520,32 @@ def test_a_stream_keeps_the_subjects_of_its_file_for_programs_and_the_labs_probe
     assert json.loads(plan.broker.get("topic.subjects", "null")) == given
     probe = trial.with_probe_topic(msgspec.structs.replace(plan, topic={**plan.topic, "subjects": '["a"]'}))
     assert ("topic.subjects" in probe.broker, [*probe.topic]) == (False, ["num_replicas"])
+
+
+def pending(count, *ranges):
+    spans = [{"partition": "p", "first": first, "end": end} for first, end in ranges] or None
+    return {"groups": [{"group": "billing", "held": count, "unacknowledged": count, "ranges": spans}]}
+
+
+@pytest.mark.parametrize(
+    ("answer", "verdict", "skipped", "waiting"),
+    [
+        ({}, "invalid", ("5", "7"), ()),
+        ({"groups": []}, "invalid", ("5", "7"), ()),
+        (pending(0), "invalid", ("5", "7"), ()),
+        (pending(1), "invalid", ("5", "7"), ()),
+        (pending(2), "unknown", (), ("5", "7")),
+        (pending(2, (50, 71)), "unknown", (), ("5", "7")),
+        (pending(2, (70, None)), "invalid", ("5",), ("7",)),
+        (pending(2, (150, None)), "invalid", ("5", "7"), ()),
+        ({"unanswered": "no broker answers"}, "unknown", (), ("5", "7")),
+    ],
+)
+def test_only_a_key_that_is_not_pending_is_skipped(tried, answer, verdict, skipped, waiting):
+    cluster = Cluster(Program(), Program(second for second in WITHOUT_5 if second != 7))
+    cluster.is_passed, cluster.pending = True, answer
+    assert tried(cluster, resume_s=10).startswith(verdict)
+    assert (cluster.result.figures.never_handled, cluster.result.figures.pending) == (skipped, waiting)
 
 
 @pytest.mark.parametrize("fault", ["kill:consumer", "partition:isolate-consumer"])

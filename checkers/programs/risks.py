@@ -1,16 +1,18 @@
-"""What each fault of `lab try` has met, by the times at which the programs printed their keys. Pure."""
+"""What each fault has met, by the times at which the programs printed their keys."""
+
+from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import Final
 
+from checkers.programs.faults import FaultTimes
+from checkers.programs.keys import keys_of_batch
+from checkers.programs.result import Finding
+from checkers.programs.standstill import PACE_NS, READ_DELAY_NS
 from checkers.risk import NOTHING_AT_RISK, UNDER_WAY_NS, FaultRisk, RiskGap, lacks_risk, risk_sentences
 from checkers.verdict import Severity
-from lab.programs.application_history import Finding
-from lab.programs.loss_explanation import FaultTimes
-from lab.programs.message_keys import DELIMITERS
-from lab.programs.standstill import PACE_NS, READ_DELAY_NS
 
 HELD_NS: Final = 1_000_000_000
 """A key that was handled so soon after a fault began may have been with its consumer, and not in the queue."""
@@ -22,31 +24,29 @@ _REMEDIES: Final = {
     RiskGap.IDLE_WINDOW: "Let the producer send more often, at least ten times a second.",
 }
 
-Wait = tuple[int, float]
+KeyWait = tuple[int, float]
 """When a key was acknowledged, and when it was first handled."""
 
 
-def waits_of(acknowledged_ns: Mapping[str, int], handled_ns: Iterable[Mapping[str, int]]) -> list[Wait]:
+def waits_of(acknowledged_ns: Mapping[str, int], handled_ns: Iterable[Mapping[str, int]]) -> list[KeyWait]:
     """Return the wait of each acknowledged key, from when the producer and each consumer first printed it."""
     first_ns: dict[str, int] = {}
     for text, t_ns in (entry for of_consumer in handled_ns for entry in of_consumer.items()):
-        for key in _keys_of(text):
+        for key in keys_of_batch(text):
             first_ns[key] = min(t_ns, first_ns.get(key, t_ns))
-    return [(t_ns, first_ns.get(key, float("inf"))) for text, t_ns in acknowledged_ns.items() for key in _keys_of(text)]
+    return [
+        (t_ns, first_ns.get(key, float("inf"))) for text, t_ns in acknowledged_ns.items() for key in keys_of_batch(text)
+    ]
 
 
-def times_of_keys(printed_ns: Mapping[str, int]) -> dict[str, int]:
-    """Return when each key was printed, alone or in a batch, from when each text was."""
-    return {key: t_ns for text, t_ns in dict(printed_ns).items() for key in (*_keys_of(text), text)}
-
-
-def _keys_of(batch: str) -> list[str]:
-    return [key for part in batch.split(",") if (key := part.strip(DELIMITERS))]
+def has_waiting(waits: Sequence[KeyWait], since_ns: int, until_ns: int) -> bool:
+    """Return whether a key that was acknowledged by the first moment was still unhandled at the second."""
+    return any(acknowledged <= since_ns and handled > until_ns for acknowledged, handled in waits)
 
 
 def fault_risks(
     faults: Sequence[FaultTimes],
-    waits: Sequence[Wait],
+    waits: Sequence[KeyWait],
     consumers: Sequence[str],
     acknowledged_ns: Sequence[int],
     *,
@@ -64,18 +64,15 @@ def risk_findings(risks: Sequence[FaultRisk], needed: float = 1) -> list[Finding
     return [Finding(NOTHING_AT_RISK, severity, " ".join(pair)) for pair in risk_sentences(risks, _REMEDIES)]
 
 
-def _gap(fault: FaultTimes, waits: Sequence[Wait], consumers: Sequence[str], removes: bool) -> RiskGap | None:
-    def has_waiting(since_ns: int, until_ns: int) -> bool:
-        return any(acknowledged <= since_ns and handled > until_ns for acknowledged, handled in waits)
-
+def _gap(fault: FaultTimes, waits: Sequence[KeyWait], consumers: Sequence[str], removes: bool) -> RiskGap | None:
     if fault.programs:
         kills_consumer = fault.spec.startswith("kill") and not set(fault.programs).isdisjoint(consumers)
-        is_idle = kills_consumer and not has_waiting(fault.at_ns, fault.asked_ns or fault.at_ns)
+        is_idle = kills_consumer and not has_waiting(waits, fault.at_ns, fault.asked_ns or fault.at_ns)
         return RiskGap.IDLE_CONSUMER if is_idle else None
     if fault.misses_replicas:
         return RiskGap.NO_REPLICA
     instants = (fault.asked_ns or fault.at_ns, fault.at_ns)  # consumers go on during a shutdown
-    is_empty = removes and not all(has_waiting(t_ns - UNDER_WAY_NS, t_ns + HELD_NS) for t_ns in instants)
+    is_empty = removes and not all(has_waiting(waits, t_ns - UNDER_WAY_NS, t_ns + HELD_NS) for t_ns in instants)
     return RiskGap.EMPTY_QUEUE if is_empty else None
 
 

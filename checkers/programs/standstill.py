@@ -1,11 +1,16 @@
-"""Decides whether a user's program has gone on after the faults, by the times of the keys that it printed. Pure."""
+"""Decides whether a user's program has gone on after the faults, by the times of the keys that it printed."""
+
+from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
-from lab.programs.loss_explanation import FaultTimes
+from checkers.programs.faults import FaultTimes, end_of
+from checkers.programs.observations import Wait, WaitEnd
+from checkers.programs.result import STANDSTILL, Finding, doubt
+from checkers.verdict import Severity
 
 RESUME_MIN_S: Final = 35.0
 """A program gets at least so long to go on, since RocketMQ's clients ask for new routes only every 30 s."""
@@ -19,11 +24,9 @@ BUSY_NS: Final = 1_000_000_000
 """A program that has printed no key for so long is not at work, whatever its pace was."""
 PACE_READS: Final = 10
 """The pace of a program is that of so many last reads of its output that had keys."""
-
-
-def end_of(fault: FaultTimes) -> int:
-    """Return when a fault was healed; for one that cannot be healed or is still open, when it began."""
-    return fault.at_ns if fault.lasts or fault.healed_ns is None else fault.healed_ns
+LATE_ANSWER_NS: Final = 1_000_000_000
+"""A key that comes so soon after a healing may be the answer to an earlier send."""
+LONGER: Final = "if it needs longer, set --resume-within"
 
 
 def last_fault_before_silence(faults: Sequence[FaultTimes], last_ns: int) -> FaultTimes:
@@ -79,6 +82,54 @@ def longest_silence_s(times_ns: Sequence[int], since_ns: int, until_ns: int) -> 
     return None if longest_ns is None else round(longest_ns / 1e9, 3)
 
 
+def is_served_during(fault: FaultTimes, times_ns: Sequence[int]) -> bool:
+    """Return whether a key came in the first half of a fault, and too late to be an answer from before it."""
+    return any(fault.at_ns + LATE_OUTPUT_NS < t_ns < (fault.at_ns + end_of(fault)) / 2 for t_ns in times_ns)
+
+
 def standstill_text(program: str, fault: FaultTimes, silence: str) -> str:
     """Return the sentence about a program that did not go on after a fault. ``silence`` says what it failed to do."""
     return f"{program} stalled after {fault.spec} ({fault.id}): {silence}"
+
+
+def producer_standstill(wait: Wait, faults: Sequence[FaultTimes], acknowledged_ns: Sequence[int]) -> Finding | None:
+    """Return the standstill that a wait for the producer's next key has shown, if any. ``acknowledged_ns`` are the
+    rising times of its keys."""
+    faults = [fault for fault in faults if fault.at_ns <= wait.t_ns]
+    times_ns = acknowledged_ns[: bisect_right(acknowledged_ns, wait.t_ns)]
+    if not (faults and times_ns):
+        return None
+    if wait.end is WaitEnd.PROGRAMS_ENDED:
+        fault = fault_at_end(faults, times_ns[-1])
+        silence = "it ended without a further acknowledgement"
+    elif wait.end is WaitEnd.TIMED_OUT:
+        fault = last_fault_before_silence(faults, times_ns[-1])
+        silence = f"it still runs, and nothing was acknowledged in the last {wait.limit_s:g} s; {LONGER}"
+        silence += ", and if it has done its work, let it exit"
+    else:
+        fault = late_resumption(faults, times_ns, wait.limit_s)
+        silence = f"nothing was acknowledged for {wait.limit_s:g} s after the healing; {LONGER}"
+    if fault is None:
+        return None
+    stuck = () if wait.end is WaitEnd.ANSWERED else wait.programs
+    return Finding(STANDSTILL, Severity.UNDECIDED, standstill_text(", ".join(wait.programs), fault, silence), stuck)
+
+
+def interrupted_send(wait: Wait, faults: Sequence[FaultTimes]) -> Finding:
+    """Return the standstill of a producer that a fault has interrupted, and for which a test has waited in vain."""
+    name = ", ".join(wait.programs)
+    silence = f"it still runs, and nothing was acknowledged for {wait.limit_s:g} s after the healing"
+    texts = (standstill_text(name, fault, silence) for fault in faults if fault.id == wait.fault)
+    return doubt(next(texts, f"{name} stalled: {silence}"), STANDSTILL)
+
+
+def late_consumers(
+    name: str, faults: Sequence[FaultTimes], acknowledged_ns: Sequence[int], handled_ns: Sequence[int], within_s: float
+) -> Finding | None:
+    """Return the stall of consumers that had work, and went on only later than ``within_s`` after a healing."""
+    if fault := late_resumption(faults, handled_ns, within_s):
+        early_ns = range(end_of(fault), end_of(fault) + round(within_s * 1e9 / 2))
+        if any(t_ns in early_ns for t_ns in acknowledged_ns):
+            silence = f"nothing was handled for {within_s:g} s after the healing; {LONGER}"
+            return doubt(standstill_text(name, fault, silence), STANDSTILL)
+    return None

@@ -1,0 +1,88 @@
+"""Finds the keys that are stored or were handled more often than once, or less often than they were acknowledged."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+
+from checkers.programs.handling import handled_counts
+from checkers.programs.keys import keys_text, single_keys
+from checkers.programs.observations import TopicReading
+from checkers.programs.output import Consumer, RecordedProgram
+from checkers.programs.result import UNPROVEN, Finding, doubt
+from checkers.programs.stored_keys import StoredKeys
+from checkers.verdict import Severity
+
+
+@dataclass(frozen=True, slots=True)
+class SecondCopies:
+    """The findings about duplicates, and their numbers. One that was not counted is None."""
+
+    findings: Sequence[Finding]
+    stored_twice: int | None = None
+    handled_twice: int | None = None
+    redelivered: int | None = None
+
+
+def second_copies(
+    keys: Mapping[str, int],
+    reading: TopicReading,
+    recount: TopicReading | None,
+    consumers: Sequence[Consumer],
+    once: Collection[str],
+) -> SecondCopies:
+    """Return which of the acknowledged keys are stored, and which were handled, more than once. ``recount`` is the
+    complete read that is needed if ``once`` has the word "stored"."""
+    if StoredKeys(reading.keys).are_shared(keys):
+        shared = "several messages share a key, so the lab has only compared their numbers, and counts no duplicates"
+        text = f"{shared}: have the programs print something unique, such as the message's id"
+        return SecondCopies([Finding(UNPROVEN, Severity.UNDECIDED if once else Severity.NOTE, text)])
+    findings = []
+    counted = reading
+    if "stored" in once:
+        if recount is None or recount.doubt:
+            reason = "the topic was not read for that" if recount is None else recount.doubt
+            findings.append(doubt(f"duplicates cannot be counted for --once stored: {reason}"))
+        else:
+            counted = recount
+    handled = handled_counts(consumers, keys)
+    repeated = {
+        "stored": [key for key, count in StoredKeys(counted.keys).copies(keys).items() if count > 1],
+        "handled": [key for key in keys if handled[key] > 1],
+    }
+    findings += [_twice_finding(word, twice, len(keys), once) for word, twice in repeated.items() if twice]
+    return SecondCopies(
+        findings,
+        stored_twice=None if reading.removes else len(repeated["stored"]),
+        handled_twice=len(repeated["handled"]) if consumers else None,
+        redelivered=sum(handled[key] - 1 for key in repeated["handled"]) if consumers else None,
+    )
+
+
+def _twice_finding(word: str, twice: Sequence[str], acknowledged: int, once: Collection[str]) -> Finding:
+    verb = "was" if len(twice) == 1 else "were"
+    text = f"{len(twice)} of {acknowledged} acknowledged keys {verb} {word} more than once: {keys_text(twice)}"
+    if word in once:
+        return Finding(f"{word}-twice", Severity.VIOLATION, text)
+    return Finding(f"{word}-twice", Severity.NOTE, f"{text} (a failure with --once {word})")
+
+
+def reused_keys_doubts(
+    producer: RecordedProgram, reading: TopicReading, consumers: Sequence[Consumer], *, is_one_program: bool
+) -> list[Finding]:
+    """Return a doubt if several processes have acknowledged the same keys, so that one message may stand in for one
+    that is lost or was never handled."""
+    stored = StoredKeys(reading.keys)
+    repeated = {key: count for key, count in producer.acknowledged.processes.items() if count > 1}
+    keys = single_keys(Counter(repeated), {*stored, *handled_counts(consumers)})
+    counts: list[Mapping[str, int]] = [] if reading.removes else [stored.copies(keys)]
+    counts += [handled_counts(consumers, keys)] if consumers else []
+    unclear = [key for key, count in keys.items() if min((found.get(key, 0) for found in counts), default=0) < count]
+    if not unclear:
+        return []
+    when, remedy = " again after a restart", "have it print keys that stay unique over restarts"
+    if not is_one_program:
+        when, remedy = "", "have each program print keys of its own"
+    fewer = "fewer messages with them were stored or handled"
+    return [doubt(f"{producer.name} acknowledged the same keys{when} ({keys_text(unclear)}), and {fewer}: {remedy}")]

@@ -1,0 +1,37 @@
+"""The faults that users' programs have met, with their times."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from checkers.risk import Hit
+
+
+@dataclass(slots=True)
+class FaultTimes:
+    """When one fault began and when it was healed, by the same clock as the keys of the programs."""
+
+    id: str
+    spec: str
+    done: str
+    lasts: bool  # the fault cannot be healed
+    at_ns: int
+    healed_ns: int | None = None
+    programs: tuple[str, ...] = ()  # the user's programs at which it is aimed
+    asked_ns: int = 0  # when the test asked for it; a shutdown takes seconds from then on
+    hit: Hit = Hit.BROKERS
+    misses_replicas: bool = False  # it hit only brokers that hold no replica of the topic
+    seen: dict[str, Any] = field(default_factory=dict)  # by the waits of its plan: "service" and "reaction"
+    windows_ns: Sequence[tuple[int, int]] = ()  # when replication or fsyncs were stopped just before it
+
+
+def end_of(fault: FaultTimes) -> int:
+    """Return when a fault was healed; for one that cannot be healed or is still open, when it began."""
+    return fault.at_ns if fault.lasts or fault.healed_ns is None else fault.healed_ns
+
+
+def last_end_ns(faults: Sequence[FaultTimes]) -> int:
+    """Return the latest `end_of` these faults; 0 without any."""
+    return max(map(end_of, faults), default=0)

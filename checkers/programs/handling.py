@@ -1,0 +1,126 @@
+"""Finds the acknowledged keys that users' consumers have not handled, and says what that means."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Container, Mapping, Sequence
+from typing import TypeVar
+
+from checkers.programs.faults import FaultTimes, last_end_ns
+from checkers.programs.keys import found_too_seldom, is_among, keys_text, single_keys
+from checkers.programs.observations import Habits
+from checkers.programs.output import Consumer
+from checkers.programs.result import NEVER_HANDLED, STANDSTILL, Finding
+from checkers.programs.standstill import LATE_ANSWER_NS, last_fault_before_silence, standstill_text
+from checkers.verdict import Severity
+
+AnyConsumer = TypeVar("AnyConsumer", bound=Consumer)
+
+
+def handled_counts(programs: Sequence[Consumer], known: Container[str] = ()) -> Counter[str]:
+    """Return how often the programs together have handled each key. Batches of `known` keys count as their keys."""
+    return single_keys(sum((Counter(program.handled.counts) for program in programs), Counter[str]()), known)
+
+
+def handled_times_ns(programs: Sequence[Consumer]) -> list[int]:
+    """Return when the programs have printed handled keys, in rising order."""
+    return sorted(t_ns for program in programs for t_ns in program.handled_ns)
+
+
+def unhandled_keys(keys: Collection[str], programs: Sequence[Consumer]) -> list[str]:
+    """Return those of the keys that none of the programs has handled."""
+    handled = handled_counts(programs, set(keys))
+    return [key for key in keys if not is_among(key, handled)]
+
+
+def handled_too_seldom(acknowledged: Mapping[str, int], programs: Sequence[Consumer]) -> dict[str, int]:
+    """Return the keys that several messages share, and that were handled less often than acknowledged, each with how
+    often it was handled."""
+    handled = handled_counts(programs, acknowledged)
+    return {key: handled[key] for key in found_too_seldom(single_keys(acknowledged, handled), handled)}
+
+
+def silent_since(since_ns: int, programs: Sequence[AnyConsumer]) -> list[AnyConsumer]:
+    """Return those of the programs that have handled nothing after this moment."""
+    return [program for program in programs if max(program.handled_ns[-1:], default=0) <= since_ns]
+
+
+def idle_consumers(
+    programs: Sequence[AnyConsumer], faults: Sequence[FaultTimes], last_acknowledged_ns: int
+) -> list[AnyConsumer]:
+    """Return the consumers that have handled nothing after the last fault, if another one has."""
+    since_ns = last_end_ns(faults)
+    if last_acknowledged_ns > since_ns + LATE_ANSWER_NS:
+        since_ns += LATE_ANSWER_NS
+    idle = silent_since(since_ns, programs)
+    return idle if len(idle) < len(programs) else []
+
+
+def was_killed(programs: Sequence[Consumer], faults: Sequence[FaultTimes]) -> bool:
+    """Return whether one of the faults has killed one of the programs."""
+    names = {program.name for program in programs}
+    return any(fault.spec.startswith("kill") and not names.isdisjoint(fault.programs) for fault in faults)
+
+
+def shared_keys_text(behind: Sequence[str]) -> str:
+    """Say why the result of `handled_too_seldom` leaves open whether all messages were handled."""
+    return (
+        f"keys were acknowledged more often than handled ({keys_text(behind)}), and several messages share a key: have "
+        "the programs print something unique, such as the message's id"
+    )
+
+
+def unhandled_finding(
+    missing: Sequence[str], keys: Sequence[str], programs: Sequence[Consumer], faults: Sequence[FaultTimes]
+) -> Finding:
+    """Return what it means that some of the keys, which are in the order of their acknowledgement, were not handled.
+
+    Consumers that have handled the newest key have skipped the others. Otherwise they may only stall.
+    """
+    names, counted = ", ".join(program.name for program in programs), f"{len(missing)} of {len(keys)} acknowledged keys"
+    if missing[-1] != keys[-1]:
+        text = f"{counted} were never handled, although {names} went on with later ones: {keys_text(missing)}"
+        return Finding(NEVER_HANDLED, Severity.VIOLATION, text)
+    return stall_finding(missing, keys, programs, faults)
+
+
+def stall_finding(
+    missing: Sequence[str], keys: Sequence[str], programs: Sequence[Consumer], faults: Sequence[FaultTimes]
+) -> Finding:
+    """Return the finding that some of the keys wait for these programs, which have not gone on."""
+    names = ", ".join(program.name for program in programs)
+    silence = f"{len(missing)} of {len(keys)} acknowledged keys are not handled: {keys_text(missing)}"
+    last_ns = max((t_ns for program in programs for t_ns in program.handled_ns), default=0)
+    if not last_ns:
+        silence += f"; {names} handled nothing at all, or the pattern for handled keys finds nothing in that output"
+    elif faults:
+        silence = standstill_text(names, last_fault_before_silence(faults, last_ns), silence)
+    return Finding(STANDSTILL, Severity.UNDECIDED, silence, tuple(program.name for program in programs))
+
+
+def skipped_at_start(missing: Sequence[str], times: Mapping[str, int], programs: Sequence[Consumer]) -> list[str]:
+    """Return those of the unhandled keys that were acknowledged before the programs handled their first, if the very
+    first key is one of them. ``times`` says when each key was acknowledged."""
+    if not all(program.handled_ns for program in programs):  # a silent one may have got them
+        return []
+    first_ns = min((program.handled_ns[0] for program in programs), default=0)
+    early = [key for key in missing if key in times and times[key] <= first_ns]
+    return early if early and times[early[0]] == min(times.values()) else []
+
+
+def unhandled_advice(missing: Sequence[str], keys: Sequence[str], habits: Habits, *, was_killed: bool) -> list[str]:
+    """Return sentences about why consumers have left some of the keys unhandled, which are in the order of their
+    acknowledgement. ``habits`` are those of the consumers."""
+    unhandled = set(missing)
+    leading = next((number for number, key in enumerate(keys) if key not in unhandled), 0)
+    receives = habits.seen.get("receives", ())
+    rules = []
+    early = " or ".join(habits.seen.get("starts", ())) or habits.early_start
+    late = " or ".join(habits.seen.get("commits", ())) or habits.late_acknowledgement
+    if leading:
+        first = f"The first {leading} keys are" if leading > 1 else "The first key is"
+        rules.append((f"{first} among them, and a consumer may skip what was sent before it joined", early))
+    if leading < len(missing) and (receives or was_killed):
+        rule = "A consumer loses what it has acknowledged and not yet handled when it is killed or cut off"
+        rules.append((rule, late))
+    return [*receives, *(f"{rule}: {remedy}." if remedy else f"{rule}." for rule, remedy in rules)]

@@ -1,0 +1,163 @@
+"""Judges users' programs by a recording: did they go on after the faults, and what became of their keys?"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from checkers.programs.faults import FaultTimes
+from checkers.programs.flow import FlowJudgement
+from checkers.programs.handling import stall_finding, unhandled_finding, unhandled_keys
+from checkers.programs.observations import (
+    Awaited,
+    FaultsEnd,
+    Flow,
+    Habits,
+    LastKey,
+    Obstacle,
+    Pending,
+    TopicReading,
+    UnprovenStore,
+    Wait,
+)
+from checkers.programs.output import Consumer
+from checkers.programs.pending import pending_finding, pending_keys
+from checkers.programs.recording import Recording
+from checkers.programs.result import (
+    RESTARTED,
+    UNPROVEN,
+    WEAK_ACKNOWLEDGEMENT,
+    Finding,
+    FlowFigures,
+    ProgramsResult,
+    doubt,
+)
+from checkers.programs.standstill import interrupted_send, producer_standstill
+from checkers.programs.stored_keys import StoredKeys
+from checkers.text.formatting import many
+from checkers.verdict import Severity
+
+
+def judge_programs(recording: Recording, faults_with_risk: float = 1) -> ProgramsResult:
+    """Return the findings and the figures of all programs. So many faults of brokers must have put messages at risk."""
+    findings = fault_findings(recording)
+    judgements: list[FlowJudgement] = []
+    unread: list[Flow] = []
+    for flow in recording.all(Flow):
+        hang = consumer_hang(recording, flow)
+        last_key = next((one for one in recording.all(LastKey) if one.topic == flow.topic), None)
+        readings = [one for one in recording.all(TopicReading) if one.topic == flow.topic and not one.counts_copies]
+        if last_key is None or not readings:
+            findings += [hang] if hang else []
+            unread.append(flow)
+            continue
+        findings += _failure_doubts(recording, flow)
+        judgements.append(FlowJudgement(recording, flow, last_key.lines, readings[-1], findings, hang))
+        findings += judgements[-1].findings
+    if _are_notes(findings):
+        findings += _unchecked_doubts(recording, unread)
+    if _are_notes(findings) and not any(judgement.has_loss for judgement in judgements):
+        findings += (doubt(store.text) for store in recording.all(UnprovenStore))
+        findings += (finding for judgement in judgements for finding in judgement.risk_findings(faults_with_risk))
+    findings += _remarks(recording)
+    stuck = [name for finding in findings for name in finding.stuck]
+    return ProgramsResult(
+        findings=tuple(sorted(dict.fromkeys(findings), key=lambda finding: list(Severity).index(finding.severity))),
+        flows=(*(one.figures(stuck) for one in judgements), *(FlowFigures(topic=flow.topic) for flow in unread)),
+    )
+
+
+def fault_findings(recording: Recording) -> list[Finding]:
+    """Return the findings from the time of the faults: what the lab could not do, and waits that were in vain."""
+    findings = [doubt(obstacle.text) for obstacle in recording.all(Obstacle)]
+    for end in recording.all(FaultsEnd):
+        findings += map(doubt, _early_end_texts(recording, end))
+        if not (recording.faults or findings):
+            findings.append(doubt("no fault was injected"))
+    findings += filter(None, (_finding_of_wait(recording, wait) for wait in recording.all(Wait)))
+    return findings
+
+
+def consumer_hang(recording: Recording, flow: Flow) -> Finding | None:
+    """Return the finding about consumers that have ended the faults early, because they did not go on."""
+    for wait in recording.all(Wait):
+        if wait.awaited is Awaited.NEXT_HANDLING and wait.programs == flow.consumers:
+            then = recording.until(wait.t_ns)
+            keys, consumers = list(then.program(*flow.producers).acknowledged.counts), then.programs(wait.programs)
+            if missing := unhandled_keys(keys, consumers):
+                return stall_finding(missing, keys, consumers, then.faults)
+    return None
+
+
+def given_keys_finding(
+    keys: Sequence[str], consumers: Sequence[Consumer], faults: Sequence[FaultTimes], answers: Sequence[Pending]
+) -> Finding | None:
+    """Return the finding about those of a test's keys that are not handled. ``answers`` are about all of its topics."""
+    if not (missing := unhandled_keys(keys, consumers)):
+        return None
+    finding = unhandled_finding(missing, keys, consumers, faults)
+    for answer in answers:
+        if finding.severity is Severity.VIOLATION and pending_keys(missing, answer, StoredKeys({})):
+            return pending_finding(missing, len(keys), answer)
+    return finding
+
+
+def _are_notes(findings: Sequence[Finding]) -> bool:
+    return all(finding.severity is Severity.NOTE for finding in findings)
+
+
+def _finding_of_wait(recording: Recording, wait: Wait) -> Finding | None:
+    """Return None for the waits whose outcome the keys at the end tell."""
+    if wait.awaited is Awaited.NEXT_ACKNOWLEDGEMENT:
+        return producer_standstill(wait, recording.faults, recording.program(*wait.programs).acknowledged.lines_ns)
+    if wait.awaited is Awaited.INTERRUPTED_SEND:
+        return interrupted_send(wait, recording.faults)
+    if wait.awaited is Awaited.GIVEN_KEYS:
+        then = recording.until(wait.t_ns)
+        answers = [answer for answer in then.all(Pending) if answer.t_ns == wait.t_ns]
+        return given_keys_finding(wait.keys, then.programs(wait.programs), then.faults, answers)
+    return None
+
+
+def _early_end_texts(recording: Recording, end: FaultsEnd) -> list[str]:
+    """Return what a producer that has ended by itself did not live to see."""
+    if end.missed:
+        faults = " and ".join(f"{spec} ({at_ns / 1e9:.1f} s)" for at_ns, spec in end.missed)
+        text = f"the program ended {end.lived_s:.1f} s after its first acknowledged message, before {faults}"
+        return [f"{text}: give it more to do, or let the faults begin sooner with a shorter --time-limit"]
+    return [
+        f"{end.producer} ended during {fault.spec} ({fault.id}), before the cluster had recovered from it: "
+        "give it more to do"
+        for fault in recording.faults
+        if fault.id in end.cut_short
+    ]
+
+
+def _failure_doubts(recording: Recording, flow: Flow) -> Iterator[Finding]:
+    """Yield a doubt for each program of a flow that has failed, and was not started again."""
+    for program in recording.programs(dict.fromkeys([*flow.producers, *flow.consumers])):
+        if not program.was_stopped and program.exits and (code := program.exits[-1].code):
+            text = f"{program.name} ended with {code}; if a supervisor would start it again, add --restart"
+            yield Finding(UNPROVEN, Severity.UNDECIDED, text, (program.name,))
+
+
+def _unchecked_doubts(recording: Recording, unread: Sequence[Flow]) -> Iterator[Finding]:
+    """Yield a doubt for the keys that nobody has looked for. In the recording of a test that has not asked for a
+    verdict there is no flow, and the test has chosen its keys itself."""
+    for flow in unread:
+        yield doubt(f"the keys of {', '.join(flow.producers)} were not looked for in {flow.topic}")
+    judged = {name for flow in recording.all(Flow) for name in flow.producers}
+    for program in recording.programs(recording.names if judged else ()):
+        if program.acknowledges and program.name not in judged:
+            yield doubt(f"the keys of {program.name} were not looked for")
+
+
+def _remarks(recording: Recording) -> Iterator[Finding]:
+    """Yield what the reader of any result must know: weak acknowledgements, and restarts."""
+    for habits in [one for one in recording.all(Habits) if not one.topic][-1:]:
+        for text in (*habits.seen.get("sends", ()), *habits.seen.get("receives", ())):
+            yield Finding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text)
+    restarted = (name for flow in recording.all(Flow) if flow.restarts for name in (*flow.producers, *flow.consumers))
+    for program in recording.programs(dict.fromkeys(restarted)):
+        if exits := sum(end.is_own for end in program.exits):
+            text = f"{program.name} exited {many(exits, 'time')}, and was started again."
+            yield Finding(RESTARTED, Severity.NOTE, text)

@@ -1,0 +1,131 @@
+"""Decides whether a consumer held a message when the lab killed it. Only then can the kill show a loss."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from enum import Enum, auto
+from typing import Final
+
+from checkers.programs.faults import FaultTimes
+from checkers.programs.keys import keys_of_batch
+from checkers.programs.observations import GroupState, KillAtWork
+from checkers.programs.output import RecordedProgram
+from checkers.programs.result import Finding, doubt
+from checkers.programs.risks import has_waiting, waits_of
+from checkers.risk import NOTHING_AT_RISK
+from checkers.text.formatting import many
+
+
+class Holding(Enum):
+    """What shows that a killed consumer held a message."""
+
+    REDELIVERY = auto()  # it had handled a key, which came again
+    BROKER_STATE = auto()
+
+
+CONVINCING_STATES: Final = 3
+"""The kills go on until the brokers' state has shown a held message so often. A consumer that acknowledges before its
+work also holds each message for a moment, and one kill may hit that moment."""
+
+
+def holdings(
+    kills: Sequence[KillAtWork],
+    faults: Sequence[FaultTimes],
+    producer: RecordedProgram,
+    consumers: Sequence[RecordedProgram],
+    copies: Mapping[str, int],
+) -> dict[str, Holding | None]:
+    """Return for the id of each kill what shows that its consumer held a message. ``copies`` says how many messages
+    have each key, as far as that is known."""
+    waits = waits_of(producer.acknowledged.first_ns, [consumer.handled.first_ns for consumer in consumers])
+    faults_by_id = {fault.id: fault for fault in faults}
+    messages = Counter(copies) | _single_counts(producer)
+    found: dict[str, Holding | None] = {}
+    earlier: Sequence[GroupState] = ()
+    for kill in (kill for kill in kills if kill.fault in faults_by_id):
+        fault = faults_by_id[kill.fault]
+        had_work = has_waiting(waits, fault.asked_ns, fault.asked_ns)
+        if _came_again(fault, consumers, messages):
+            found[fault.id] = Holding.REDELIVERY
+        elif had_work and _was_held(kill, earlier, is_alone=len(consumers) == 1):
+            found[fault.id] = Holding.BROKER_STATE
+        else:
+            found[fault.id] = None
+        earlier = kill.at_restart
+    return found
+
+
+def are_convincing(found: Mapping[str, Holding | None]) -> bool:
+    """Return whether the result of `holdings` makes a further kill unnecessary."""
+    counts = Counter(found.values())
+    return counts[Holding.REDELIVERY] > 0 or counts[Holding.BROKER_STATE] >= CONVINCING_STATES
+
+
+def idle_kills_finding(kills: int) -> Finding:
+    """Return the doubt about kills of which none has provably met a message."""
+    text = (
+        f"In {many(kills, 'kill')}, neither the brokers' state nor a redelivery showed that the consumer held a "
+        "message, so none was at risk. Let the producer send faster, or the consumer work longer on each message."
+    )
+    return doubt(text, NOTHING_AT_RISK)
+
+
+def _single_counts(producer: RecordedProgram) -> Counter[str]:
+    return Counter(key for texts in producer.acknowledged.lines for text in texts for key in keys_of_batch(text))
+
+
+def _came_again(kill: FaultTimes, consumers: Sequence[RecordedProgram], messages: Mapping[str, int]) -> bool:
+    """Return whether the killed process had handled a key of a single message, and a later process of the same program
+    has handled it again. Another consumer may belong to another group, so it counts only if it has been handling other
+    keys than the killed one."""
+    before: set[str] = set()
+    after: set[str] = set()
+    for victim in (consumer for consumer in consumers if consumer.name in kill.programs):
+        own = victim.lines_of_process_at(kill.asked_ns)
+        before |= _keys_in(victim.handled.lines[own.start : own.stop])
+        after |= _keys_in(victim.handled.lines[own.stop :])
+    for other in (consumer for consumer in consumers if consumer.name not in kill.programs):
+        earlier_lines = bisect_right(other.handled_ns, kill.asked_ns)
+        if before.isdisjoint(_keys_in(other.handled.lines[:earlier_lines])):
+            after |= _keys_in(other.handled.lines[earlier_lines:])
+    return any(messages.get(key, 0) <= 1 for key in before & after)
+
+
+def _keys_in(lines: Sequence[Sequence[str]]) -> set[str]:
+    return {key for texts in lines for text in texts for key in keys_of_batch(text)}
+
+
+def _was_held(kill: KillAtWork, earlier: Sequence[GroupState], *, is_alone: bool) -> bool:
+    """Return whether the brokers' state shows a message with the killed consumer. ``earlier`` is the state that the
+    previous kill has left, whose held messages may still await their redelivery.
+
+    Beside other consumers, a held message may be theirs. It counts only if it is still held at the restart.
+    """
+    left = {group.group: group for group in earlier}
+    at_restart = {group.group: group for group in kill.at_restart}
+    for group in kill.at_kill:
+        before = left.get(group.group)
+        is_left_over = before is not None and _holds_nothing_new(before, group)
+        later = at_restart.get(group.group)
+        is_victims = is_alone or (later is not None and _have_same_first(group, later))
+        if group.held and is_victims and not is_left_over:
+            return True
+    return False
+
+
+def _holds_nothing_new(earlier: GroupState, later: GroupState) -> bool:
+    """Without positions, the same number of held messages is taken for the same messages."""
+    return (earlier.held or 0) >= (later.held or 0) and (later.ranges is None or _have_same_first(earlier, later))
+
+
+def _have_same_first(earlier: GroupState, later: GroupState) -> bool:
+    """Return whether both states have held messages, and some partition's oldest pending one is the same."""
+    return bool(earlier.held and later.held) and not _firsts(earlier).isdisjoint(_firsts(later))
+
+
+def _firsts(group: GroupState) -> set[tuple[str, int | None, int]]:
+    closed = sorted((span for span in group.ranges or () if span.end is not None), key=lambda span: -span.first)
+    oldest = {(span.partition, span.queue_id): span.first for span in closed}
+    return {(*queue, first) for queue, first in oldest.items()}

@@ -1,0 +1,216 @@
+"""The events that the lab records about users' programs. Each says what happened, and none what follows from it.
+
+The fields of a class are the value of its event, and ``t_ns`` is the event's time.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+
+class Observation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Something that the lab saw at one moment."""
+
+    t_ns: int
+
+
+class Start(Observation, frozen=True, kw_only=True):
+    """A process of a program has started. The flags say for which keys its output has a pattern."""
+
+    program: str
+    acknowledges: bool = False
+    handles: bool = False
+
+
+class Keys(Observation, frozen=True, kw_only=True):
+    """A program has printed a line with these keys."""
+
+    program: str
+    acknowledged: tuple[str, ...] = ()
+    handled: tuple[str, ...] = ()
+
+
+class Stop(Observation, frozen=True, kw_only=True):
+    """The lab or the test has asked a program to end for good, and it had not ended before."""
+
+    program: str
+
+
+class Exit(Observation, frozen=True, kw_only=True):
+    """A process of a program has ended."""
+
+    program: str
+    code: int  # or the negative number of the signal
+    is_own: bool = False  # neither a fault nor a `Stop` has caused it
+
+
+class FaultSeen(Observation, frozen=True, kw_only=True):
+    """A fault has taken effect. See `FaultTimes` for the fields; its other times are counted from ``t_ns``."""
+
+    id: str
+    spec: str
+    hit: str
+    lasts: bool = False
+    programs: tuple[str, ...] = ()
+    misses_replicas: bool = False
+    asked_ns: int = 0
+    healed_ns: int | None = None
+    windows_ns: tuple[tuple[int, int], ...] = ()
+
+
+class FaultsEnd(Observation, frozen=True, kw_only=True):
+    """The faults of a plan are over. The fields are set if the producer has ended by itself before."""
+
+    producer: str = ""
+    lived_s: float = 0.0
+    missed: tuple[tuple[int, str], ...] = ()  # the planned time and the text of each fault that has not begun
+    cut_short: tuple[str, ...] = ()  # the ids of those that were still waiting for the cluster's recovery
+
+
+class Awaited(StrEnum):
+    """What the lab has waited for."""
+
+    NEXT_ACKNOWLEDGEMENT = "next-acknowledgement"  # of the producer, after a healing
+    INTERRUPTED_SEND = "interrupted-send"  # the same in a test, of a producer that was sending when `Wait.fault` began
+    NEXT_HANDLING = "next-handling"  # by any consumer, before a further fault
+    EACH_CONSUMER = "each-consumer"  # a key from each of them after the last fault
+    ALL_KEYS = "all-keys"  # the handling of all acknowledged keys, at the end
+    GIVEN_KEYS = "given-keys"  # the handling of `Wait.keys`, which a test has asked for
+
+
+class WaitEnd(StrEnum):
+    """How a wait has ended."""
+
+    TIMED_OUT = "timed-out"
+    PROGRAMS_ENDED = "programs-ended"
+    ANSWERED = "answered"
+
+
+class Wait(Observation, frozen=True, kw_only=True):
+    """A wait for programs is over. Of those that were answered, only the ones for the producer are recorded."""
+
+    awaited: Awaited
+    programs: tuple[str, ...]
+    end: WaitEnd
+    limit_s: float
+    fault: str = ""
+    keys: tuple[str, ...] = ()
+
+
+class Obstacle(Observation, frozen=True, kw_only=True):
+    """The lab could not do or prove something that the verdict needs, such as a fault or the start of the programs."""
+
+    text: str
+
+
+class UnprovenStore(Observation, frozen=True, kw_only=True):
+    """A fault of a store may have missed the messages, because the system keeps them elsewhere."""
+
+    text: str
+
+
+class Flow(Observation, frozen=True, kw_only=True):
+    """The programs that send to one topic and that read it, and what is demanded of them."""
+
+    topic: str
+    producers: tuple[str, ...]
+    consumers: tuple[str, ...] = ()
+    handle_s: float  # for which the consumers may pause after a healing
+    once: tuple[str, ...] = ()  # "stored", "handled": where a duplicate is a failure
+    restarts: bool = False  # a program that exits is started again
+
+
+class LastKey(Observation, frozen=True, kw_only=True):
+    """A flow's keys are those in the first ``lines`` lines with keys. A producer that also consumes prints more."""
+
+    topic: str
+    lines: int
+
+
+class KeyMessages(msgspec.Struct, frozen=True, array_like=True):
+    """The messages of a topic that have one key."""
+
+    places: list[tuple[str, int]]  # of each: its queue as TOPIC/PARTITION/NUMBER, and its position there
+    fields: dict[int, int]  # how many have it as their first key, as their second, …
+    bodies: int  # how many different ones they have
+
+
+class TopicReading(Observation, frozen=True, kw_only=True):
+    """The lab has read a topic. ``keys`` leaves out those that no program has printed."""
+
+    topic: str
+    keys: dict[str, KeyMessages] = {}
+    mentioned: tuple[str, ...] = ()  # printed keys that are only a word in some body
+    removes: bool = False  # no read can show all messages that the topic has had
+    doubt: str = ""  # why the read does not tell which keys are lost, or how many copies there are
+    counts_copies: bool = False  # it was made for that, so it had to be complete even if no key was missing
+
+
+class PendingSpan(msgspec.Struct, frozen=True):
+    """Consecutive positions of a partition. ``end`` is one more than the last, or None for all later ones."""
+
+    partition: str
+    first: int
+    end: int | None = None
+    queue_id: int | None = None
+
+
+class GroupState(msgspec.Struct, frozen=True, kw_only=True):
+    """What the brokers know of one consumer group."""
+
+    group: str
+    held: int | None  # delivered and not acknowledged; None if they cannot tell
+    unacknowledged: int  # all that the group may still get, and never too few
+    redelivery_s: float | None = None
+    ranges: tuple[PendingSpan, ...] | None = None  # no message outside of these is pending
+    is_exact: bool = False
+
+
+class Pending(Observation, frozen=True, kw_only=True):
+    """The brokers were asked for the messages that consumer groups have not acknowledged."""
+
+    topic: str
+    groups: tuple[GroupState, ...] = ()
+    error: str = ""  # why they have not answered
+
+
+class KillAtWork(Observation, frozen=True, kw_only=True):
+    """The fault ``fault`` has killed a consumer while it worked off a backlog. The groups are as the brokers knew them
+    just before the kill and just before the restart; there are none if the brokers could not tell."""
+
+    fault: str
+    at_kill: tuple[GroupState, ...] = ()
+    at_restart: tuple[GroupState, ...] = ()
+
+
+class Habits(Observation, frozen=True, kw_only=True):
+    """What the connections of programs have shown, by the kind of habit, and how a consumer avoids such a habit on this
+    system. Without a ``topic`` it is about all programs, and otherwise about the consumers of that topic."""
+
+    topic: str = ""
+    seen: dict[str, list[str]] = {}
+    early_start: str = ""
+    late_acknowledgement: str = ""
+
+
+EVENTS: Final[dict[type[Observation], str]] = {
+    Start: "program-start",
+    Keys: "program-keys",
+    Stop: "program-stop",
+    Exit: "program-exit",
+    FaultSeen: "program-fault",
+    FaultsEnd: "program-faults-end",
+    Wait: "program-wait",
+    Obstacle: "program-obstacle",
+    UnprovenStore: "program-unproven-store",
+    Flow: "program-flow",
+    LastKey: "program-last-key",
+    TopicReading: "program-reading",
+    Pending: "program-pending",
+    KillAtWork: "program-kill",
+    Habits: "program-habits",
+}
+"""The name of each kind of event in a history."""

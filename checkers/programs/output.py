@@ -1,0 +1,129 @@
+"""The keys that a program has printed, with their times."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Protocol
+
+from checkers.programs.observations import Exit, Keys, Observation, Start, Stop
+
+
+class KeyLines:
+    """The lines in which one pattern has found keys."""
+
+    def __init__(self) -> None:
+        self.counts: Counter[str] = Counter()
+        self.first_ns: dict[str, int] = {}  # when each key was read first
+        self.lines: list[Sequence[str]] = []  # the keys of each line
+        self.lines_ns: list[int] = []  # when each line was read
+        self.processes: Counter[str] = Counter()  # how many processes have printed each key
+        self._of_process: dict[str, set[str]] = {}  # by program, the keys of its newest process
+
+    def begin_process(self, program: str = "") -> None:
+        """Take note that the following lines of a program come from a new process."""
+        self._of_process[program] = set()
+
+    def add_keys(self, keys: Sequence[str], t_ns: int, program: str = "") -> None:
+        """Take the keys of one line, each of which is there once."""
+        if not keys:
+            return
+        of_process = self._of_process.setdefault(program, set())
+        for key in keys:
+            self.first_ns.setdefault(key, t_ns)
+            self.counts[key] += 1
+        self.processes.update(key for key in keys if key not in of_process)
+        of_process.update(keys)
+        self.lines.append(keys)
+        self.lines_ns.append(t_ns)
+
+    def counts_in_first(self, lines: int) -> Counter[str]:
+        """Return how often each key is in so many first lines."""
+        return Counter(key for keys in self.lines[:lines] for key in keys)
+
+    def counts_until(self, t_ns: int) -> Counter[str]:
+        """Return how often each key was printed until this moment."""
+        return self.counts_in_first(sum(line_ns <= t_ns for line_ns in self.lines_ns))
+
+    def has_keys_of_newest_process(self) -> bool:
+        """Return whether a key was printed since the last start."""
+        return any(self._of_process.values())
+
+
+class _Counted(Protocol):
+    @property
+    def counts(self) -> Mapping[str, int]: ...
+
+
+class Consumer(Protocol):
+    """What a running program and a recorded one both tell of the keys that they have handled."""
+
+    @property
+    def name(self) -> str:
+        """The program's name."""
+
+    @property
+    def handled(self) -> _Counted:
+        """How often it has printed each text."""
+
+    @property
+    def handled_ns(self) -> Sequence[int]:
+        """When it has printed each line with keys."""
+
+    @property
+    def has_handled_since_start(self) -> bool:
+        """Whether its newest process has printed any."""
+
+
+class RecordedProgram:
+    """What a history says of one program, or of several as if they were one. ``observations`` are in the order of time,
+    and may include those of other programs."""
+
+    def __init__(self, names: Sequence[str], observations: Iterable[Observation]) -> None:
+        self.name = ", ".join(names)
+        self.acknowledged = KeyLines()
+        self.acknowledges = False
+        self.handles = False
+        self.exits: list[Exit] = []
+        self.was_stopped = False  # otherwise it has ended by itself, or still runs
+        self._handled = KeyLines()
+        self._starts: list[tuple[int, int]] = []  # of each process: its time, and the handled lines before it
+        for seen in observations:
+            if isinstance(seen, Start | Keys | Stop | Exit) and seen.program in names:
+                self._add(seen)
+
+    @property
+    def handled(self) -> KeyLines:
+        """The keys that it has handled. Without a pattern for those, they are the acknowledged ones."""
+        return self._handled if self.handles else self.acknowledged
+
+    @property
+    def handled_ns(self) -> Sequence[int]:
+        """See `Consumer`."""
+        return self.handled.lines_ns
+
+    @property
+    def has_handled_since_start(self) -> bool:
+        """See `Consumer`."""
+        return self.handled.has_keys_of_newest_process()
+
+    def lines_of_process_at(self, t_ns: int) -> range:
+        """Return the numbers of the handled lines that the process has printed which ran at this moment."""
+        first = max((lines for start_ns, lines in self._starts if start_ns <= t_ns), default=0)
+        end = min((lines for start_ns, lines in self._starts if start_ns > t_ns), default=len(self.handled.lines))
+        return range(first, end)
+
+    def _add(self, seen: Start | Keys | Stop | Exit) -> None:
+        if isinstance(seen, Keys):
+            self.acknowledged.add_keys(seen.acknowledged, seen.t_ns, seen.program)
+            self._handled.add_keys(seen.handled, seen.t_ns, seen.program)
+        elif isinstance(seen, Start):
+            self.acknowledges |= seen.acknowledges
+            self.handles |= seen.handles
+            self._starts.append((seen.t_ns, len(self.handled.lines)))
+            self.acknowledged.begin_process(seen.program)
+            self._handled.begin_process(seen.program)
+        elif isinstance(seen, Exit):
+            self.exits.append(seen)
+        else:
+            self.was_stopped = True

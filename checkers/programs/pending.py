@@ -1,0 +1,78 @@
+"""Decides which unhandled keys the brokers may still deliver. Such a key is not known to be skipped.
+
+The lab does not know which consumer group is that of the programs, so a key counts as pending if any group may get it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from checkers.programs.keys import keys_text
+from checkers.programs.observations import GroupState, Pending, PendingSpan
+from checkers.programs.result import STILL_PENDING, Finding, doubt
+from checkers.programs.stored_keys import StoredKeys
+from checkers.text.formatting import listed
+
+
+def pending_keys(missing: Sequence[str], pending: Pending | None, stored: StoredKeys, others: int = 0) -> list[str]:
+    """Return those of the unhandled keys that may be pending; all of them if the brokers have not answered.
+
+    Where the brokers only count, the keys are pending unless they are more than that count allows. ``others`` is the
+    number of further messages that are known to be in the count.
+    """
+    if pending is None:
+        return []
+    if pending.error:
+        return list(missing)
+    possible = _in_ranges(missing, pending, stored)
+    return possible if len(possible) <= _count(pending) - others else []
+
+
+def partly_pending_text(skipped: Sequence[str], pending: Pending | None, stored: StoredKeys, others: int = 0) -> str:
+    """Return a sentence if some of the keys that `pending_keys` has left out may be pending, and nobody knows which."""
+    count = 0 if pending is None else min(len(_in_ranges(skipped, pending, stored)), _count(pending) - others)
+    return f"Up to {count} of them may still be pending at the brokers, but not all." if count > 0 else ""
+
+
+def pending_finding(keys: Sequence[str], acknowledged: int, pending: Pending) -> Finding:
+    """Return the doubt about the result of `pending_keys`."""
+    counted = f"{len(keys)} of {acknowledged} acknowledged keys are not handled"
+    if pending.error:
+        unasked = f"the brokers did not say whether they are still pending: {pending.error}"
+        return doubt(f"{counted} ({keys_text(keys)}), and {unasked}", STILL_PENDING)
+    groups = [group for group in pending.groups if group.unacknowledged]
+    state = "are" if all(group.is_exact for group in groups) else "may be"
+    lines = [
+        f"{counted}, and {state} still pending for {listed([group.group for group in groups])}: {keys_text(keys)}",
+        _remedy(max((group.redelivery_s or 0 for group in groups), default=0)),
+    ]
+    return doubt("\n".join(lines), STILL_PENDING)
+
+
+def _remedy(redelivery_s: float) -> str:
+    if redelivery_s:
+        return f"The brokers deliver a message again after {redelivery_s:g} s: set --resume-within to more than that."
+    return "If a consumer takes such messages over only after some time, set --resume-within to more than that."
+
+
+def _count(pending: Pending) -> int:
+    return sum(group.unacknowledged for group in pending.groups)
+
+
+def _in_ranges(keys: Sequence[str], pending: Pending, stored: StoredKeys) -> list[str]:
+    return [key for key in keys if any(_may_include(group, stored.places(key)) for group in pending.groups)]
+
+
+def _may_include(group: GroupState, places: Sequence[tuple[str, int]]) -> bool:
+    """A key that the lab has not found in the topic may be anywhere."""
+    if not group.unacknowledged:
+        return False
+    if group.ranges is None or not places:
+        return True
+    return any(_includes(span, queue, position) for span in group.ranges for queue, position in places)
+
+
+def _includes(span: PendingSpan, queue: str, position: int) -> bool:
+    partition, _, number = queue.rpartition("/")
+    is_of_queue = partition.endswith(f"/{span.partition}") and (span.queue_id is None or str(span.queue_id) == number)
+    return is_of_queue and span.first <= position and (span.end is None or position < span.end)

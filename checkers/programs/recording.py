@@ -1,0 +1,97 @@
+"""Collects what a history says about users' programs, and converts between its events and their typed values."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, TypeVar
+
+import msgspec
+
+from checkers.programs.faults import FaultTimes
+from checkers.programs.observations import EVENTS, FaultSeen, Observation, Obstacle, Start
+from checkers.programs.output import RecordedProgram
+from checkers.risk import Hit
+
+Kind = TypeVar("Kind", bound=Observation)
+_KINDS = {name: kind for kind, name in EVENTS.items()}
+
+
+class Recording:
+    """The observations of one history, in the order of time."""
+
+    def __init__(self, observations: Iterable[Observation]) -> None:
+        self._observations = list(observations)
+        self._by_kind: dict[type[Observation], list[Any]] = {}
+        for seen in self._observations:
+            self._by_kind.setdefault(type(seen), []).append(seen)
+        self._programs: dict[tuple[str, ...], RecordedProgram] = {}
+        self.faults = [_fault_times(seen) for seen in self.all(FaultSeen)]
+        self.names = list(dict.fromkeys(start.program for start in self.all(Start)))
+
+    def all(self, kind: type[Kind]) -> Sequence[Kind]:
+        """Return the observations of one kind."""
+        return self._by_kind.get(kind, ())
+
+    def until(self, t_ns: int) -> Recording:
+        """Return the recording as it was at this moment."""
+        return Recording(seen for seen in self._observations if seen.t_ns <= t_ns)
+
+    def program(self, *names: str) -> RecordedProgram:
+        """Return the program with this name, or those with these names as if they were one."""
+        if names not in self._programs:
+            self._programs[names] = RecordedProgram(names, self._observations)
+        return self._programs[names]
+
+    def programs(self, names: Iterable[str]) -> list[RecordedProgram]:
+        """Return the program of each name."""
+        return [self.program(name) for name in names]
+
+
+def event_value(observation: Observation) -> dict[str, Any]:
+    """Return the value of an observation's event."""
+    value: dict[str, Any] = msgspec.to_builtins(observation, str_keys=True)
+    del value["t_ns"]
+    return value
+
+
+def observation_in(name: str, t_ns: int, value: object) -> Observation:
+    """Return the observation in an event with one of the names of `EVENTS`. A damaged one becomes an obstacle."""
+    fields = value if isinstance(value, Mapping) else {}
+    try:
+        return msgspec.convert({**fields, "t_ns": t_ns}, _KINDS[name], str_keys=True)
+    except msgspec.ValidationError as error:
+        return Obstacle(t_ns=t_ns, text=f"an event {name} cannot be read: {error}")
+
+
+def fault_observation(fault: FaultTimes) -> FaultSeen:
+    """Return the observation from which a recording restores these times."""
+    at_ns = fault.at_ns
+    return FaultSeen(
+        t_ns=at_ns,
+        id=fault.id,
+        spec=fault.spec,
+        hit=fault.hit.name,
+        lasts=fault.lasts,
+        programs=fault.programs,
+        misses_replicas=fault.misses_replicas,
+        asked_ns=(fault.asked_ns or at_ns) - at_ns,
+        healed_ns=None if fault.healed_ns is None else fault.healed_ns - at_ns,
+        windows_ns=tuple((begin_ns - at_ns, end_ns - at_ns) for begin_ns, end_ns in fault.windows_ns),
+    )
+
+
+def _fault_times(seen: FaultSeen) -> FaultTimes:
+    at_ns = seen.t_ns
+    return FaultTimes(
+        id=seen.id,
+        spec=seen.spec,
+        done="",
+        lasts=seen.lasts,
+        at_ns=at_ns,
+        healed_ns=None if seen.healed_ns is None else at_ns + seen.healed_ns,
+        programs=seen.programs,
+        asked_ns=at_ns + seen.asked_ns,
+        hit=Hit[seen.hit],
+        misses_replicas=seen.misses_replicas,
+        windows_ns=[(at_ns + begin_ns, at_ns + end_ns) for begin_ns, end_ns in seen.windows_ns],
+    )

@@ -1,0 +1,76 @@
+"""What the check `programs-go-on` finds out about users' programs. Its record has these values as its details."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+import msgspec
+
+from checkers.risk import RiskGap
+from checkers.verdict import Severity
+
+LOST: Final = "lost"
+NEVER_HANDLED: Final = "never-handled"
+STILL_PENDING: Final = "still-pending"
+STANDSTILL: Final = "standstill"
+IDLE_CONSUMER: Final = "idle-consumer"
+STANDBY_CONSUMER: Final = "standby-consumer"
+WEAK_ACKNOWLEDGEMENT: Final = "weak-acknowledgement"
+RESTARTED: Final = "restarted"
+UNPROVEN: Final = "unproven"
+ACKNOWLEDGED_KEYS: Final = "acknowledged keys"
+LOST_KEYS: Final = "lost keys"
+"""Two counts of the record in a run with the lab's own load. Without one, the keys are the sends of the history."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """Something other than a loss that was found about the programs; `programs-go-on` lists the kinds."""
+
+    kind: str
+    severity: Severity
+    text: str
+    stuck: tuple[str, ...] = ()  # the programs that have never gone on, if it is about those
+    is_about_start: bool = False  # it is about the keys from before the consumers handled their first
+
+
+def doubt(text: str, kind: str = UNPROVEN) -> Finding:
+    """Return a reason for which the absence of a loss proves nothing."""
+    return Finding(kind, Severity.UNDECIDED, text)
+
+
+class FlowFigures(msgspec.Struct, frozen=True, kw_only=True):
+    """What became of the keys that programs have acknowledged for one topic. What was not counted is None."""
+
+    topic: str = ""
+    acknowledged: int | None = None
+    unchecked: int = 0  # further keys, which a producer that also consumes has printed after the end
+    has_consumers: bool = False
+    lost: tuple[str, ...] = ()
+    never_handled: tuple[str, ...] = ()  # although the consumers went on with later ones; without the next
+    skipped_at_start: tuple[str, ...] = ()  # from before the consumers handled their first key
+    pending: tuple[str, ...] = ()  # not handled, and the brokers may still deliver them
+    stored_twice: int | None = None
+    handled_twice: int | None = None
+    redelivered: int | None = None  # handlings after a key's first
+    stall_s: float | None = None  # the consumers' longest time without a key, if they went on
+    stall_after_first_fault_s: float | None = None  # the same, counted from the end of the first fault
+    producer_stall_s: float | None = None  # the producers' longest time without a key, if they went on
+    served_during: tuple[str, ...] = ()  # the faults in whose first half a key was acknowledged
+    gaps: dict[str, RiskGap | None] = {}  # by fault: why it put nothing at risk
+    kills_with_messages: int = 0  # those of `KillAtWork` at which the consumer provably held one
+
+
+class ProgramsResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The findings, the worst first, and the figures of each topic that programs have sent to."""
+
+    findings: tuple[Finding, ...] = ()
+    flows: tuple[FlowFigures, ...] = ()
+    shared_topic: str = ""  # why no check can judge the topic of the lab's own load, if programs have used it
+
+
+def result_in(details: Mapping[str, Any]) -> ProgramsResult:
+    """Return the result that the record of `programs-go-on` has as its details."""
+    return msgspec.convert(details, ProgramsResult)

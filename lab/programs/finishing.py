@@ -1,0 +1,170 @@
+"""Ends users' programs after the faults: waits for the consumers, stops all, and records what the topics have then."""
+
+import contextlib
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from checkers.programs.handling import handled_counts, skipped_at_start, unhandled_keys
+from checkers.programs.keys import possible_keys, times_of_keys
+from checkers.programs.observations import Awaited, Flow, LastKey, UnprovenStore
+from checkers.programs.standstill import RESUME_MIN_S
+from checkers.text.formatting import many
+from lab.errors import UnprovenError
+from lab.programs.handling import await_handling, await_shared_keys, ended_wait
+from lab.programs.program import Program
+from lab.programs.program_cluster import ProgramCluster
+from lab.programs.program_output import Acknowledged
+from lab.programs.trial_faults import TOLD_AFTER_S
+from lab.show import Show
+
+HANDLE_MIN_S: Final = 90.0
+"""Consumers get at least so long to go on. Common libraries take over a dead one's messages after up to a minute."""
+REDELIVERY_SLACK_S: Final = 10.0
+PENDING_ATTEMPTS: Final = 5
+PENDING_PAUSE_S: Final = 1.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunningFlow:
+    """A flow with its programs. ``key`` is the pattern that finds a key in a message's body. The consumers have only
+    ``return_s`` to come back for messages that they have passed, since the cluster already serves them."""
+
+    flow: Flow
+    producers: Sequence[Program]
+    consumers: Sequence[Program]
+    key: str | None
+    return_s: float
+    have_consumers_hung: bool = False  # then nobody waits for them again
+
+
+def usual_return_s(redelivery_s: float) -> float:
+    """Return `RunningFlow.return_s` on a cluster with this timer for redeliveries, unless the user sets it."""
+    return max(HANDLE_MIN_S, redelivery_s + RESUME_MIN_S)
+
+
+def finish_programs(cluster: ProgramCluster, flows: Sequence[RunningFlow], show: Show) -> None:
+    """End the programs of these flows, and record what the verdict needs. Raises ProgramError if one does not end."""
+    consumers = list(dict.fromkeys(consumer for flow in flows for consumer in flow.consumers))
+    _stop([producer for flow in flows for producer in flow.producers if producer not in consumers])
+    endings = []
+    for flow in flows:
+        endings.append(_Ending(cluster, flow, show))
+        endings[-1].await_consumers()
+    _stop(consumers)
+    for ending in endings:
+        ending.record_topic()
+
+
+def record_stores(cluster: ProgramCluster) -> None:
+    """Record the faults of stores that may have missed the messages. This may end all nodes."""
+    for text in cluster.store_doubts():
+        cluster.note(UnprovenStore(t_ns=time.monotonic_ns(), text=text))
+
+
+def _stop(programs: Sequence[Program]) -> None:
+    for program in programs:
+        if program.ended:
+            program.wait()  # the verdict tells if it has failed
+        else:
+            program.stop()
+
+
+class _Ending:
+    """The end of one flow, whose keys are those that its producers have printed by now."""
+
+    def __init__(self, cluster: ProgramCluster, running: RunningFlow, show: Show) -> None:
+        self._cluster = cluster
+        self._running = running
+        self._flow = running.flow
+        self._consumers = running.consumers
+        self._show = show
+        self._messages = cluster.messages(self._flow.topic, key=running.key)
+        self._lines = cluster.recording.so_far().program(*self._flow.producers).acknowledged
+        outputs = [producer.acknowledged for producer in running.producers]
+        other_words = (word for output in outputs for word in output.other_words)
+        self._printed = Acknowledged(self._lines.counts, other_words, no_keys_text=outputs[0].no_keys_text)
+        self._lost: set[str] = set()
+        cluster.note(LastKey(t_ns=time.monotonic_ns(), topic=self._flow.topic, lines=len(self._lines.lines)))
+
+    def await_consumers(self) -> None:
+        """Wait until the consumers have handled all keys, or stall. Nobody waits for keys that turn out to be lost."""
+        consumers, printed, handle_s = self._consumers, self._printed, self._flow.handle_s
+        if not consumers:
+            return
+        first_wait_s = min(TOLD_AFTER_S, handle_s)
+        if await_handling(printed, consumers, first_wait_s) or await_shared_keys(
+            printed.counts, consumers, first_wait_s
+        ):
+            with contextlib.suppress(UnprovenError):  # the read after the wait tells it
+                self._look_up()
+        if self._running.have_consumers_hung:
+            return
+        stored = self._messages.last_stored
+        keys = stored.single_keys(printed.counts, consumers)
+        awaited = [key for key in keys if key not in self._lost]
+        repeated = {} if self._lost else stored.repeated(keys, removes=self._messages.is_never_complete)
+        # Consumers that have handled all later keys do not come back for those from before their start.
+        times_ns = times_of_keys(self._lines.first_ns)
+        skipped = set(skipped_at_start(unhandled_keys(awaited, consumers), times_ns, consumers))
+        awaited = [key for key in awaited if key not in skipped]
+        if behind := {*unhandled_keys(awaited, consumers), *await_shared_keys(repeated, consumers, 0)}:
+            waiting = f"waiting for {many(len(behind), 'key')} to be handled"
+            self._show.line(f"{waiting}, until none is for up to {handle_s:g} s (--resume-within)")
+            if self._unhandled_in_the_end(awaited) or await_shared_keys(repeated, consumers, handle_s):
+                self._cluster.note(ended_wait(Awaited.ALL_KEYS, consumers, handle_s))
+        await_handling(skipped, consumers, self._until_first_redelivery_s())
+
+    def record_topic(self) -> None:
+        """Record what the topic has of the keys, and which are still pending, after all programs have ended."""
+        cluster, messages, doubt = self._cluster, self._messages, ""
+        try:
+            if not self._lost:
+                self._look_up()
+        except UnprovenError as error:
+            doubt = str(error)
+        acknowledged = (text for producer in self._running.producers for text in producer.acknowledged)
+        keys = possible_keys([*acknowledged, *(text for consumer in self._consumers for text in consumer.handled)])
+        cluster.note(messages.last_reading(keys, doubt))
+        if "stored" in self._flow.once:
+            cluster.note(messages.counting_reading(keys))
+        if self._consumers:
+            habits = cluster.habits(programs=self._consumers)
+            cluster.note(cluster.recording.habits_observation(habits, self._flow.topic))
+            checked = messages.last_stored.single_keys(self._printed.counts, self._consumers)
+            if not self._lost.issuperset(unhandled_keys(checked, self._consumers)):
+                self._record_pending()
+
+    def _look_up(self) -> None:
+        self._lost = set(self._messages.missing_and_checked(self._printed)[0])
+
+    def _record_pending(self) -> None:
+        """Brokers that are still recovering get some further chances to answer."""
+        pending = self._cluster.recording.ask_pending(self._flow.topic)
+        for _ in range(PENDING_ATTEMPTS - 1):
+            if pending is None or not pending.error:
+                break
+            time.sleep(PENDING_PAUSE_S)
+            pending = self._cluster.recording.ask_pending(self._flow.topic)
+        if pending is not None:
+            self._cluster.note(pending)
+
+    def _unhandled_in_the_end(self, keys: Sequence[str]) -> list[str]:
+        """Wait for these keys as long as the consumers may need, and return those that they have not handled."""
+        consumers, handle_s = self._consumers, self._flow.handle_s
+        return_s = min(self._running.return_s, handle_s)
+        missing = await_handling(keys, consumers, return_s, renews=True)
+        if not missing or self._messages.last_stored.were_passed(missing, handled_counts(consumers, set(keys))):
+            return missing
+        if await_handling(keys, consumers, handle_s - return_s) == missing:
+            return missing
+        return await_handling(keys, consumers, handle_s, renews=True)
+
+    def _until_first_redelivery_s(self) -> float:
+        """Return how much longer the cluster may take to deliver the first keys again. Until then they look as if the
+        consumers had skipped them."""
+        redelivery_s, times_ns = self._cluster.recording.redelivery_s, self._lines.lines_ns
+        if not (redelivery_s and times_ns):
+            return 0.0
+        return min(self._flow.handle_s, redelivery_s + REDELIVERY_SLACK_S - (times_ns[-1] - times_ns[0]) / 1e9)

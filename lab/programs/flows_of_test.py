@@ -1,0 +1,116 @@
+"""Finishes the programs of a test that asks for a verdict. Unlike `lab try`, it may have several producers and topics,
+and need not say which belong together."""
+
+import time
+from collections.abc import Mapping, Sequence
+
+from checkers.programs.handling import unhandled_keys
+from checkers.programs.observations import Flow, Obstacle
+from checkers.text.formatting import listed
+from lab.programs.finishing import RunningFlow, finish_programs, usual_return_s
+from lab.programs.handling import await_interrupted_producer
+from lab.programs.program import Program
+from lab.programs.program_cluster import ProgramCluster
+from lab.programs.trial_faults import FaultedPrograms
+from lab.show import Silent
+
+
+def finish_programs_of_test(
+    cluster: ProgramCluster,
+    topics: Sequence[str],
+    keys: Mapping[str, str | None],
+    resume_s: float,
+    handle_s: float | None,
+) -> None:
+    """End all programs that have a pattern, and record what the verdict needs.
+
+    ``topics`` are those to which they may have sent, and ``keys`` has the pattern for the bodies of each, or under ""
+    of all. A producer has ``resume_s`` to go on after a fault, and consumers have ``handle_s`` if that is set.
+    """
+    recording = cluster.recording
+    return_s = handle_s or usual_return_s(recording.redelivery_s)
+    producers_by_topic = _producers_by_topic(cluster, topics, keys)
+    consumers_by_topic = _consumers_by_topic(cluster, producers_by_topic)
+    flows = []
+    for topic, producers in producers_by_topic.items():
+        consumers = consumers_by_topic[topic]
+        flow = Flow(
+            t_ns=time.monotonic_ns(),
+            topic=topic,
+            producers=tuple(program.name for program in producers),
+            consumers=tuple(program.name for program in consumers),
+            handle_s=max(resume_s, return_s),
+        )
+        cluster.note(flow)
+        key = keys.get("") or keys.get(topic)
+        flows.append(RunningFlow(flow=flow, producers=producers, consumers=consumers, key=key, return_s=return_s))
+        _await_resumption(cluster, flows[-1], resume_s)
+    finish_programs(cluster, flows, Silent())
+
+
+def _await_resumption(cluster: ProgramCluster, running: RunningFlow, resume_s: float) -> None:
+    faults = cluster.recording.faults
+    for producer in running.producers:
+        if wait := await_interrupted_producer(producer, faults, resume_s):
+            cluster.note(wait)
+        elif faults:
+            handle_s = running.flow.handle_s
+            programs = FaultedPrograms(
+                cluster, producer, running.consumers, resume_s, handle_s, Silent(), faults=faults
+            )
+            programs.await_each_consumer()
+
+
+def _producers_by_topic(
+    cluster: ProgramCluster, topics: Sequence[str], keys: Mapping[str, str | None]
+) -> dict[str, list[Program]]:
+    """A program sends to the topic that the test has named for it, or else to the only one that can have its keys."""
+    found: dict[str, list[Program]] = {}
+    for program in (program for program in cluster.recording.programs if program.is_producer):
+        named = cluster.recording.named_topics.get(program.name)
+        possible = [named] if named else list(topics)
+        if len(possible) > 1:
+            messages = (cluster.messages(topic, key=keys.get("") or keys.get(topic)) for topic in possible)
+            possible = [one.topic for one in messages if one.has_any(program.acknowledged)]
+        if len(possible) == 1:
+            found.setdefault(possible[0], []).append(program)
+            continue
+        where = (
+            listed(possible) if possible else f"none of the programs' topics ({', '.join(topics) or 'there is none'})"
+        )
+        _note_obstacle(cluster, f"the keys of {program.name} are in {where}: name its topic with spawn(…, topic=NAME)")
+    return found
+
+
+def _consumers_by_topic(
+    cluster: ProgramCluster, producers_by_topic: Mapping[str, Sequence[Program]]
+) -> dict[str, list[Program]]:
+    """A program reads the topic that the test has named for it, or else those of which it has handled keys. If two of
+    these share keys, the handling of one message could hide that another was skipped."""
+    keys = {
+        topic: {key for producer in producers for key in producer.acknowledged}
+        for topic, producers in producers_by_topic.items()
+    }
+    found: dict[str, list[Program]] = {topic: [] for topic in keys}
+    for program in (program for program in cluster.recording.programs if program.is_consumer):
+        named = None if program.is_producer else cluster.recording.named_topics.get(program.name)
+        possible = [topic for topic in keys if named in (None, topic)]
+        if len(possible) > 1:
+            possible = [topic for topic in possible if len(unhandled_keys(keys[topic], [program])) < len(keys[topic])]
+        are_distinct = sum(len(keys[topic]) for topic in possible) == len(
+            set[str]().union(*map(keys.__getitem__, possible))
+        )
+        if possible and are_distinct:
+            for topic in possible:
+                found[topic].append(program)
+        elif possible:
+            text = f"{listed(possible)} share keys, so the lab cannot tell which of them {program.name} has handled"
+            _note_obstacle(cluster, f"{text}: name its topic with spawn(…, topic=NAME), or let the keys differ")
+        else:
+            text = f"no program with acknowledged=PATTERN is known to have sent what {program.name} handles"
+            _note_obstacle(cluster, f"{text}, so the lab cannot tell what it has skipped")
+    return found
+
+
+def _note_obstacle(cluster: ProgramCluster, text: str) -> None:
+    cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=text))

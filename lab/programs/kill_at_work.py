@@ -1,0 +1,79 @@
+"""Kills a consumer while it works off a backlog, and asks the brokers what it held then.
+
+A fast consumer is done with a backlog in milliseconds, and a frozen one holds whatever a broker has sent to its socket.
+So the fault itself lets the consumer go on, and times the kill by the lines that it prints.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any, Final
+
+from lab.infrastructure import NodeSpec
+from lab.programs.fault_names import AT_KILL, AT_RESTART
+from lab.programs.pending_messages import pending_answer
+from lab.programs.program_faults import ProgramFault
+from lab.run.testcluster import TestCluster
+from nemesis.fault import Done
+from nemesis.world import LeverError, NodeState, World
+
+PHASES: Final = (0.5, 0.9, 0.75, 0.95, 0.6, 0.85, 0.3, 0.98, 0.8, 0.0)
+"""For each attempt, the share of the time between two lines after which the kill comes. Most are late, since a key is
+printed after the work."""
+POLL_S: Final = 0.001
+LINE_S: Final = 10.0
+"""So long the fault waits for a line."""
+
+
+def output_size(spec: NodeSpec) -> int:
+    """Return how many bytes a program has printed."""
+    return (spec.folder / "stderr").stat().st_size
+
+
+class KillAtWorkFault(ProgramFault):
+    """The kill of a consumer that an earlier fault has frozen. Its records have the state of the consumer groups."""
+
+    def __init__(self, name: str, cluster: TestCluster, attempt: int, is_retired: Callable[[str], bool]) -> None:
+        super().__init__("kill", [name], cluster.supervisor, is_graceful=False, is_retired=is_retired)
+        self._name = name
+        self._cluster = cluster
+        self._phase = PHASES[attempt % len(PHASES)]
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """See `ProgramFault`. The brokers are asked while the consumer is frozen again, since some take its messages
+        back as soon as it is dead."""
+        with contextlib.suppress(LeverError):  # the program has ended, which the kill reports
+            await self._await_work(world)
+        begun_ns = world.now_ns()
+        with contextlib.suppress(LeverError):
+            await self._supervisor.pause(self._name)
+        groups = await self._groups()
+        done = await super().inject(world, fault_id)
+        return replace(done, t_begun_ns=begun_ns, evidence={AT_KILL: groups})
+
+    async def heal(self, world: World) -> Done:
+        """See `ProgramFault`."""
+        groups = await self._groups()
+        return replace(await super().heal(world), evidence={AT_RESTART: groups})
+
+    async def _await_work(self, world: World) -> None:
+        """Let the consumer go on, and wait until it is between its second and its third line."""
+        size = output_size(self._supervisor.spec(self._name))
+        if self._supervisor.state(self._name) is NodeState.PAUSED:
+            await self._supervisor.resume(self._name)
+        size = await self._await_line(world, size)
+        first_ns = world.now_ns()
+        await self._await_line(world, size)
+        await asyncio.sleep(self._phase * (world.now_ns() - first_ns) / 1e9)
+
+    async def _await_line(self, world: World, size: int) -> int:
+        """Wait until the output has more than ``size`` bytes, and return how many it has."""
+        spec, deadline_ns = self._supervisor.spec(self._name), world.now_ns() + round(LINE_S * 1e9)
+        while True:
+            if (grown := output_size(spec)) != size or world.now_ns() >= deadline_ns:
+                return grown
+            await asyncio.sleep(POLL_S)
+
+    async def _groups(self) -> list[Any]:
+        return list((await pending_answer(self._cluster, self._cluster.roles.topic)).get("groups", ()))

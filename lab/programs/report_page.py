@@ -1,0 +1,60 @@
+"""Has the checkers judge a cluster that had only users' programs, and write the same page as for a run of the lab."""
+
+import contextlib
+import os
+import subprocess
+from typing import TYPE_CHECKING, Final
+
+from checkers.safe_files import replace_file
+from lab.errors import LabError
+from lab.interpreter import python_command
+from lab.recording.merge import merge_journals
+from lab.recording.rundir import RunDir
+from lab.stored.outcome import Outcome, read_outcome
+
+if TYPE_CHECKING:
+    from checkers.verdict import Verdict
+
+SUMMARY: Final = "summary.md"
+JUDGE_S: Final = 120.0
+
+
+def judge_journals(folder: RunDir) -> "Verdict":
+    """Return the verdict of a cluster's journals, and write the history, verdict.json and the page into its folder."""
+    from lab.run.judging import judge_run  # imported late, since tests without a verdict need no numpy
+
+    merge_journals(folder, {})
+    verdict = judge_run(folder)
+    _write_summary(folder, read_outcome(folder.verdict))
+    return verdict
+
+
+def judge_journals_apart(folder: RunDir) -> Outcome | str:
+    """Do the same in another process, and return the outcome or the reason why there is none.
+
+    This is for a test that has not asked for a verdict, and that warnings from the checkers' imports could fail.
+    """
+    try:
+        merge_journals(folder, {})
+        judging = subprocess.run(
+            python_command("lab", "report", str(folder.path)),
+            capture_output=True,
+            text=True,
+            timeout=JUDGE_S,
+            check=False,
+            env={**os.environ, "OPENBLAS_NUM_THREADS": "1"},
+        )
+        outcome = read_outcome(folder.verdict) if folder.verdict.exists() else None
+    except (LabError, OSError, ValueError, subprocess.TimeoutExpired) as error:
+        return str(error)
+    if outcome is None or not folder.report.exists():
+        return judging.stderr.strip()[-500:] or f"lab report ended with {judging.returncode}"
+    _write_summary(folder, outcome)
+    return outcome
+
+
+def _write_summary(folder: RunDir, outcome: Outcome) -> None:
+    """Write verdict, cause and advice as Markdown, for the summary of a CI job."""
+    lines = [f"### brokerlab: {outcome.verdict}", "", *outcome.markdown_items(folder.report.name), ""]
+    with contextlib.suppress(OSError):  # the page has all of it
+        replace_file(folder.path / SUMMARY, "\n".join(lines).encode())

@@ -1,0 +1,118 @@
+"""Tells the reader of a failed test or of `lab try` what has happened: the verdict, the faults, and the last output."""
+
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Final
+
+from checkers.reasons import SentenceKind
+from checkers.summary import Summary
+from checkers.verdict import Verdict
+from lab.programs.application_report import ApplicationRecording
+from lab.programs.loss_explanation import render_loss, render_timeline
+from lab.programs.report_page import judge_journals, judge_journals_apart
+from lab.recording.rundir import RunDir
+from nodes.terminal import visible
+
+LAST_LINES: Final = 10
+OWN_TOPIC: Final = "leave it out of topics=[…], and call follow(NAME) so that faults hit its leader."
+UNJUDGED_LOAD: Final = "The messages of the load were not judged: judge() was not called, or has failed."
+_NO_CAUSES: Final = (SentenceKind.RESULT, SentenceKind.CAVEAT, SentenceKind.CHECK, SentenceKind.UNDECIDED_CHECKS)
+
+
+class Reporter:
+    """The explanations and the report of one recording. ``habits`` is `Cluster.habits`, and ``topic`` that of keys
+    which were looked for nowhere."""
+
+    def __init__(
+        self,
+        folder: RunDir,
+        recording: ApplicationRecording,
+        habits: Callable[..., Mapping[str, Sequence[str]]],
+        topic: str,
+    ) -> None:
+        self._folder = folder
+        self._recording = recording
+        self._habits = habits
+        self.topic = topic
+        self.has_load = False  # the history is then the load's, and is written only for its verdict
+        self.report: Path | None = None
+        self.loss_text = ""  # the explanation of lost messages
+        self.verdict_text = ""  # the verdict that the test has asked for, with its reasons
+        self._is_judged = False  # for good, so that no later report may replace it
+        self._judgement: list[str] = []  # cause, advice and the place of the report; empty until that is written
+        self._reported_notes = 0
+
+    def judge_programs(self) -> Verdict:
+        """Return the verdict of a recording without load, and write its report for the last time."""
+        self._write_journals()
+        verdict = judge_journals(self._folder)
+        self._is_judged = True
+        self._take_summary(verdict.summary, has_loss=bool(verdict.summary.lost))
+        return verdict
+
+    def take_verdict(self, verdict: Verdict) -> None:
+        """Let the story begin with the verdict that a test has asked for."""
+        summary = verdict.summary
+        self._is_judged = True
+        self.report = self._folder.report
+        advice = (f"try: {command}" for command in summary.advice)
+        lines = [f"verdict: {summary.verdict}", *summary.why, *summary.edits, *advice, f"report: {self.report}"]
+        self.verdict_text = visible("\n".join(lines))
+
+    def explain_loss(self, topic: str, lost: Sequence[str], checked: int) -> str:
+        """Return the explanation of keys that a topic lacks, of so many that were checked, with the checkers' cause."""
+        self._write_report(has_loss=True)
+        recording = self._recording
+        times_ns, all_ns = recording.key_times_ns(), recording.acknowledged_ns()
+        return render_loss(
+            topic, lost, checked, times_ns, recording.faults, recording.start_ns, self._judgement, all_ns
+        )
+
+    def text(self, topics: Sequence[str], *, brief: bool, keeps_folder: bool) -> str:
+        """Return the story; see `Cluster.story`. ``topics`` are those that the lab has created."""
+        recording = self._recording
+        timeline = render_timeline(recording.faults, recording.start_ns, times=recording.acknowledged_ns())
+        lines = [self.loss_text] if self.loss_text else list(timeline)
+        lines += (caveat for caveat in recording.caveats if caveat not in self.verdict_text)
+        if brief and not keeps_folder:
+            return "\n".join(lines)
+        if not self._judgement or len(recording.notes) > self._reported_notes:
+            self._write_report(has_loss=False)
+        if self.verdict_text or self.has_load:
+            lines.insert(0, self.verdict_text or UNJUDGED_LOAD)
+        elif self._judgement and self._judgement[0] not in self.loss_text:
+            lines = [*(line for line in self._judgement if line not in self.loss_text), *lines]
+        if brief:
+            return visible("\n".join(lines))
+        for refusal in self._habits(*topics)["creates"] if topics else ():
+            lines.append(f"A program creates a topic that the lab has made ({refusal}): {OWN_TOPIC}")
+        for program in recording.programs:
+            last = program.output.splitlines()[-LAST_LINES:]
+            lines += [f"last output of {program.name}:", *(f"  {line}" for line in last or ["nothing"])]
+        return visible("\n".join([*lines, f"logs of all nodes: {self._folder.path}"]))
+
+    def _write_report(self, *, has_loss: bool) -> None:
+        """Judge what was recorded so far, and write the page about it into the cluster's folder."""
+        recording = self._recording
+        if self._is_judged or self.has_load or not (recording.readings or recording.acknowledged_ns()):
+            return
+        self._reported_notes = len(recording.notes)
+        try:
+            self._write_journals()
+            result = judge_journals_apart(self._folder)
+        except OSError as error:
+            result = str(error)
+        if isinstance(result, str):
+            self._judgement = [f"no report: {result}"]
+        else:
+            self._take_summary(result, has_loss=has_loss)
+
+    def _write_journals(self) -> None:
+        habits = self._habits(programs=self._recording.losers())["sends"]
+        self._recording.write_without_load(self._folder, self.topic, habits)
+
+    def _take_summary(self, summary: Summary, *, has_loss: bool) -> None:
+        self.report = self._folder.report
+        causes = [one.text for one in summary.sentences if has_loss and one.kind not in _NO_CAUSES]
+        advice = [f"try: {command}" for command in summary.advice]
+        self._judgement = [*causes, *summary.edits, f"report: {self.report}", *advice]
