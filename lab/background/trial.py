@@ -22,6 +22,7 @@ from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
+from lab.plans.topology import has_effect
 from lab.programs.consumer_start import await_connections
 from lab.programs.finishing import RunningFlow, finish_programs, record_stores, usual_return_s
 from lab.programs.program import Supervision
@@ -35,6 +36,7 @@ from lab.programs.trial_start import TopicRefusedError, await_first_keys
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Live, Plain, Show
 from lab.systems.registry import product_of
+from nemesis.effects import Effect
 from nodes.terminal import visible
 
 PROBE_TOPIC: Final = "brokerlab-probe"
@@ -68,6 +70,8 @@ def checked_trial(tables: Mapping[str, Any], source: Source, application: Applic
     checked, (written, _) = check_tables(tables, source, prepared), plan_from_tables(tables)
     if written.aging.is_wanted:
         raise PlanError("[aging] needs the lab's own load, and here your program sends the messages; leave it out")
+    if has_effect(written, Effect.STOPS_LOAD):
+        raise PlanError("idle needs the lab's own load, and here your program sends the messages; leave it out")
     nemesis = replace(checked.plan.nemesis, faults=written.nemesis.faults or checked.plan.nemesis.faults)
     return checked, replace(checked.plan, fault=written.fault, nemesis=nemesis)
 
