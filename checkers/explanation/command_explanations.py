@@ -1,9 +1,9 @@
-"""Says what an operator's command has to do with a verdict: the losses that followed it, the messages that it was
-allowed to remove, and its failure."""
+"""Says what an operator's command has to do with a verdict: the losses that followed it, and the messages that it
+was allowed to remove."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
@@ -105,27 +105,12 @@ def _names(commands: Sequence[Window]) -> str:
     return f"the command {commands[0].id} at {at(commands[0].inject_end)}"
 
 
-def excused_count(facts: Facts) -> int:
-    """Return how many acknowledged messages are gone as a command's key may_remove allows."""
-    return int(np.count_nonzero(facts.promised & facts.retention.by_commands.excused[facts.history.sends.value]))
-
-
 def excused_text(facts: Facts) -> str:
-    """Return how many acknowledged messages that is, and which commands were allowed to remove them; "" if none."""
-    if not (count := excused_count(facts)):
+    """Return how many acknowledged messages are gone as may_remove allows, and after which commands; "" if none."""
+    if not (count := facts.excused_count):
         return ""
     removals = facts.retention.by_commands
     begins = set(np.unique(removals.allowed_from[removals.excused]).tolist())
     commands = [command for command in removing_commands(facts.windows) if command.inject_begin in begins]
     gone = f"{many(count, 'acknowledged message')} {'is' if count == 1 else 'are'} gone"
     return f"{gone} after {_names(commands)}, as the plan allows with may_remove."
-
-
-def failure_text(command: Window) -> str:
-    """Return the rest of a sentence that begins with the name of a command which did not end as expected."""
-    evidence, recorded = command.evidence.get("inject"), recorded_command(command)
-    reason = evidence.get("reason", "failed") if isinstance(evidence, Mapping) else "failed"
-    if not recorded.argv:
-        return f" could not be started: {reason}. A run in which it can be decides."
-    output = f"its last output is “{recorded.last_output}”" if recorded.last_output else "it printed nothing"
-    return f" {reason}; {output}."

@@ -12,7 +12,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
-from checkers.explanation.command_explanations import excused_count, excused_text
+from checkers.explanation.command_explanations import excused_text
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.crash_state_text import crash_state_text
 from checkers.explanation.idle_text import idle_texts
@@ -41,6 +41,7 @@ from checkers.facts.processor_waits import processor_wait_text
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import DRAIN, History
 from checkers.history.meta import APPLICATION, Meta
+from checkers.programs.result import ACKNOWLEDGED_KEYS, LOST_KEYS
 from checkers.reasons import Reason, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.remedy import Remedy, combined
 from checkers.summary import Cause, Way
@@ -111,7 +112,6 @@ def explain(
         *result[1:],
         *differences_of(facts.history),
         *(() if valid is Validity.INVALID else riskless_fault_sentences(facts)),
-        *(Sentence(SentenceKind.IDLE, text) for text in idle_texts(facts, valid)),
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
@@ -126,6 +126,7 @@ def explain(
         removal_text(facts, [message.row for message in unhandled.messages]),
         excused_text(facts),
         *late_messages_texts(facts, records),
+        *(Sentence(SentenceKind.IDLE, text) for text in idle_texts(facts, valid)),
         *(Sentence(SentenceKind.CAVEAT, text) for text in caveats),
         _idle_power_cut_text(facts, valid),
         _planted_flaws_text(facts),
@@ -293,6 +294,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
     """Return the first sentence of the explanation: what became of the acknowledged messages."""
     promised = int(np.count_nonzero(facts.promised))
     lost, undecided = len(facts.lost.lost) + len(facts.lost.vanished), len(facts.lost.undecided)
+    promised += sum(record.counts.get(ACKNOWLEDGED_KEYS, 0) for record in records)
+    lost += sum(record.counts.get(LOST_KEYS, 0) for record in records)
     never_handled = f"{'was' if unhandled == 1 else 'were'} never handled"
     if lost:
         further = f", and {unhandled:,} more {never_handled}" if unhandled else ""
@@ -304,7 +307,7 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
     if valid is Validity.VALID:
         have_left = facts.history.meta.claims.consuming_removes or len(facts.lost.removed)
         state = "were handled" if have_left else "are there"
-        if excused := excused_count(facts):
+        if excused := facts.excused_count:
             return f"The {promised - excused:,} of {promised:,} acknowledged messages that had to stay {state}."
         return f"All {promised:,} acknowledged messages {state}."
     missing = f"{undecided:,} of {promised:,} acknowledged messages"

@@ -10,8 +10,8 @@ import numpy as np
 from checkers.check_names import CheckCode, name_of
 from checkers.checks.soundness.faults_proven import has_effective_fault
 from checkers.drain_rules import DrainRule
-from checkers.explanation.command_explanations import failure_text
 from checkers.explanation.unmet_gates import unmet_gate_reasons
+from checkers.facts.commands import failure_text
 from checkers.facts.drain import split_queue, unhealed
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof, Window

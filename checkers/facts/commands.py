@@ -57,6 +57,16 @@ def recorded_command(window: Window) -> RecordedCommand:
         return RecordedCommand()
 
 
+def failure_text(command: Window) -> str:
+    """Return the rest of a sentence that begins with the name of a command which did not end as expected."""
+    evidence, recorded = command.evidence.get("inject"), recorded_command(command)
+    reason = visible_line(str(evidence.get("reason", "failed"))) if isinstance(evidence, Mapping) else "failed"
+    if not recorded.argv:
+        return f" could not be started: {reason}. A run in which it can be decides."
+    output = f"its last output is “{recorded.last_output}”" if recorded.last_output else "it printed nothing"
+    return f" {reason}; {output}."
+
+
 def removing_commands(windows: Sequence[Window]) -> list[Window]:
     """Return the commands that may remove messages."""
     return [window for window in windows if recorded_command(window).may_remove in (CONSUMED, ALL)]

@@ -79,6 +79,11 @@ class Facts:
         object.__setattr__(self, "cluster_windows", cluster_faults(self.history, self.windows))
         object.__setattr__(self, "idle", idle_time(self.history, self.span))
 
+    @property
+    def excused_count(self) -> int:
+        """How many acknowledged messages are gone as a command's key may_remove allows."""
+        return int(np.count_nonzero(self.promised & self.retention.by_commands.excused[self.history.sends.value]))
+
     def queue_name(self, queue: int) -> str:
         """Return a queue's name. Queues that occur only in replica dumps have one, too."""
         names = self.history.queues if queue < len(self.history.queues) else self.replicas.queue_names

@@ -13,7 +13,6 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.order.contradicting_offsets import events_of_row
 from checkers.drain_rules import DrainRule
-from checkers.explanation.command_explanations import excused_count
 from checkers.explanation.loss_faults import causing_faults
 from checkers.facts.facts import Facts
 from checkers.facts.queue_logs import first_seen
@@ -102,7 +101,7 @@ def _report_losses(facts: Facts, findings: Findings) -> None:
     findings.counts["unknown outcome"] = int(np.count_nonzero(sends.type == INFO))
     if len(lost.removed):
         findings.counts["removed by a limit"] = len(lost.removed)
-    if count := excused_count(facts):
+    if count := facts.excused_count:
         findings.counts["removed by a command"] = count
     findings.details["by status"] = status_table(facts)
     judged = np.ones(len(sends), dtype=bool)

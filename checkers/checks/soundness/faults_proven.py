@@ -14,9 +14,9 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
-from checkers.explanation.command_explanations import failure_text
 from checkers.facts.aging import aged_stores
 from checkers.facts.client_absences import EVENT, absent_hosts, runs_on, stops_clients
+from checkers.facts.commands import failure_text
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
 from checkers.facts.fault_risks import fault_risks

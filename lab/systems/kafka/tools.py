@@ -41,7 +41,7 @@ def tools(version: str) -> dict[str, list[str]]:
 @cache
 def _classes(jars: Path) -> dict[str, str]:
     """Return the full name of each class in the jars of the server and of the tools, by its short name."""
-    classes = {}
+    classes: dict[str, str] = {}
     for jar in (*jars.glob("kafka_2.*.jar"), *jars.glob("**/kafka-tools-*.jar")):
         with zipfile.ZipFile(jar) as archive:
             names = (entry.removesuffix(".class") for entry in archive.namelist() if entry.endswith(".class"))

@@ -10,10 +10,10 @@ from lab.batch.smaller_plans import smaller, written_out
 from lab.errors import PlanError
 from lab.generator.faults import fault_schedule
 from lab.plan_checks.checks import mistakes_of
+from lab.plans import planfile
 from lab.plans.command_keys import command_keys, command_of
 from lab.plans.duration import Duration
 from lab.plans.plan import FaultStep
-from lab.plans import planfile
 from lab.plans.planfile import plan_tables, write_plan
 from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
