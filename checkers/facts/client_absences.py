@@ -16,6 +16,7 @@ import numpy as np
 from checkers.facts.fault_effects import SILENCES, Effect
 from checkers.facts.fault_windows import Window
 from checkers.history.columns import History, Int, Mask
+from checkers.history.meta import APPLICATION
 
 EVENT: Final = "client-threads"
 
@@ -27,8 +28,16 @@ def stops_clients(window: Window) -> bool:
     return window.has_only(*SILENCES)
 
 
+def spares_load(history: History, window: Window) -> bool:
+    """Tell whether a fault has hit only the process of a user's program, beside the lab's clients on the same host."""
+    injection = window.evidence.get("inject")
+    return history.meta.workload != APPLICATION and isinstance(injection, Mapping) and "programs" in injection
+
+
 def absent_hosts(history: History, window: Window) -> list[str]:
     """Return the client hosts that a fault takes away."""
+    if spares_load(history, window):
+        return []
     if stops_clients(window) or (window.has(Effect.CUTS_NETWORK) and _CLIENT_WORD.fullmatch(window.asked)):
         return [host for host in window.targets if host in history.meta.clients]
     return []
@@ -36,7 +45,7 @@ def absent_hosts(history: History, window: Window) -> list[str]:
 
 def hits_only_clients(history: History, window: Window) -> bool:
     """Tell whether a fault takes clients away and leaves the cluster alone."""
-    return 0 < len(absent_hosts(history, window)) == len(window.targets)
+    return spares_load(history, window) or 0 < len(absent_hosts(history, window)) == len(window.targets)
 
 
 def cluster_faults(history: History, windows: Sequence[Window]) -> tuple[Window, ...]:

@@ -8,7 +8,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.facts.client_absences import EVENT, runs_on
+from checkers.facts.client_absences import EVENT, runs_on, spares_load
 from checkers.facts.fault_windows import Window
 from checkers.facts.message_order import first_of_later, passed_by_consumers, receipts
 from checkers.history.columns import History, Int, Mask
@@ -19,7 +19,7 @@ UNDER_WAY_NS: Final = 1_000_000_000
 
 def hit_processes(history: History, fault: Window, processes: Int) -> Mask:
     """Mark the processes on the client hosts that a fault hit; all if the history does not say where they run."""
-    hosts = [host for host in fault.targets if host in history.meta.clients]
+    hosts = [host for host in fault.targets if host in history.meta.clients and not spares_load(history, fault)]
     return runs_on(history, processes, hosts) if history.lab(EVENT) else np.full(len(processes), bool(hosts))
 
 

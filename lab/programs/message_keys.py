@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from checkers.programs.keys import DELIMITERS, SHARE_MIN, found_too_seldom, single_keys
@@ -30,6 +30,29 @@ def count_keys(keys: Iterable[object]) -> Counter[str]:
     return counts
 
 
+class _DescribedKeys(Mapping[str, KeyMessages]):
+    """Describes the messages of a key only when that is asked for, since most keys of a topic are ids and bodies."""
+
+    def __init__(self, topic: str, by_key: Mapping[str, Sequence[Message]], fields: Mapping[str, Counter[int]]) -> None:
+        self._topic = topic
+        self._by_key = by_key
+        self._fields = fields
+
+    def __getitem__(self, key: str) -> KeyMessages:
+        messages = self._by_key[key]
+        places = [(f"{self._topic}/{one.broker_name}/{one.queue_id}", one.queue_offset) for one in messages]
+        return KeyMessages(places, self._fields[key], len({one.body for one in messages}))
+
+    def __contains__(self, key: object) -> bool:
+        return key in self._by_key
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._by_key)
+
+    def __len__(self) -> int:
+        return len(self._by_key)
+
+
 class MessagesByKey(StoredKeys):
     """The messages of one topic by their keys. With a ``pattern`` the keys are what it matches in a message's body;
     without one they are the message's keys, its ids and its whole body."""
@@ -46,7 +69,7 @@ class MessagesByKey(StoredKeys):
                 self._by_key.setdefault(key, []).append(message)
             for place, key in set(placed_keys):
                 self._places.setdefault(key, Counter())[place] += 1
-        super().__init__({key: self._described(key) for key in self._by_key})
+        super().__init__(_DescribedKeys(topic, self._by_key, self._places))
 
     def mentioned(self, keys: Iterable[str]) -> list[str]:
         """Return the keys that are a word in the body of any message."""
@@ -139,11 +162,6 @@ class MessagesByKey(StoredKeys):
                 f"{remedy}"
             )
         return ""
-
-    def _described(self, key: str) -> KeyMessages:
-        messages = self._by_key[key]
-        places = [(f"{self.topic}/{one.broker_name}/{one.queue_id}", one.queue_offset) for one in messages]
-        return KeyMessages(places, self._places[key], len({one.body for one in messages}))
 
     def _keys(self, message: Message) -> Iterator[tuple[int, str]]:
         """Yield each key of a message with its position among the keys."""

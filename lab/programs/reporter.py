@@ -80,7 +80,7 @@ class Reporter:
             self._write_report(has_loss=False)
         if self.verdict_text or self.has_load:
             lines.insert(0, self.verdict_text or UNJUDGED_LOAD)
-        elif self._judgement and self._judgement[0] not in self.loss_text:
+        else:
             lines = [*(line for line in self._judgement if line not in self.loss_text), *lines]
         if brief:
             return visible("\n".join(lines))

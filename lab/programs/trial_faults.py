@@ -181,8 +181,10 @@ class FaultedPrograms:
             if any(t_ns > since_ns for consumer in self.consumers for t_ns in consumer.handled_ns[-1:]):
                 break
             if time.monotonic() >= deadline or all(consumer.ended for consumer in self.consumers):
-                self.cluster.note(ended_wait(Awaited.NEXT_HANDLING, self.consumers, self.handle_s))
-                return True
+                wait = ended_wait(Awaited.NEXT_HANDLING, self.consumers, self.handle_s)
+                if unhandled_keys(newest, self.consumers):  # at the time of that event, too
+                    self.cluster.note(wait)
+                    return True
         return False
 
     def _has_producer_stalled(self) -> bool:

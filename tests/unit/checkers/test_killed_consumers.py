@@ -1,0 +1,69 @@
+"""What shows that a user's consumer held a message when the lab killed it, and what only looks so."""
+
+import pytest
+
+from checkers.programs.kills import Holding, are_convincing, holdings
+from checkers.programs.observations import FaultSeen, GroupState, Keys, KillAtWork, PendingSpan, Start
+from checkers.programs.recording import Recording, event_value, observation_in
+
+
+def state(*held, has_positions=True):
+    ranges = tuple(PendingSpan("p", position, position + 1) for position in held) if has_positions else None
+    return (GroupState(group="billing", held=len(held), unacknowledged=9, ranges=ranges),)
+
+
+def found(*states, handled=(), other=None, copies=(), placed_ns=1):
+    """Judge a kill at 100, 200, … for each pair of states. The consumer handles "1" at 5, and starts again 10 after
+    each. ``handled`` and ``other`` have further times and keys, of it and of a second consumer."""
+    seen = [Start(t_ns=0, program="shop", acknowledges=True), Start(t_ns=0, program="one", handles=True)]
+    seen += [Keys(t_ns=placed_ns if key == "2" else 1, program="shop", acknowledged=(key,)) for key in "12"]
+    seen += [Keys(t_ns=t_ns, program="one", handled=(key,)) for t_ns, key in [(5, "1"), *handled]]
+    seen += [Start(t_ns=0, program="two", handles=True)]
+    seen += [Keys(t_ns=t_ns, program="two", handled=(key,)) for t_ns, key in other or ()]
+    for number, (at_kill, at_restart) in enumerate(states, 1):
+        t_ns, name = 100 * number, f"kill-{number}"
+        seen.append(FaultSeen(t_ns=t_ns, id=name, spec="kill:one", hit="CLIENTS", programs=("one",), healed_ns=10))
+        seen.append(KillAtWork(t_ns=t_ns, fault=name, at_kill=at_kill, at_restart=at_restart))
+        seen.append(Start(t_ns=t_ns + 10, program="one", handles=True))
+    recording = Recording(sorted(seen, key=lambda one: one.t_ns))
+    consumers = recording.programs(["one"] if other is None else ["one", "two"])
+    return holdings(recording.all(KillAtWork), recording.faults, recording.program("shop"), consumers, dict(copies))
+
+
+NOTHING = ((), ())
+
+
+@pytest.mark.parametrize(
+    ("result", "expected"),
+    [
+        (found(NOTHING), [None]),
+        (found(NOTHING, handled=[(120, "1")]), [Holding.REDELIVERY]),
+        (found(NOTHING, handled=[(120, "1")], copies={"1": 2}), [None]),  # it is stored twice
+        (found(NOTHING, handled=[(50, "1")]), [None]),  # it came again before the kill
+        (found(NOTHING, other=[(120, "1")]), [Holding.REDELIVERY]),
+        (found(NOTHING, handled=[(6, "2")], other=[(7, "1"), (120, "2")]), [None]),  # another group gets every message
+        (found((state(4), ())), [Holding.BROKER_STATE]),
+        (found((state(), ())), [None]),
+        (found((state(4), ()), placed_ns=101), [None]),  # it was sent to a consumer that was frozen already
+        (found((state(4), state(4)), (state(4), state(4))), [Holding.BROKER_STATE, None]),  # left by the first kill
+        (found((state(4), state(4)), (state(8), ())), [Holding.BROKER_STATE] * 2),
+        (found((state(4), state(4)), (state(4, 8), ())), [Holding.BROKER_STATE] * 2),
+        (found(*[(state(4, has_positions=False),) * 2] * 2), [Holding.BROKER_STATE, None]),
+        (found((state(4), state(8)), other=[]), [None]),  # the other consumer had it
+        (found((state(4), state(4)), other=[]), [Holding.BROKER_STATE]),
+    ],
+)
+def test_only_evidence_that_is_tied_to_the_kill_counts(result, expected):
+    assert list(result.values()) == expected
+
+
+def test_the_brokers_state_ends_the_kills_only_at_the_third():
+    states = [(state(position), ()) for position in range(3)]
+    assert [are_convincing(found(*states[:count])) for count in (1, 2, 3)] == [False, False, True]
+    assert are_convincing(found(NOTHING, handled=[(120, "1")]))
+
+
+def test_an_event_keeps_its_observation_and_a_damaged_one_becomes_an_obstacle():
+    kill = KillAtWork(t_ns=7, fault="kill-1", at_kill=state(4))
+    assert observation_in("program-kill", 7, event_value(kill)) == kill
+    assert type(observation_in("program-kill", 7, {"fault": 1})).__name__ == "Obstacle"
