@@ -106,6 +106,9 @@ class StandIn:
     def end_programs(self):
         pass
 
+    def explain_failure(self, error):
+        pass
+
     close = refuse_unnoticed = end_programs
 
 
