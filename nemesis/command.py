@@ -95,6 +95,11 @@ def expanded_arguments(argv: Iterable[str], variables: Mapping[str, str]) -> tup
     return tuple(_VARIABLE.sub(value, word) for word in argv)
 
 
+def literal_arguments(argv: Iterable[str]) -> tuple[str, ...]:
+    """Return arguments that stand for these very texts, even where they look like variables."""
+    return tuple(_VARIABLE.sub(r"$\g<0>", word) for word in argv)
+
+
 class CommandStep:
     """Runs a command for the one node that ``word`` means, or for none. Nothing undoes it."""
 

@@ -169,6 +169,9 @@ class Cluster:
         env: Mapping[str, str] | None = None,
         cwd: str | Path | None = None,
         supervision: Supervision = Supervision.NONE,
+        target: str | Node | None = None,
+        exit_code: int | None = 0,
+        may_remove: str = "nothing",
     ) -> Program:
         """Start a program on a host of the cluster. It gets the variables of `environment`: BROKERS has the brokers'
         addresses, with commas between them, and each other role has its own, such as NAMESRV_ADDR or SENTINELS.
@@ -179,13 +182,23 @@ class Cluster:
         handled as a consumer. ``topic`` tells `judge` where those messages are, if several topics may have them.
 
         The program runs on ``client-1`` unless ``host`` names another of `clients`. It can reach the cluster and the
-        programs that run there, and nothing else. Raises PlanError.
+        programs that run there, and nothing else.
+
+        It is an operator's command if it has a ``target`` node, or if it starts under `load` without a pattern. That is
+        a step of the run, for which ``host``, ``exit_code`` and ``may_remove`` mean what they do in a plan.
+        Raises PlanError.
         """
+        has_pattern = acknowledged is not None or handled is not None
+        is_command = target is not None or (self._experiment.is_under_load and not has_pattern)
+        if (is_command and has_pattern) or (not is_command and (exit_code, may_remove) != (0, "nothing")):
+            raise PlanError("target, exit_code and may_remove are for an operator's command: see help(cluster.spawn)")
         folder = Path.cwd() if cwd is None else Path(cwd).absolute()
         environment = {"PYTHONUNBUFFERED": "1", **os.environ, **self.environment, **(env or {})}
         if not any(environment.get(name) for name in ("LC_ALL", "LC_CTYPE", "LANG")):
             environment["LC_CTYPE"] = "C.UTF-8"  # otherwise Java prints "?" for each Chinese character
-        command = {
+        if is_command:
+            environment["PATH"] = os.pathsep.join([self._ask({"do": "tools"})["folder"], environment.get("PATH", "")])
+        command: dict[str, Any] = {
             "argv": command_of(program, arguments, folder, environment.get("PATH")),
             "host": host or self.clients[0],
             "env": environment,
@@ -194,7 +207,11 @@ class Cluster:
         }
         number = next(self._numbers)  # makes the names unique, since each program has its own output file
         name = f"{name_of(program, arguments, folder)}-{number}"
-        self._experiment.note_unplanned(f"it ran the program {name}")
+        if is_command:
+            run = [program if os.sep not in os.fspath(program) else command["argv"][0], *arguments]
+            command["step"] = self._experiment.command_step(run, target, exit_code, may_remove)
+        if not is_command or env or cwd is not None:
+            self._experiment.note_unplanned(f"it ran the program {name}{' with env or cwd' if is_command else ''}")
         self._programs.append(Program(self._folder, name, command, acknowledged, handled))
         if topic is not None:
             self.recording.named_topics[name] = topic

@@ -16,7 +16,7 @@ from lab.plans.planfile import plan_tables
 from lab.run.host_commands import OUTPUT_BYTES
 from lab.run.program_variables import invocation
 from lab.run.testcluster import TestCluster
-from nemesis.command import TARGET_HOST, Command, CommandResult, Removal
+from nemesis.command import TARGET_HOST, Command, CommandResult, Removal, literal_arguments
 
 Handler = Callable[[Mapping[str, Any]], Awaitable[Answer]]
 POLL_S: Final = 0.02
@@ -116,11 +116,6 @@ class DrivenCommands:
             output=masked_text(text, secrets),
             omitted_bytes=omitted_bytes,
         )
-
-
-def literal_arguments(argv: Sequence[str]) -> tuple[str, ...]:
-    """Return arguments for a plan that stand for themselves, even if they look like variables."""
-    return tuple(word.replace("${", "$${") for word in argv)
 
 
 def _end_of_file(path: Path) -> tuple[str, int]:

@@ -23,6 +23,7 @@ from lab.recording.rundir import RunDir
 from lab.run.judging_phase import judge_recording
 from lab.show import Silent
 from lab.stored.unplanned import write_unplanned
+from nemesis.command import Removal, literal_arguments
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict
@@ -46,6 +47,11 @@ class Experiment:
         self.has_armed = False  # whether a fault may still be waiting for its moment
         self.verdict: Verdict | None = None
 
+    @property
+    def is_under_load(self) -> bool:
+        """Whether the load has begun, and the run is not over."""
+        return self.has_load and self._sizes is None
+
     def load(self, rate: int | None, *, idle: bool) -> Load:
         """See `Cluster.load`."""
         if rate is not None and (not isinstance(rate, int) or isinstance(rate, bool) or rate not in RATES):
@@ -67,6 +73,23 @@ class Experiment:
         """See `Cluster.expect_log`."""
         names = [self.node(str(node)).name for node in nodes] or self._logs
         return expected_line(text, {name: self._logs[name] for name in names}, timeout, self._nodes_from_logs.add)
+
+    def command_step(
+        self, run: Sequence[object], target: str | Node | None, exit_code: int | None, may_remove: str
+    ) -> dict[str, Any]:
+        """Return the words in which a plan has an operator's command. Without a ``target``, its arguments have no
+        variables. Raises PlanError."""
+        if may_remove not in tuple(Removal):
+            raise PlanError(f"may_remove={may_remove!r}: write one of {', '.join(Removal)}")
+        words = tuple(map(str, run))
+        if target is not None:
+            self.note_fault(f"command:{target}")
+        return {
+            "run": literal_arguments(words) if target is None else words,
+            "target": str(target or ""),
+            "exit_code": exit_code,
+            "may_remove": may_remove,
+        }
 
     def note_fault(self, spec: str) -> None:
         """Take note of a fault. If it names the node of a log line, that may be another one in the next run."""

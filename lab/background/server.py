@@ -264,8 +264,10 @@ class Server:
 
     async def _start_program(self, command: Mapping[str, Any]) -> Answer:
         """Start a user's program, or an operator's command if the request describes it as a ``step``."""
-        is_step = "step" in command and not self._run.has_drained
-        return await (self._commands.spawn if is_step else self._programs.start)(command)
+        if "step" not in command:
+            return await self._programs.start(command)
+        self._run.refuse_after_drain()
+        return await self._commands.spawn(command)
 
     async def _create_topics(self, command: Mapping[str, Any]) -> Answer:
         answer = await self._masters.create_topics(command)

@@ -118,7 +118,7 @@ class Processes:
         return self.started.count(node)
 
     def spec(self, node):
-        return SimpleNamespace(container=None, port=7000)
+        return SimpleNamespace(container=None, port=7000, is_program=False)
 
     def state(self, node):
         return self.states.get(node, NodeState.ABSENT)
