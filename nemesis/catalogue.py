@@ -36,7 +36,8 @@ from nemesis import vocabulary
 from nemesis.block import Block
 from nemesis.broker_groups import AddGroup, RemoveGroup
 from nemesis.clock import Clock
-from nemesis.command import Command, CommandStep
+from nemesis.command import CommandStep
+from nemesis.command_lever import Command
 from nemesis.corrupt import Corrupt
 from nemesis.degraded_link import DegradedLink, Direction, parse_impairment
 from nemesis.disk import Disk

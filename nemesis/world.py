@@ -14,9 +14,10 @@ import random
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from nemesis.active_faults import ActiveFaults
+from nemesis.command_lever import Commands
 from nemesis.disk_levers import FIRST_JOURNALED_STATE as FIRST_JOURNALED_STATE
 from nemesis.disk_levers import Arises as Arises
 from nemesis.disk_levers import Canaries as Canaries
@@ -43,9 +44,6 @@ from nemesis.watching import Moment as Moment
 from nemesis.watching import Sends as Sends
 from nemesis.watching import Sighting as Sighting
 from nemesis.watching import Watch as Watch
-
-if TYPE_CHECKING:
-    from nemesis.command import Commands
 
 
 class LeverError(Exception):

@@ -16,7 +16,8 @@ from lab.plans.planfile import plan_tables
 from lab.run.host_commands import OUTPUT_BYTES
 from lab.run.program_variables import invocation
 from lab.run.testcluster import TestCluster
-from nemesis.command import TARGET_HOST, Command, CommandResult, Removal, literal_arguments
+from nemesis.command import TARGET_HOST, literal_arguments
+from nemesis.command_lever import Command, CommandResult, Removal
 
 Handler = Callable[[Mapping[str, Any]], Awaitable[Answer]]
 POLL_S: Final = 0.02

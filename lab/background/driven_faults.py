@@ -20,7 +20,7 @@ from lab.run.load_phase import LoadPhase
 from lab.run.store_evidence import STORE_EFFECTS
 from lab.run.testcluster import TestCluster
 from nemesis.catalogue import kind_of, parse
-from nemesis.command import Command, CommandResult
+from nemesis.command_lever import Command, CommandResult
 from nemesis.effects import Effect
 from nemesis.fault import Fault, Record, Verified
 from nemesis.world import World
@@ -36,7 +36,7 @@ SHORTEST_FAULT_MARGIN: Final = 1.5
 
 
 class _GivenCommands:
-    """Implements `nemesis.command.Commands` with a function for each step, by its id."""
+    """Implements `nemesis.command_lever.Commands` with a function for each step, by its id."""
 
     def __init__(self) -> None:
         self.runners: dict[str, RunCommand] = {}

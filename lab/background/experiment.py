@@ -23,7 +23,8 @@ from lab.recording.rundir import RunDir
 from lab.run.judging_phase import judge_recording
 from lab.show import Silent
 from lab.stored.unplanned import write_unplanned
-from nemesis.command import Removal, literal_arguments
+from nemesis.command import literal_arguments
+from nemesis.command_lever import Removal
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict

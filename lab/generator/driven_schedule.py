@@ -15,7 +15,7 @@ from lab.generator.recorded_schedule import rounded_duration
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep, Nemesis
 from lab.plans.plan import MIN_TIME_LIMIT, Plan
-from nemesis.command import DEFAULT_TIMEOUT_S
+from nemesis.command_lever import DEFAULT_TIMEOUT_S
 from nemesis.effects import Effect
 from nemesis.vocabulary import effects_of
 

@@ -12,7 +12,8 @@ from lab.plans.plan import LONGEST_WAIT, Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
 from lab.systems.registry import product_of
-from nemesis.command import TARGET_HOST, TARGET_VARIABLES, Removal, variable_names
+from nemesis.command import TARGET_HOST, TARGET_VARIABLES, variable_names
+from nemesis.command_lever import Removal
 from nemesis.effects import Effect
 from nemesis.vocabulary import effects_of, target_of
 

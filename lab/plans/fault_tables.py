@@ -6,7 +6,8 @@ from msgspec import Meta, Struct, field
 
 from lab.plans.duration import Duration
 from lab.plans.key_doc import Setting, key_doc
-from nemesis.command import DEFAULT_TIMEOUT_S, TARGET_HOST, Removal
+from nemesis.command import TARGET_HOST
+from nemesis.command_lever import DEFAULT_TIMEOUT_S, Removal
 from nemesis.effects import Effect, Need
 from nemesis.vocabulary import effects_of
 

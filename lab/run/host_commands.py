@@ -19,7 +19,8 @@ from lab.infrastructure import NodeExit, NodeSpec
 from lab.plans.planfile import plan_tables
 from lab.run.local_infrastructure import LocalInfrastructure
 from lab.run.program_variables import Invocation, StartedCluster, invocation
-from nemesis.command import TARGET_HOST, Command, CommandResult
+from nemesis.command import TARGET_HOST
+from nemesis.command_lever import Command, CommandResult
 from nemesis.vocabulary import target_of
 from nemesis.world import LeverError
 
@@ -28,7 +29,7 @@ OUTPUT_BYTES: Final = 8192
 
 
 class HostCommands:
-    """Implements `nemesis.command.Commands`. ``folder`` gets a script for each of the vendor's tools."""
+    """Implements `nemesis.command_lever.Commands`. ``folder`` gets a script for each of the vendor's tools."""
 
     def __init__(self, cluster: StartedCluster, infrastructure: LocalInfrastructure, folder: Path) -> None:
         self._cluster = cluster

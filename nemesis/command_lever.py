@@ -1,0 +1,65 @@
+"""An operator's command and its result, and the lever that runs it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final, Protocol
+
+DEFAULT_TIMEOUT_S: Final = 30.0
+
+
+class Removal(StrEnum):
+    """The messages that a command may remove. The values stand in plans and histories."""
+
+    NOTHING = "nothing"
+    CONSUMED = "consumed"
+    """Those that every consumer group had handled when the command ended."""
+    ALL = "all"
+    """Those whose send had begun when the command ended."""
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A program with its arguments, in which ``${NAME}`` stands for a variable and ``$${NAME}`` for that very text."""
+
+    argv: tuple[str, ...]
+    host: str = ""  # a host's name or TARGET_HOST; by default the first client host
+    exit_code: int | None = 0  # the expected one; None accepts any
+    timeout_s: float = DEFAULT_TIMEOUT_S
+    may_remove: Removal = Removal.NOTHING
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CommandResult:
+    """How a command ended. Its texts are for the history, so they have no secrets."""
+
+    argv: tuple[str, ...]  # with the values of the variables
+    host: str
+    exit_code: int | None  # None if a signal ended it
+    signal: str = ""
+    timed_out: bool = False
+    output: str = ""  # the end of its standard output and error
+    omitted_bytes: int = 0  # of the output, before that end
+
+    def failure(self, command: Command) -> str:
+        """Return how this differs from what the command was to do; empty if it does not."""
+        if self.timed_out:
+            return f"did not end within {command.timeout_s:g} s"
+        if command.exit_code in (None, self.exit_code):
+            return ""
+        return f"ended with {self.ending}, and {command.exit_code} was expected"
+
+    @property
+    def ending(self) -> str:
+        """The exit code or the signal, in words."""
+        return self.signal or f"exit code {self.exit_code}"
+
+
+class Commands(Protocol):
+    """Runs programs on the hosts of a cluster."""
+
+    async def run(self, step_id: str, command: Command, target_node: str) -> CommandResult:
+        """Run a command until it ends or its time is over. ``target_node`` is empty if the step has no target. Raises
+        LeverError if it cannot be started."""
+        ...
