@@ -31,7 +31,7 @@ def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
     elif first:
         yield f"{_subject(first)} came before the first message."
     if later and valid is Validity.VALID:
-        yield f"{_subject(later)} met no send, since the load was idle. Only stored messages were at risk."
+        yield f"{_subject(later)} came while the load was idle, and so tested the stored messages."
     if valid is Validity.VALID and recovers_while_idle(facts) and not _sends_show_recovery(facts):
         yield "The load was idle after the last fault, so only the final read shows that the cluster has recovered."
 
