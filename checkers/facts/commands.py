@@ -45,6 +45,12 @@ class RecordedCommand(msgspec.Struct, frozen=True):
         line = next((line for line in reversed(lines) if not line[0].isspace()), lines[-1] if lines else "")
         return visible_line(clipped(line.strip(), SHOWN_CHARACTERS))
 
+    def failure_text(self, reason: str) -> str:
+        """Return the words after the command's name that give the reason of its failure, and its last output."""
+        return f" {reason}; " + (
+            f"its last output is “{self.last_output}”" if self.last_output else "it printed nothing"
+        )
+
 
 def recorded_command(window: Window) -> RecordedCommand:
     """Return the command of a step. Any other fault, and a damaged record, give one that excuses nothing."""
@@ -63,8 +69,7 @@ def failure_text(command: Window) -> str:
     reason = visible_line(str(evidence.get("reason", "failed"))) if isinstance(evidence, Mapping) else "failed"
     if not recorded.argv:
         return f" could not be started: {reason}. A run in which it can be decides."
-    output = f"its last output is “{recorded.last_output}”" if recorded.last_output else "it printed nothing"
-    return f" {reason}; {output}."
+    return f"{recorded.failure_text(reason)}."
 
 
 def removing_commands(windows: Sequence[Window]) -> list[Window]:

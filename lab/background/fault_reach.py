@@ -3,6 +3,9 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
+import msgspec
+
+from checkers.facts.commands import RecordedCommand
 from checkers.risk import Hit
 from checkers.text.passwords import masked_text
 from lab.programs.fault_names import AT_KILL, AT_RESTART
@@ -41,7 +44,7 @@ class FaultReach:
         spec, is_healing = f"{record.kind}:{record.asked}", record.action is Action.HEAL
         return Half(
             id=record.id,
-            spec=masked_text(spec),
+            spec=masked_text(spec.removesuffix(":")),
             done=record.done.replace(f"{self._cluster.folder.path}/", ""),
             is_healing=is_healing,
             lasts=record.permanent,
@@ -84,4 +87,7 @@ def _doubt_about(spec: str, record: Record) -> str:
     if record.verified is Verified.TRUE:
         return ""
     claim = "to be healed" if record.action is Action.HEAL else "to have taken effect"
+    command = msgspec.convert(record.evidence.get("command", {}), RecordedCommand)
+    if command.argv:
+        return f"the command {record.id}{command.failure_text(str(record.evidence.get('reason')))}"
     return f"{spec} ({record.id}) is not proven {claim}: {record.done} ({proof_text(record)})"
