@@ -90,7 +90,7 @@ def _came_again(kill: FaultTimes, consumers: Sequence[RecordedProgram], messages
         earlier_lines = bisect_right(other.handled_ns, kill.asked_ns)
         if before.isdisjoint(_keys_in(other.handled.lines[:earlier_lines])):
             after |= _keys_in(other.handled.lines[earlier_lines:])
-    return any(messages.get(key, 0) <= 1 for key in before & after)
+    return any(messages.get(key) == 1 for key in before & after)
 
 
 def _keys_in(lines: Sequence[Sequence[str]]) -> set[str]:

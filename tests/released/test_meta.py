@@ -1,10 +1,10 @@
 """Programs and checks that were written for 0.2.0 find what they read in the first event of a new history."""
 
 import pytest
+from lab.background.application_history import application_meta, with_other_client
 from lab.systems.programs import ProgramGuide
 
 from checkers.history.meta import parse_meta
-from lab.background.application_history import application_meta, with_other_client
 from lab.run.meta_event import meta_value
 from tests.unit.lab.file_clusters import with_cluster
 

@@ -40,6 +40,7 @@ NOTHING = ((), ())
         (found(NOTHING, handled=[(120, "1")]), [Holding.REDELIVERY]),
         (found(NOTHING, handled=[(120, "1")], copies={"1": 2}), [None]),  # it is stored twice
         (found(NOTHING, handled=[(50, "1")]), [None]),  # it came again before the kill
+        (found(NOTHING, handled=[(50, "none"), (120, "none")]), [None]),  # nobody has acknowledged that
         (found(NOTHING, other=[(120, "1")]), [Holding.REDELIVERY]),
         (found(NOTHING, handled=[(6, "2")], other=[(7, "1"), (120, "2")]), [None]),  # another group gets every message
         (found((state(4), ())), [Holding.BROKER_STATE]),
