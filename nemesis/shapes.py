@@ -1,6 +1,8 @@
-"""The shapes of partitions, and the sides on which clients and name servers may stand. Pure."""
+"""The shapes of partitions, and the sides on which clients and name servers may stand, with their words. Pure."""
 
+from dataclasses import dataclass
 from enum import StrEnum
+from typing import Final
 
 
 class Stand(StrEnum):
@@ -25,3 +27,79 @@ class Shape(StrEnum):
     NAME_SERVERS = "namesrvs"  # each name server is isolated; other hosts stay connected
     REPLICATION = "replication"  # brokers of one group from each other; clients and name servers reach both
     NAMED = "named"  # components written out
+
+
+@dataclass(frozen=True, slots=True)
+class ShapeWord:
+    """One way of writing a partition's shape."""
+
+    word: str
+    shape: Shape
+    says: str
+    example: str
+    takes: str = ""  # what stands behind it: a target, a group
+
+    @property
+    def written(self) -> str:
+        """As a reference shows it."""
+        if not self.takes:
+            return self.word
+        colon = "" if self.word.endswith("-") else ":"
+        return f"{self.word}[:{self.takes}]" if self.takes == "GROUP" else f"{self.word}{colon}{self.takes}"
+
+
+SHAPES: Final = (
+    ShapeWord("halves", Shape.HALVES, "two halves, at random", "partition:halves"),
+    ShapeWord(
+        "isolate-",
+        Shape.ISOLATE,
+        "the targets together, cut from the rest; a node's name follows a colon",
+        "partition:isolate-leader",
+        "TARGET",
+    ),
+    ShapeWord(
+        "one-way-in",
+        Shape.ONE_WAY_IN,
+        "nothing reaches the target; what it sends arrives",
+        "partition:one-way-in:leader",
+        "TARGET",
+    ),
+    ShapeWord(
+        "one-way-out",
+        Shape.ONE_WAY_OUT,
+        "nothing that the target sends arrives; it receives everything",
+        "partition:one-way-out:leader",
+        "TARGET",
+    ),
+    ShapeWord(
+        "ring",
+        Shape.RING,
+        "each hears a majority, and no two the same one; of three nodes each hears only the next, one way",
+        "partition:ring",
+    ),
+    ShapeWord("bridge", Shape.BRIDGE, "two halves, and one host that reaches both", "partition:bridge"),
+    ShapeWord(
+        "replication",
+        Shape.REPLICATION,
+        "the brokers of a group from each other; clients and name servers reach all",
+        "partition:replication:broker-a",
+        "GROUP",
+    ),
+    ShapeWord("namesrvs", Shape.NAME_SERVERS, "every name server alone, the rest whole", "partition:namesrvs"),
+    ShapeWord(
+        "[[a,b],[c,d]]",
+        Shape.NAMED,
+        "components written out, in names or roles; a host in none of them is not cut off",
+        "partition:[[client-1],[leader]]",
+    ),
+)
+"""The shapes of partitions."""
+
+STANDS: Final = {
+    Stand.MEMBER: "like every other host: at random in a half, or opposite the target (the default)",
+    Stand.FREE: "cut from nobody (the default of ring and bridge)",
+    Stand.WITH: "on the target's side",
+    Stand.AGAINST: "opposite the target",
+    Stand.SPLIT: "half of them, at random, on the target's side",
+}
+"""Where clients and name servers stand in a partition."""

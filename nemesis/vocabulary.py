@@ -1,6 +1,6 @@
 """All words in which faults are asked for, each with a sentence and an example, and the effects of each fault. The
 parser reads them from here, and so do `lab faults` and docs/reference/faults.md; the words for targets stand in
-`targets`. Pure.
+`targets`, and those for partitions in `shapes`. Pure.
 """
 
 from __future__ import annotations
@@ -10,7 +10,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
-from nemesis.shapes import Shape, Stand
+from nemesis.shapes import SHAPES as SHAPES
+from nemesis.shapes import STANDS as STANDS
 from nemesis.world import FIRST_JOURNALED_STATE, DiskFailure, Lag, Moment, Tail
 
 TROUBLES: Final = tuple(member.value for member in DiskFailure)
@@ -73,25 +74,6 @@ class Kind:
     def sentence(self) -> str:
         """What happens, and what healing does about it."""
         return f"{self.says}; {f'healing {self.healing}' if self.healing else 'it lasts'}"
-
-
-@dataclass(frozen=True, slots=True)
-class ShapeWord:
-    """One way of writing a partition's shape."""
-
-    word: str
-    shape: Shape
-    says: str
-    example: str
-    takes: str = ""  # what stands behind it: a target, a group
-
-    @property
-    def written(self) -> str:
-        """As a reference shows it."""
-        if not self.takes:
-            return self.word
-        colon = "" if self.word.endswith("-") else ":"
-        return f"{self.word}[:{self.takes}]" if self.takes == "GROUP" else f"{self.word}{colon}{self.takes}"
 
 
 _POWER_CUT: Final = (Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED, Need.OWN_DISK, Need.RUNNING_TARGET)
@@ -506,62 +488,6 @@ EVERY_KIND: Final = (
     Option("after", "strikes so long after that moment", "kill:elected,after=200ms"),
 )
 """Options of every kind."""
-
-SHAPES: Final = (
-    ShapeWord("halves", Shape.HALVES, "two halves, at random", "partition:halves"),
-    ShapeWord(
-        "isolate-",
-        Shape.ISOLATE,
-        "the targets together, cut from the rest; a node's name follows a colon",
-        "partition:isolate-leader",
-        "TARGET",
-    ),
-    ShapeWord(
-        "one-way-in",
-        Shape.ONE_WAY_IN,
-        "nothing reaches the target; what it sends arrives",
-        "partition:one-way-in:leader",
-        "TARGET",
-    ),
-    ShapeWord(
-        "one-way-out",
-        Shape.ONE_WAY_OUT,
-        "nothing that the target sends arrives; it receives everything",
-        "partition:one-way-out:leader",
-        "TARGET",
-    ),
-    ShapeWord(
-        "ring",
-        Shape.RING,
-        "each hears a majority, and no two the same one; of three nodes each hears only the next, one way",
-        "partition:ring",
-    ),
-    ShapeWord("bridge", Shape.BRIDGE, "two halves, and one host that reaches both", "partition:bridge"),
-    ShapeWord(
-        "replication",
-        Shape.REPLICATION,
-        "the brokers of a group from each other; clients and name servers reach all",
-        "partition:replication:broker-a",
-        "GROUP",
-    ),
-    ShapeWord("namesrvs", Shape.NAME_SERVERS, "every name server alone, the rest whole", "partition:namesrvs"),
-    ShapeWord(
-        "[[a,b],[c,d]]",
-        Shape.NAMED,
-        "components written out, in names or roles; a host in none of them is not cut off",
-        "partition:[[client-1],[leader]]",
-    ),
-)
-"""The shapes of partitions."""
-
-STANDS: Final = {
-    Stand.MEMBER: "like every other host: at random in a half, or opposite the target (the default)",
-    Stand.FREE: "cut from nobody (the default of ring and bridge)",
-    Stand.WITH: "on the target's side",
-    Stand.AGAINST: "opposite the target",
-    Stand.SPLIT: "half of them, at random, on the target's side",
-}
-"""Where clients and name servers stand in a partition."""
 
 MOMENTS: Final = {
     Moment.ELECTED.value: "a node has won an election",

@@ -12,8 +12,7 @@ of conditions.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
-from itertools import pairwise
+from dataclasses import dataclass
 from typing import Any, Final
 
 import numpy as np
@@ -21,13 +20,13 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
+from checkers.checks.service.owed_progress import Obligation, last_send, obligations, participants, promotions
 from checkers.checks.service.waiting_consumers import Readers, readers_of
 from checkers.drain_rules import DrainRule
-from checkers.facts.client_absences import absent_hosts, disturbed, runs_on
+from checkers.facts.client_absences import disturbed
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.fault_windows import Window
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, subtract_spans, total_seconds
@@ -35,16 +34,9 @@ from checkers.facts.processor_waits import starved
 from checkers.facts.send_answers import groups_without_promises, has_slave
 from checkers.facts.serving_conditions import (
     MAX_VOTERS,
-    FaultState,
-    Participants,
     Span,
-    after_restarts,
-    fault_states,
-    leadership_spans,
     merge_spans,
-    must_serve,
     restarts,
-    stuck_voters,
 )
 from checkers.facts.text import seconds_text
 from checkers.history.columns import NEVER, Int, Mask
@@ -69,15 +61,6 @@ SYNC_S: Final = 5.0
 
 PERIODS: Final = 3
 """A window is at least this many periods of the load long."""
-
-
-@dataclass(frozen=True, slots=True)
-class Obligation:
-    """A span in which a group must make progress: from the end of the grace period until the conditions change."""
-
-    group: str
-    begin: int
-    end: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,7 +139,7 @@ def _awaited_leader_text(facts: Facts, group: str) -> str:
     voters, done = meta.groups[group].electors, _sends(facts, group)[0]
     starting = [restart for restart in restarts(facts) if restart[0] in voters]
     for window in facts.cluster_windows:
-        end = min(window.heal_begin, _last_send(facts))
+        end = min(window.heal_begin, last_send(facts))
         back = {node: since for node, since, until in starting if window.inject_begin <= since < end <= until}
         away = [node for node in window.targets if node in voters and node not in back]
         window_ns = round(meta.progress.window_s * 1e9)
@@ -177,7 +160,7 @@ def _recording_doubts(facts: Facts) -> Iterator[str]:
         yield "the run does not name its client hosts and name servers, so nobody knows who could be served"
     if count := facts.observed.unreadable.get("membership", 0):
         yield f"{count} membership events could not be read"
-    silent = facts.idle.loaded_ns(_last_send(facts), facts.span.load_end)
+    silent = facts.idle.loaded_ns(last_send(facts), facts.span.load_end)
     if silent > 2 * meta.operation_timeout_ns + meta.progress.window_s * 1e9:
         yield f"nobody sent anything in the last {silent / 1e9:.1f} s of the load"
 
@@ -227,99 +210,6 @@ def _report_shares(facts: Facts, owed_in: Sequence[Obligation], stalls: Sequence
         findings.metrics["idle s"] = round(idle / 1e9, 3)
     if idle > IDLE_MOST * owed:
         findings.doubt(f"for {idle / 1e9:.1f} of {owed / 1e9:.1f} s in which progress was owed nobody asked for any")
-
-
-def participants(facts: Facts, group: str, at: int) -> Participants:
-    """Return who takes part in serving a group at an instant: the configured nodes, or those of the last committed
-    configuration."""
-    meta = facts.history.meta
-    configured = meta.groups[group]
-    voters, quorum = tuple(configured.electors), configured.votes
-    for change in sorted(facts.observed.memberships, key=lambda membership: membership.time):
-        if change.group == group and change.time <= at:
-            voters, quorum = change.voters, change.quorum
-    if configured.needed_replicas is not None and configured.needed_replicas != configured.votes:
-        added = max(0, len(voters) - len(configured.electors))  # more members need not tolerate more failures
-        quorum = min(configured.needed_replicas + added, len(voters))
-    elif not meta.abilities.commits_by_majority:  # acknowledgements may wait for more nodes than elections
-        quorum = min(max(quorum, configured.copies), len(voters))
-    needed_roles = tuple((tuple(meta.roles.get(role, ())), count) for role, count in configured.needed_roles.items())
-    return Participants(voters, quorum, tuple(meta.clients), tuple(meta.entry_nodes()), needed_roles)
-
-
-def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list[Obligation]:
-    """Return the spans in which a group must acknowledge sends, or with `every_client` deliver messages.
-
-    Where faults take clients away, each host that sends is judged by itself, so that the absence of another one starts
-    no grace period. Deliveries may wait until the group has given the messages of an absent consumer to another one.
-    """
-    history, clients = facts.history, tuple(facts.history.meta.clients)
-    absences = [window for window in facts.windows if absent_hosts(history, window)]
-    if not absences:
-        return _obligations_to(facts, group, clients, every_client=every_client)
-    if every_client:
-        wait_ns = round((history.meta.claims.redelivery_s or 0) * 1e9)
-        waits = merge_spans((window.inject_begin, window.heal_end + wait_ns) for window in absences)
-        owed = _obligations_to(facts, group, clients, every_client=True)
-        spans = [span for obligation in owed for span in subtract_spans(waits, obligation.begin, obligation.end)]
-    else:
-        senders = history.sends.process[history.sends.sentinel == 0]
-        hosts = [host for host in clients if runs_on(history, senders, [host]).any()] or clients
-        spans = merge_spans((o.begin, o.end) for host in hosts for o in _obligations_to(facts, group, (host,)))
-    return [Obligation(group, *span) for span in spans]
-
-
-def _obligations_to(
-    facts: Facts, group: str, clients: tuple[str, ...], *, every_client: bool = False
-) -> list[Obligation]:
-    """Return the spans in which a group must serve one of these client hosts, or every one. Each change that concerns
-    the group or these hosts starts a new grace period.
-
-    Producers may learn of a change only by sending, so their grace period counts under load. Consumers go on in idle
-    time, also after the last send.
-    """
-    idle, load_end = facts.idle, facts.span.load_end
-    begin, end = facts.span.load_begin, load_end if every_client and idle.covers(load_end - 1) else _last_send(facts)
-    if participants(facts, group, begin).quorum > 1:  # the replaced leader need not become a follower
-        end = min([end, *(window.inject_begin for window in _promotions(facts, group))])
-    changes = sorted({c.time for c in facts.observed.memberships if c.group == group and begin < c.time < end})
-    grace = round(facts.history.meta.progress.grace_s * 1e9)
-    starting = restarts(facts)
-    result: list[Obligation] = []
-    edges = [begin, *changes, end]
-    for low, high in pairwise(edges):
-        roles = replace(participants(facts, group, low), clients=clients)
-        for state in fault_states(facts, roles.names, low, high):
-            if must_serve(facts, state, roles, every_client=every_client):
-                serving_state = after_restarts(facts, state, roles, starting, every_client=every_client)
-                spans = _under_healthy_leaders(facts, group, serving_state, roles)
-                for since, until in spans:
-                    owed_from = max(since, idle.first_load) + grace if every_client else idle.after_load(since, grace)
-                    result.append(Obligation(group, owed_from, until))
-    return [obligation for obligation in result if obligation.begin < obligation.end]
-
-
-def _under_healthy_leaders(facts: Facts, group: str, state: FaultState, roles: Participants) -> list[tuple[int, int]]:
-    """Return when in a state no node can have led that cannot serve and is not replaced."""
-    if not (stuck := stuck_voters(facts, state, roles, facts.history.meta.elects(group))):
-        return [(state.begin, state.end)]
-    healthy = [node for node in roles.voters if node not in stuck]
-    spans = [(max(begin, state.begin), min(end, state.end)) for begin, end in leadership_spans(facts, group, healthy)]
-    return [(begin, end) for begin, end in spans if begin < end]
-
-
-def _promotions(facts: Facts, group: str) -> list[Window]:
-    """Return the promotions of a group's nodes by an operator."""
-    nodes = facts.history.meta.groups[group].nodes
-    return [window for window in facts.windows if window.has(Effect.PROMOTES) and window.touches(nodes)]
-
-
-def _last_send(facts: Facts) -> int:
-    """Return when the load sent its last message. After that it only waits for the last answers."""
-    sends, time = facts.history.sends, facts.history.events.time
-    begun = time[sends.invoked[sends.sentinel == 0]]
-    begun = begun[begun <= facts.span.load_end]
-    return int(begun.max()) if len(begun) else facts.span.load_end
 
 
 def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligation], list[Stall]]:
@@ -604,6 +494,6 @@ def _lost_for_good(facts: Facts, group: str) -> str:
         gone = [node for node in nodes if node in destroyed and node in facts.drain.excluded]
         if gone and len(nodes) - len(gone) < needed:
             return f"{', '.join(gone)} lost their disks for good, and no quorum of {needed} is left to agree on others"
-    if meta.elects(group) in ("by-hand", "never") and (destroyed & set(roles.voters) or _promotions(facts, group)):
+    if meta.elects(group) in ("by-hand", "never") and (destroyed & set(roles.voters) or promotions(facts, group)):
         return f"a node was destroyed or promoted, and only an operator can give the {meta.words.leader} its role"
     return ""

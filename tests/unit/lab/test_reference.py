@@ -32,7 +32,7 @@ from tests.unit.nodes.broker_support import running, settings
 
 ROOT = Path(__file__).resolve().parents[3]
 FINDINGS = {finding for description in DESCRIPTIONS.values() for finding in description.findings}
-CHECKS_FOLDERS = ("checkers/checks", "checkers/facts", "lab/simulation/invariants")
+CHECKS_FOLDERS = ("checkers/programs", "checkers/checks", "checkers/facts", "lab/simulation/invariants")
 CHECKS_SOURCE = "".join(path.read_text() for folder in CHECKS_FOLDERS for path in (ROOT / folder).rglob("*.py"))
 
 

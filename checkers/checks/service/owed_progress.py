@@ -1,0 +1,125 @@
+"""The times of a run in which a group owes progress, because its clients can reach enough of its nodes."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from itertools import pairwise
+
+from checkers.facts.client_absences import absent_hosts, runs_on
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
+from checkers.facts.machine_pauses import subtract_spans
+from checkers.facts.serving_conditions import (
+    FaultState,
+    Participants,
+    after_restarts,
+    fault_states,
+    leadership_spans,
+    merge_spans,
+    must_serve,
+    restarts,
+    stuck_voters,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Obligation:
+    """A span in which a group must make progress: from the end of the grace period until the conditions change."""
+
+    group: str
+    begin: int
+    end: int
+
+
+def participants(facts: Facts, group: str, at: int) -> Participants:
+    """Return who takes part in serving a group at an instant: the configured nodes, or those of the last committed
+    configuration."""
+    meta = facts.history.meta
+    configured = meta.groups[group]
+    voters, quorum = tuple(configured.electors), configured.votes
+    for change in sorted(facts.observed.memberships, key=lambda membership: membership.time):
+        if change.group == group and change.time <= at:
+            voters, quorum = change.voters, change.quorum
+    if configured.needed_replicas is not None and configured.needed_replicas != configured.votes:
+        added = max(0, len(voters) - len(configured.electors))  # more members need not tolerate more failures
+        quorum = min(configured.needed_replicas + added, len(voters))
+    elif not meta.abilities.commits_by_majority:  # acknowledgements may wait for more nodes than elections
+        quorum = min(max(quorum, configured.copies), len(voters))
+    needed_roles = tuple((tuple(meta.roles.get(role, ())), count) for role, count in configured.needed_roles.items())
+    return Participants(voters, quorum, tuple(meta.clients), tuple(meta.entry_nodes()), needed_roles)
+
+
+def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list[Obligation]:
+    """Return the spans in which a group must acknowledge sends, or with `every_client` deliver messages.
+
+    Where faults take clients away, each host that sends is judged by itself, so that the absence of another one starts
+    no grace period. Deliveries may wait until the group has given the messages of an absent consumer to another one.
+    """
+    history, clients = facts.history, tuple(facts.history.meta.clients)
+    absences = [window for window in facts.windows if absent_hosts(history, window)]
+    if not absences:
+        return _obligations_to(facts, group, clients, every_client=every_client)
+    if every_client:
+        wait_ns = round((history.meta.claims.redelivery_s or 0) * 1e9)
+        waits = merge_spans((window.inject_begin, window.heal_end + wait_ns) for window in absences)
+        owed = _obligations_to(facts, group, clients, every_client=True)
+        spans = [span for obligation in owed for span in subtract_spans(waits, obligation.begin, obligation.end)]
+    else:
+        senders = history.sends.process[history.sends.sentinel == 0]
+        hosts = [host for host in clients if runs_on(history, senders, [host]).any()] or clients
+        spans = merge_spans((o.begin, o.end) for host in hosts for o in _obligations_to(facts, group, (host,)))
+    return [Obligation(group, *span) for span in spans]
+
+
+def _obligations_to(
+    facts: Facts, group: str, clients: tuple[str, ...], *, every_client: bool = False
+) -> list[Obligation]:
+    """Return the spans in which a group must serve one of these client hosts, or every one. Each change that concerns
+    the group or these hosts starts a new grace period.
+
+    Producers may learn of a change only by sending, so their grace period counts under load. Consumers go on in idle
+    time, also after the last send.
+    """
+    idle, load_end = facts.idle, facts.span.load_end
+    begin, end = facts.span.load_begin, load_end if every_client and idle.covers(load_end - 1) else last_send(facts)
+    if participants(facts, group, begin).quorum > 1:  # the replaced leader need not become a follower
+        end = min([end, *(window.inject_begin for window in promotions(facts, group))])
+    changes = sorted({c.time for c in facts.observed.memberships if c.group == group and begin < c.time < end})
+    grace = round(facts.history.meta.progress.grace_s * 1e9)
+    starting = restarts(facts)
+    result: list[Obligation] = []
+    edges = [begin, *changes, end]
+    for low, high in pairwise(edges):
+        roles = replace(participants(facts, group, low), clients=clients)
+        for state in fault_states(facts, roles.names, low, high):
+            if must_serve(facts, state, roles, every_client=every_client):
+                serving_state = after_restarts(facts, state, roles, starting, every_client=every_client)
+                spans = _under_healthy_leaders(facts, group, serving_state, roles)
+                for since, until in spans:
+                    owed_from = max(since, idle.first_load) + grace if every_client else idle.after_load(since, grace)
+                    result.append(Obligation(group, owed_from, until))
+    return [obligation for obligation in result if obligation.begin < obligation.end]
+
+
+def _under_healthy_leaders(facts: Facts, group: str, state: FaultState, roles: Participants) -> list[tuple[int, int]]:
+    """Return when in a state no node can have led that cannot serve and is not replaced."""
+    if not (stuck := stuck_voters(facts, state, roles, facts.history.meta.elects(group))):
+        return [(state.begin, state.end)]
+    healthy = [node for node in roles.voters if node not in stuck]
+    spans = [(max(begin, state.begin), min(end, state.end)) for begin, end in leadership_spans(facts, group, healthy)]
+    return [(begin, end) for begin, end in spans if begin < end]
+
+
+def promotions(facts: Facts, group: str) -> list[Window]:
+    """Return the promotions of a group's nodes by an operator."""
+    nodes = facts.history.meta.groups[group].nodes
+    return [window for window in facts.windows if window.has(Effect.PROMOTES) and window.touches(nodes)]
+
+
+def last_send(facts: Facts) -> int:
+    """Return when the load sent its last message. After that it only waits for the last answers."""
+    sends, time = facts.history.sends, facts.history.events.time
+    begun = time[sends.invoked[sends.sentinel == 0]]
+    begun = begun[begun <= facts.span.load_end]
+    return int(begun.max()) if len(begun) else facts.span.load_end
