@@ -181,7 +181,7 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         tuple[str, ...], key_doc("consumer groups that get the messages of a message group in order", ["ledger"])
     ] = ()
     topic_on_slaves: Annotated[
-        bool, key_doc("load waits until slaves have copied the topic (Apache's need up to a minute)", False)
+        bool, key_doc("load waits until slaves have the topic; the lab creates it on Apache's", False)
     ] = True
     more_topics: Annotated[
         int, Meta(ge=0, le=5_000), key_doc("additional topics without messages, which only add metadata", 2000)

@@ -1,6 +1,7 @@
 """Creates the topics of a run on RocketMQ, and waits until name servers know them and replicas follow."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 from lab.plans.plan import MASTER_SLAVE, Plan
@@ -67,8 +68,7 @@ class Topics:
         self._load = plan.load
         self._more = plan.cluster.more_topics
         self._at_once = SIMULATED_TOPICS_AT_ONCE if plan.simulated else 1
-        self._typed = [topic for topic in plan.cluster.topic_types if topic != plan.load.topic]
-        self._groups = {*plan.cluster.ordered_groups, *([plan.load.group] if plan.load.pops else [])}
+        self._plan = plan
         self._system = system
         self._made: dict[str, int] = {}  # number of unused topics on each leader
 
@@ -88,10 +88,22 @@ class Topics:
             self._made[leader] = last
             if last % TOPICS_PER_STEP == 0:
                 return f"{last} of {self._more} more topics are made"
-        for topic in self._typed:
-            if refusal := await self._system.create_topic(leader, topic, self._load.queues):
-                return refusal
-        for group in sorted(self._groups):
-            if refusal := await self._system.create_group(leader, group):
-                return refusal
-        return await self._system.create_topic(leader, self._load.topic, self._load.queues)
+        return await create_used_topics(self._plan, leader, self._system.create_topic, self._system.create_group)
+
+
+async def create_used_topics(
+    plan: Plan,
+    node: str,
+    create_topic: Callable[[str, str, int], Awaitable[str]],
+    create_group: Callable[[str, str], Awaitable[str]],
+) -> str:
+    """Create the topics with a type, the consumer groups with settings and the load's topic on one broker; return the
+    first refusal, empty if there is none. The load's topic comes last, so a broker that has it has the others, too."""
+    load = plan.load
+    for topic in plan.cluster.topic_types:
+        if topic != load.topic and (refusal := await create_topic(node, topic, load.queues)):
+            return refusal
+    for group in sorted({*plan.cluster.ordered_groups, *([load.group] if load.pops else [])}):
+        if refusal := await create_group(node, group):
+            return refusal
+    return await create_topic(node, load.topic, load.queues)

@@ -37,6 +37,7 @@ from lab.systems.rocketmq.node_calls import (
 )
 from lab.systems.rocketmq.send_ok import copies_of
 from lab.systems.rocketmq.setting_values import name_server_settings, resolved, settings_of, values_of
+from lab.systems.rocketmq.startup import create_used_topics
 from nemesis.world import LeverError, ProofTimeouts
 from nodes.client.pull_protocol import pull_request
 from nodes.client.queues import MessageQueue
@@ -265,9 +266,8 @@ class RocketMQSystem(RocketMQNodes):
         )
 
     async def create_topic(self, node: str, topic: str, queues: int) -> str:
-        """Create the topic on a master, only once. For the load's topic, also wait until slaves have copied the table
-        of topics, which 5.x does once a minute. If the plan's faults await the cluster, no time in it depends on that
-        timer, and the slaves are given the topic at once."""
+        """Create the topic on a master, only once. For the load's topic, also wait until each slave answers that it
+        has the topic. Slaves of 5.x copy topics and consumer groups only once a minute, so they are given them."""
         may_have_lost_it = self._plan.cluster.has_ephemeral_stores
         if (node, topic) not in self._created or (may_have_lost_it and not await self._knows(node, topic)):
             refusal = await super().create_topic(node, topic, queues)
@@ -280,12 +280,13 @@ class RocketMQSystem(RocketMQNodes):
         other_nodes = [other for other in group.nodes if other != node]  # any member may be the master
         without_topic = [slave for slave in other_nodes if not await self._knows(slave, topic)]
         cluster = self._plan.cluster
-        if self._plan.awaits_service and cluster.mode == MASTER_SLAVE and not cluster.topic_types:
-            for slave in without_topic:
-                await super().create_topic(slave, topic, queues)  # one that refuses copies the topic by itself
+        is_known_defect = cluster.topic_types and self.release.version in TYPED_TOPICS_NOT_COPIED
+        needs_unused_topics = cluster.more_topics and not self._plan.awaits_service  # those come only by copying
+        if cluster.mode == MASTER_SLAVE and not is_known_defect and not needs_unused_topics:
+            for slave in without_topic:  # one that refuses copies everything by itself
+                await create_used_topics(self._plan, slave, super().create_topic, self.create_group)
         if without_topic:
             await asyncio.sleep(METADATA_POLL_S)
-        is_known_defect = cluster.topic_types and self.release.version in TYPED_TOPICS_NOT_COPIED
         hint = f" ({TYPED_TOPICS_HINT})" if is_known_defect else ""
         return f"{', '.join(without_topic)} did not copy the topic from the master yet{hint}" if without_topic else ""
 
