@@ -24,6 +24,12 @@ class FakeSystem:
         self.made.append((node, topic, queues))
         return ""
 
+    async def create_group(self, node: str, group: str) -> str:
+        if group == self.refuse:
+            return "not now"
+        self.made.append((node, group, 0))
+        return ""
+
 
 def create(topics: Topics, leader: str) -> list[str]:
     """Repeat the call until all topics exist; return the reasons for the repetitions."""
@@ -42,6 +48,16 @@ def test_without_others_there_is_the_loads_own_alone() -> None:
     system = FakeSystem()
     assert create(topics_of(system, 0), "a") == []
     assert system.made == [("a", "t", 3)]
+
+
+def test_a_broker_gets_the_loads_topic_only_after_the_typed_topics_and_the_consumer_groups() -> None:
+    system, cluster = FakeSystem(), {"topic_types": {"orders": "FIFO"}, "ordered_groups": ["ledger"]}
+    topics = Topics(build_plan({"cluster": cluster, "load": {"topic": "t", "queues": 3}}, "plan"), cast(System, system))
+    system.refuse = "ledger"
+    assert (asyncio.run(topics.create("a")), system.made) == ("not now", [("a", "orders", 3)])
+    system.refuse = ""
+    assert create(topics, "a") == []
+    assert system.made[-2:] == [("a", "ledger", 0), ("a", "t", 3)]
 
 
 def test_the_others_come_first_and_once_on_each_leader() -> None:
