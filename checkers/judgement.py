@@ -39,7 +39,7 @@ from checkers.checks.replication.positions_go_forward import check_positions
 from checkers.checks.replication.replicas_agree import check_replicas_agree
 from checkers.checks.replication.reported_terms import has_reported_terms
 from checkers.checks.service.monitoring_notices import check_monitoring, is_watched
-from checkers.checks.service.programs_go_on import PROGRAM_EVENTS, check_programs
+from checkers.checks.service.programs_go_on import check_programs, has_programs
 from checkers.checks.service.progress_with_quorum import check_no_hang, check_progress, hangs
 from checkers.checks.service.recovery_time import check_recovery_time
 from checkers.checks.service.routes_lead_to_leaders import check_routes
@@ -147,7 +147,7 @@ CHECKERS: Final[tuple[Checker, ...]] = (
         CheckCode.PROGRAMS_GO_ON,
         "programs go on, and handle every message",
         check_programs,
-        has(*PROGRAM_EVENTS),
+        has_programs,
     ),
     Checker("delivery", "consumers get every promised message", check_delivery),
 )

@@ -13,11 +13,22 @@ FOREIGN: Final = "foreign:"
 _REMEDY: Final = "the load uses the first of topics=[…], so give them another one"
 
 
-def shared_topic_text(recording: Recording, values: Iterable[str], run: str, *, consuming_removes: bool) -> str:
+def has_foreign_value(values: Iterable[str]) -> bool:
+    """Tell whether the lab's clients have read a message that no lab has written."""
+    return any(value.startswith(FOREIGN) for value in values)
+
+
+def shared_topic_text(
+    recording: Recording, values: Iterable[str], run: str, *, consuming_removes: bool, has_commands: bool
+) -> str:
     """Return the reason if programs or the test have sent to the topic of the load, or may have taken messages out of
-    it. ``values`` are all that the lab's clients have sent or read, in the run with the id ``run``."""
-    if recording.names and any(value.startswith(FOREIGN) for value in values):
+    it. ``values`` are all that the lab's clients have sent or read, in the run with the id ``run``.
+    With ``has_commands``, an operator's command may be the sender."""
+    is_shared = has_foreign_value(values)
+    if is_shared and recording.names:
         return f"programs or the test's own producer have sent to the topic of the load; {_REMEDY}"
+    if is_shared and has_commands:
+        return "the topic of the load has messages that a command may have sent; let commands send to another topic"
     of_flows = {name for flow in recording.all(Flow) for name in flow.consumers}
     for program in recording.programs(recording.names if consuming_removes else ()):
         has_values = any(f"{run}/" in key for key in program.handled.counts)

@@ -13,14 +13,13 @@ import msgspec
 
 from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
-from checkers.history.columns import History
 from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING
 from checkers.programs.judge import judge_programs
 from checkers.programs.keys import keys_text
 from checkers.programs.observations import EVENTS
 from checkers.programs.recording import Recording, observation_in
 from checkers.programs.result import ACKNOWLEDGED_KEYS, LOST, LOST_KEYS, UNPROVEN, FlowFigures, ProgramsResult
-from checkers.programs.shared_topic import shared_topic_text
+from checkers.programs.shared_topic import has_foreign_value, shared_topic_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.PROGRAMS_GO_ON
@@ -37,13 +36,22 @@ KINDS: Final = (
 )
 """Those that a stored finding can have."""
 PROGRAM_EVENTS: Final = (*EVENTS.values(), PROGRAM_FINDING, PROGRAM_HANDLING)
-"""The check applies to a history with any of these."""
+
+
+def has_programs(facts: Facts) -> bool:
+    """Tell whether the check applies: programs were observed, or a command may have sent to the topic of the load."""
+    has_events = any(facts.history.lab(name) for name in PROGRAM_EVENTS)
+    return has_events or (_has_commands(facts) and has_foreign_value(facts.history.values))
+
+
+def _has_commands(facts: Facts) -> bool:
+    return any(window.is_command for window in facts.windows)
 
 
 def check_programs(facts: Facts) -> Record:
     """Run C26."""
     findings = Findings(NAME, TITLE)
-    result = _result_of(facts.history)
+    result = _result_of(facts)
     findings.details = msgspec.to_builtins(result)
     for finding in result.findings:
         findings.found(Anomaly(finding.kind, finding.severity, finding.text))
@@ -59,14 +67,21 @@ def check_programs(facts: Facts) -> Record:
     return findings.record()
 
 
-def _result_of(history: History) -> ProgramsResult:
+def _result_of(facts: Facts) -> ProgramsResult:
+    history = facts.history
     events = sorted((event for name in EVENTS.values() for event in history.lab(name)), key=lambda event: event.index)
     recording = Recording(observation_in(event.f, event.time, event.value) for event in events)
     meta = history.meta
     result = judge_programs(recording, meta.gates.get("faults_with_risk", 1))
     if meta.workload == APPLICATION:
         return result
-    shared = shared_topic_text(recording, history.values, meta.run, consuming_removes=meta.claims.consuming_removes)
+    shared = shared_topic_text(
+        recording,
+        history.values,
+        meta.run,
+        consuming_removes=meta.claims.consuming_removes,
+        has_commands=_has_commands(facts),
+    )
     return msgspec.structs.replace(result, shared_topic=shared)
 
 

@@ -53,7 +53,7 @@ def pairs(text: str) -> list[list[Any]]:
     inner = text.strip("[]∅")
     out: list[list[Any]] = []
     for place, word in enumerate(word for word in inner.split(",") if word):
-        offset, _, name = word.rpartition(":")
+        offset, name = word.split(":", 1) if ":" in word else ("", word)
         out.append([int(offset) if offset else place, None if name == "null" else value(name)])
     return out
 

@@ -64,6 +64,12 @@ def test_a_command_excuses_only_what_it_may_remove(told, may_remove, missing):
     assert verdict(script).valid is (Validity.INVALID if missing else Validity.VALID)
 
 
+@pytest.mark.parametrize(("steps", "valid"), [([command()], Validity.UNKNOWN), ([], Validity.INVALID)])
+def test_a_message_that_a_command_may_have_sent_is_no_violation(told, steps, valid):
+    script = told(A_AND_B, *steps, THEN_C, "drain top=4: a@0 b@1 c@2 foreign:x/y@3")
+    assert verdict(script).valid is valid
+
+
 def test_nothing_is_consumed_without_a_group_or_after_the_command(told):
     purge = command(may_remove="consumed")
     assert lost(told(A_AND_B, "c1 polls: a@0 b@1", purge, THEN_C, "drain top=3: c@2")) == {"a", "b"}
