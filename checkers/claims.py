@@ -211,6 +211,11 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         return max(self.copies, self.min_in_sync)
 
     @property
+    def strength(self) -> tuple[int, bool, bool, int]:
+        """A key that orders claims by how much an acknowledgement promises."""
+        return self.needed_replicas, self.leader_synced, self.written, self.copies
+
+    @property
     def quorums(self) -> tuple[Quorum, ...]:
         """Those of the outlook, or else the one that follows from the copies."""
         return self.outlook.quorums or (Quorum(Purpose.SENDS, "replica", self.replicas, self.needed_replicas),)

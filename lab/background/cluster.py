@@ -136,6 +136,7 @@ class Cluster:
         self._experiment = Experiment(self._folder, self._ask, self._location, self.reporter)
         self.resume_s = max(RESUME_MIN_S, self.recording.recovery_s)  # for a program to go on after a healing
         self.redelivery_s = self.recording.redelivery_s  # for which the messages of a dead consumer may wait
+        self._healed_ns = 0  # when all faults were last healed
         self._followed = ""  # the topic of `follow`
         self._key_patterns: dict[str, str | None] = {}  # by topic, as the test has given them to `messages`
 
@@ -150,6 +151,11 @@ class Cluster:
     def report(self) -> Path | None:
         """The page with the verdict, once it is written."""
         return self.reporter.report
+
+    @property
+    def is_under_load(self) -> bool:
+        """Whether `load` has started the lab's clients, and `judge` has not ended them."""
+        return self._experiment.is_under_load
 
     @property
     def endpoints(self) -> str:
@@ -237,7 +243,9 @@ class Cluster:
             topics = [topic for topic in dict.fromkeys([*self.topics, self._followed, *self._key_patterns]) if topic]
             self._experiment.finish_programs(self, topics, {**self._key_patterns, "": key}, resume_within)
         self.keeps_folder = True
-        return self._experiment.judge(self.plan.judge.remove, self._out)
+        verdict = self._experiment.judge(self.plan.judge.remove, self._out)
+        self._note_all_healed()  # by the drain, even if the block of a fault has not ended yet
+        return verdict
 
     def node(self, word: str) -> Node:
         """Return the node with this name, or the one that a target of faults means now: leader, follower,
@@ -298,8 +306,9 @@ class Cluster:
         asked_ns = time.monotonic_ns()
         self._experiment.note_fault(spec)
         fault_id = self._ask({"do": "arm", "fault": spec})["id"]
-        self._experiment.has_armed = True
-        return ArmedFault(lambda: self._injected_fault(self._ask({"do": "armed", "id": fault_id}), (), asked_ns))
+        armed = ArmedFault(lambda: self._injected_fault(self._ask({"do": "armed", "id": fault_id}), (), asked_ns))
+        self._experiment.armed.append(armed)
+        return armed
 
     def _injected_fault(self, answer: Mapping[str, Any], programs: Sequence[Program], asked_ns: int) -> Fault:
         """Return the fault of an answer to an injection. Raises UnprovenError if it is not proven."""
@@ -308,6 +317,8 @@ class Cluster:
         times.programs, times.asked_ns = tuple(program.name for program in programs), asked_ns
         times.hit = Hit.CLIENTS if programs else Hit[answer.get("hit", Hit.BROKERS.name)]
         times.misses_replicas = answer.get("misses_replicas", False)
+        if not (times.lasts or answer.get("is_open", True)):  # an armed fault that `heal` has met
+            times.healed_ns = self._healed_ns or time.monotonic_ns()
         self._faults.append(times)
         if not answer["proven"]:
             raise UnprovenError(f"the fault is not proven to have taken effect: {answer['said']}")
@@ -321,8 +332,7 @@ class Cluster:
         """Heal all open faults, the newest first. Raises UnprovenError if the cluster's state does not prove that they
         are healed."""
         answer = self._ask({"do": "heal"})
-        for fault in self._faults:
-            fault.healed_ns = fault.healed_ns or time.monotonic_ns()
+        self._note_all_healed()
         self._note_healing()
         if not answer["proven"]:
             raise UnprovenError(answer.get("no_effect", f"not all faults are proven to be healed: {answer['said']}"))
@@ -457,7 +467,7 @@ class Cluster:
                 consumer.close()
         self._experiment.close()
         has_run = self._experiment.has_load or self._experiment.verdict is not None
-        is_used_up = has_run or self._experiment.has_armed or any(one.lasts for one in self._faults)
+        is_used_up = self._experiment.has_used_up_cluster or any(one.lasts for one in self._faults)
         if is_used_up or self._differences.read() or not self._restore():
             self.close()
             self.keeps_folder = self.keeps_folder and not has_run  # that was for the judged run
@@ -561,6 +571,11 @@ class Cluster:
             f"{interrupted_send(wait, self._faults).text}. It was sending when the fault began, so it may hang. If it "
             "has only done its work, call its stop() before lost(), or wait_for() its last line"
         )
+
+    def _note_all_healed(self) -> None:
+        self._healed_ns = time.monotonic_ns()
+        for fault in self._faults:
+            fault.healed_ns = fault.healed_ns or self._healed_ns
 
     def _note_healing(self) -> None:
         for program in self._programs:

@@ -168,6 +168,8 @@ class ClusterPool:
             if cluster.failed:
                 self._collect_report(cluster)
                 cluster.close()
+            elif cluster.is_under_load:  # its clients would go on during the next tests
+                cluster.close()
             else:
                 cluster.end_programs()
                 self._idle.append((tables, tuple(topics), cluster))

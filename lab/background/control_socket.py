@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from lab.errors import PlanError, SetupError
+from lab.errors import LabBugError, PlanError, SetupError
 from lab.recording.rundir import UP, RunDir
 from nodes.pidfd import open_pidfd
 
@@ -51,7 +51,7 @@ def takes_long(command: Mapping[str, Any]) -> bool:
     """Return whether a command waits for the cluster, as a roll does, or a fault with a moment. It ends by time limits
     of its own, and other commands may come during it."""
     if command.get("do") != "hurt":
-        return command.get("do") in (*OF_LOAD, "armed")
+        return command.get("do") in (*OF_LOAD, "armed", "disarm")
     from nemesis.effects import Effect  # imported late, so that the other commands start quickly
     from nemesis.vocabulary import effects_of
 
@@ -79,6 +79,8 @@ def _exchange(folder: RunDir, command: Mapping[str, Any]) -> tuple[dict[str, Any
         raise SetupError(f"{folder.path}: {error.strerror}") from None
     except (OSError, ValueError):  # no answer, or an incomplete one
         raise SetupError(f"the cluster of {folder.path} ended before it answered") from None
+    if answer.get("is_lab_bug"):
+        raise LabBugError(answer["error"])
     if "error" in answer:
         raise (SetupError if answer.get("is_setup_error") else PlanError)(str(answer["error"]))
     return answer, host_socket

@@ -35,6 +35,7 @@ class DrivenCommands:
         self._start = start
         self._state = state
         self._exit_codes: dict[str, asyncio.Future[int]] = {}  # of `lab exec`, by the id of the step
+        self._recordings: dict[str, asyncio.Task[Answer]] = {}  # of `spawn`, by the name of the program
 
     async def spawn(self, request: Mapping[str, Any]) -> Answer:
         """Start a program as the command ``start`` does, and record it as a step until it ends. Its ``step`` has the
@@ -62,7 +63,16 @@ class DrivenCommands:
         await asyncio.wait({started, recording}, return_when=asyncio.FIRST_COMPLETED)
         if not started.done():
             raise ValueError(f"the command was not started: {recording.result()['said']}")
+        self._recordings[str(request["name"])] = recording
         return started.result()
+
+    async def state(self, request: Mapping[str, Any]) -> Answer:
+        """Return the state of a hosted program. The end of a command is told only when it is recorded, so that what
+        the test does next comes after it in the history and in the plan."""
+        state = await self._state(request)
+        if not state["running"] and (recording := self._recordings.get(str(request["name"]))):
+            await asyncio.wait({recording})
+        return state
 
     async def begin_exec(self, request: Mapping[str, Any]) -> Answer:
         """Record that `lab exec` is about to run ``argv`` on a ``host``; return the ``id`` for `end_exec`. The person
@@ -76,16 +86,25 @@ class DrivenCommands:
         command = Command(literal_arguments(argv), host, exit_code=None)
         step_id, _ = await self._faults().begin_command(command, "", run)
         self._exit_codes[step_id] = exit_code
-        if len(argv) == 1 and os.path.basename(argv[0]) in SHELLS:
+        if os.path.basename(argv[0]) in SHELLS and all(word.startswith("-") for word in argv[1:]):
             self._faults().unplanned.append(f"the lab does not know what was typed into `lab exec {host} {argv[0]}`")
         return {"id": step_id}
 
     async def end_exec(self, request: Mapping[str, Any]) -> Answer:
-        """Record the exit ``code`` of the command with this ``id``."""
-        exit_code = self._exit_codes.pop(str(request["id"]), None)
-        if exit_code is not None and not exit_code.done():
-            exit_code.set_result(int(request["code"]))
-            await self._faults().await_injection(str(request["id"]))
+        """Record the exit ``code`` of the command with this ``id``, or the negative number of its signal, and whether
+        it ``has_read_input``."""
+        faults, step_id, code = self._faults(), str(request["id"]), int(request["code"])
+        exit_code = self._exit_codes.pop(step_id, None)
+        if exit_code is None or exit_code.done():
+            return {}
+        exit_code.set_result(code)
+        if request.get("has_read_input"):
+            faults.unplanned.append(f"the command {step_id} has read its standard input, and that of a plan has none")
+        if code < 0:
+            faults.unplanned.append(f"the command {step_id} was ended by a signal")
+        else:
+            faults.schedule.note_exit_code(step_id, code)
+        await faults.await_injection(step_id)
         return {}
 
     async def find_tools(self, request: Mapping[str, Any]) -> Answer:

@@ -10,6 +10,7 @@ from lab.background.fault_reach import FaultReach, proof_text
 from lab.errors import SetupError
 from lab.generator.driven_schedule import DrivenSchedule
 from lab.generator.faults import FaultPlan
+from lab.plan_checks.driven_promise import refuse_weakening_rolls
 from lab.plan_checks.rolls import checked_change
 from lab.plans.command_keys import command_keys
 from lab.plans.duration import Duration
@@ -88,12 +89,14 @@ class DrivenFaults:
         """Let later faults act on the lab's clients too, and last until these have tried so many sends."""
         self._load = load
         self._world = self._with_commands(load.world())
+        self._world.ledger.skips_missed = False  # the plan allows that only for its own faults
         self._shortest_ns = int(SHORTEST_FAULT_MARGIN * attempts_per_fault / self._cluster.plan.load.rate * 1e9)
         self.scheduler.use_world(self._world)
 
     def note_load_begin(self) -> None:
         """Take note that the first messages are being sent, or that the stores have aged."""
         now_ns = self._journal.now()
+        self._count_attempts_anew()
         if self.schedule.steps():
             self.schedule.note_healing(BEFORE_LOAD, now_ns, now_ns)
         self.schedule.note_zero(now_ns)
@@ -105,7 +108,8 @@ class DrivenFaults:
         return await self._begin_injection(await self._checked_fault(_without_command(spec)))
 
     async def arm(self, spec: str) -> Answer:
-        """Begin to inject a fault, and return its id as soon as it waits for its moment."""
+        """Begin to inject a fault, and return its id as soon as it waits for its moment. If it has struck or failed
+        before that, the answer is that of `inject`."""
         fault = await self._checked_fault(_without_command(spec))
         waiting: asyncio.Future[Any] = self._world.ledger.next_wait()
         injection = self._begin_injection(fault)
@@ -113,6 +117,8 @@ class DrivenFaults:
             await asyncio.wait({waiting, injection}, return_when=asyncio.FIRST_COMPLETED)
         finally:
             waiting.cancel()
+        if injection.done():
+            return injection.result()
         return {"id": fault.id, "said": f"{fault.id} {masked_text(spec)}: armed"}
 
     async def begin_command(self, command: Command, target: str, run: RunCommand) -> tuple[str, asyncio.Task[Answer]]:
@@ -137,10 +143,11 @@ class DrivenFaults:
             draining.cancel()
 
     async def await_injection(self, fault_id: str) -> Answer:
-        """Return what `inject` would have returned for a step that has begun. Raises ValueError for another id."""
+        """Return what `inject` would have returned for a step that has begun, and whether it ``is_open`` still. Raises
+        ValueError for another id."""
         if fault_id not in self._injections:
             raise ValueError(f"no armed fault is called {fault_id}")
-        return await self._injections[fault_id]
+        return {**await self._injections[fault_id], "is_open": fault_id in self.scheduler.open}
 
     async def inject_made(self, fault: Fault) -> Answer:
         """Inject a fault of users' programs, which the catalogue cannot make."""
@@ -168,6 +175,14 @@ class DrivenFaults:
         idle_id, self._idle_id = self._idle_id, ""
         if idle_id and (record := await self._heal_now(idle_id)) is not None:
             _require_proof(record)
+            self._count_attempts_anew()
+
+    async def await_attempts(self, *fault_ids: str) -> None:
+        """Wait until the clients have had the time for the sends that a verdict needs during these open faults, or
+        during all. Idle clients would not use it."""
+        begins_ns = [self._injected_ns[one] for one in fault_ids or self._injected_ns]
+        if begins_ns and self._load is not None and not self._load.pool.is_idle():
+            await self._load.clock.rest((max(begins_ns) + self._shortest_ns - self._journal.now()) / 1e9)
 
     # --- the end
 
@@ -184,6 +199,10 @@ class DrivenFaults:
 
     # --- inside
 
+    def _count_attempts_anew(self) -> None:
+        """Let the shortest time of the open faults begin now, when the clients begin to send."""
+        self._injected_ns = dict.fromkeys(self._injected_ns, self._journal.now())
+
     async def _checked_fault(self, spec: str) -> FaultPlan:
         """Return the fault with a new id. Raises CatalogueError, PlanError or ValueError if it cannot be done."""
         cluster, parsed = self._cluster, parse(spec)
@@ -192,6 +211,8 @@ class DrivenFaults:
         parsed.check_names(cluster.topology.hosts, cluster.topology.target_names)
         if parsed.change:
             checked_change(cluster.restarts.newest_plan, parsed.change)
+            if self._load is not None:
+                refuse_weakening_rolls(cluster.plan, [*self.schedule.steps(), FaultStep(kind=spec, at=Duration(0))])
         await self._look()
         return FaultPlan(self._next_id(), spec, 0, None)
 
@@ -236,9 +257,9 @@ class DrivenFaults:
 
     async def _heal_now(self, fault_id: str) -> Record | None:
         """Heal a fault, and return the record of that; None if it is not open."""
+        if fault_id in self._injected_ns:
+            await self.await_attempts(fault_id)
         injected_ns = self._injected_ns.pop(fault_id, None)
-        if injected_ns is not None and self._load is not None:
-            await self._load.clock.rest((injected_ns + self._shortest_ns - self._journal.now()) / 1e9)
         asked_ns = self._journal.now()
         record = await self.scheduler.heal_now(fault_id)
         if record is not None and injected_ns is not None:

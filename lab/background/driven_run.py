@@ -2,8 +2,11 @@
 `lab run`. A cluster that gets no load only records its faults, and the exits of its nodes."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+import contextlib
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from typing import Any, Final
+
+from msgspec.structs import replace
 
 from checkers.history.meta import Gates
 from checkers.safe_files import replace_file
@@ -11,7 +14,9 @@ from lab.background.driven_faults import Answer, DrivenFaults
 from lab.errors import LabError, PlanError, SetupError
 from lab.generator.threads import threads_of
 from lab.plan_checks.checked_plan import check_plan
+from lab.plan_checks.driven_promise import refuse_weakening_rolls
 from lab.plans.duration import NS_PER_S
+from lab.plans.fault_tables import Nemesis
 from lab.plans.planfile import write_plan
 from lab.recording.event import LAB, encode_line, event
 from lab.recording.rundir import META
@@ -34,6 +39,7 @@ from lab.workloads.clients import ClientsFactory
 LONGEST_LOAD_S: Final = 3600
 """After so long the run is drained unasked, so that a forgotten load does not fill the disk."""
 DRAIN_POLL_S: Final = 0.25
+NOT_DRAINED: Final = "its faults were not written as a plan, since it has had no verdict from `lab down` or judge()"
 
 
 class DrivenRun:
@@ -50,8 +56,9 @@ class DrivenRun:
         self._meta: dict[str, Any] = {}
         self._first_leader = ""
         self._failure: SetupError | None = None
+        self._unplanned: list[str] = []  # as the callers of `drain` have reported it
         self._time_limit: asyncio.TimerHandle | None = None
-        self._drain: asyncio.Task[None] | None = None
+        self._drain: asyncio.Task[int] | None = None
 
     def prepare_workers(self) -> None:
         """Fork the process that will fork the client workers. Call this before there is an event loop or a thread."""
@@ -110,9 +117,12 @@ class DrivenRun:
         """Start the load, or resume it. Returns when enough sends for a first fault are acknowledged, or at once if the
         load begins ``idle``. ``rate`` replaces that of the plan, and ``command`` is what the user has typed."""
         self.refuse_after_drain()
+        self._refuse_after_failure()
         rate = command.get("rate")
         if self._load is None:
-            await self._start_load(rate, str(command.get("command", "")), is_idle=bool(command.get("idle")))
+            refuse_weakening_rolls(self._cluster.plan, self.faults.schedule.steps())
+            with self._noting_failed_start():
+                await self._start_load(rate, str(command.get("command", "")), is_idle=bool(command.get("idle")))
         elif rate not in (None, self._cluster.plan.load.rate):
             raise PlanError(f"the load has begun with rate={self._cluster.plan.load.rate}, and a run has one rate")
         if command.get("idle"):
@@ -162,6 +172,7 @@ class DrivenRun:
         self._meta = self._meta_of_load(typed_command)
         load.gates = self._meta["gates"]
         self._write_meta()
+        write_unplanned(cluster.folder, [NOT_DRAINED])
         record_missing_kernel_settings(cluster, recording.record, self._show)
         record_late_groups(cluster, recording.record)
         if not self.faults.schedule.steps():  # a node that a fault has hit may not answer
@@ -172,15 +183,24 @@ class DrivenRun:
         await load.observers.start_monitoring()
         self.faults.join_load(load, load.gates.get("attempts_per_fault", Gates().attempts_per_fault))
         load.begin(self.faults.scheduler, is_idle=is_idle)
-        self._time_limit = asyncio.get_running_loop().call_later(LONGEST_LOAD_S, self._begin_drain, ())
+        self._time_limit = asyncio.get_running_loop().call_later(LONGEST_LOAD_S, self._begin_drain)
         await load.age_stores()
         self.faults.note_load_begin()
 
+    @contextlib.contextmanager
+    def _noting_failed_start(self) -> Iterator[None]:
+        """Let all later commands about the load fail if the block does, since clients may be missing."""
+        try:
+            yield
+        except Exception as error:
+            self._failure = SetupError(f"the load has not begun: {error}")
+            raise
+
     def _meta_of_load(self, typed_command: str) -> dict[str, Any]:
         """Return the meta event of the recording's beginning, completed by what is known only now. The faults of the
-        cluster's plan are not played, so none is expected."""
+        cluster's plan are not played, so none is expected, and none may be skipped."""
         cluster = self._cluster
-        return self._meta | {
+        return {key: value for key, value in self._meta.items() if key != "skip_missed"} | {
             "run": self.recording.run_id,
             "threads": len(threads_of(cluster.plan, cluster.topology)),
             "rate": float(cluster.plan.load.rate),
@@ -204,17 +224,25 @@ class DrivenRun:
         while load.acknowledged() < goal and not self.faults.scheduler.open and load.clock.now() < deadline_ns:
             if not await load.clock.rest(POLL_S):
                 break
-        if self._failure is not None:
-            raise self._failure
+        self._refuse_after_failure()
 
     async def _await_gates(self) -> None:
-        if not self.faults.scheduler.open:
-            await self._required_load().await_gates()
+        """Wait until the open faults have met enough sends, or without any, until the last healing has."""
+        load = self._required_load()
+        if self.faults.scheduler.open:
+            await self.faults.await_attempts()
+        else:
+            await load.await_gates()
 
     def _note_failure(self, error: SetupError) -> None:
         self._failure = error
 
+    def _refuse_after_failure(self) -> None:
+        if self._failure is not None:
+            raise self._failure
+
     def _required_load(self) -> LoadPhase:
+        self._refuse_after_failure()
         if self._load is None:
             raise ValueError("the cluster has no load")
         return self._load
@@ -224,10 +252,11 @@ class DrivenRun:
     async def drain(self, command: Mapping[str, Any]) -> Answer:
         """Begin the drain unless it has begun, and return its new lines of progress, and whether it ``is_over``. Raises
         the error that has ended it. ``unplanned`` says what the caller has done that no plan can say."""
-        drain = self._begin_drain(command.get("unplanned", ()))
+        drain = self._begin_drain()
+        self._unplanned = list(dict.fromkeys([*self._unplanned, *command.get("unplanned", ())]))
         await asyncio.wait({drain}, timeout=DRAIN_POLL_S)
         if drain.done():
-            drain.result()
+            self._write_plan(drain.result())
         return {
             "lines": self._show.take_lines(),
             "progress": self._show.state,
@@ -235,15 +264,14 @@ class DrivenRun:
             "sizes": self.recording.sizes,
         }
 
-    def _begin_drain(self, unplanned: Sequence[str]) -> asyncio.Task[None]:
+    def _begin_drain(self) -> asyncio.Task[int]:
         load = self._required_load()
         if self._drain is None:
-            self._drain = asyncio.ensure_future(self._run_drain(load, unplanned))
+            self._drain = asyncio.ensure_future(self._run_drain(load))
         return self._drain
 
-    async def _run_drain(self, load: LoadPhase, unplanned: Sequence[str]) -> None:
-        if self._failure is not None:
-            raise self._failure
+    async def _run_drain(self, load: LoadPhase) -> int:
+        """End the load and complete the recording; return when the load has ended."""
         await self.faults.end_waiting()
         await self._await_gates()
         load.stop()
@@ -251,24 +279,27 @@ class DrivenRun:
         load_begin_ns = load.clock.begin - self.recording.journal.start_ns
         self._meta["time_limit_ns"] = max(1, self.faults.schedule.load_end_ns(now_ns) - load_begin_ns)
         self._write_meta()
-        self._write_plan(now_ns, unplanned)
         await drain_run(load, 0.0, has_hit_stores=self.faults.has_hit_stores)
         self.recording.ignore_exits()
         self._cluster.stop_supervising()
         self._pool.close()
         self.recording.close()
+        return now_ns
 
-    def _write_plan(self, drain_begin_ns: int, unplanned: Sequence[str]) -> None:
-        """Replace the cluster's plan by one that repeats the run, and store the reasons why it would not."""
-        folder, unplanned = self._cluster.folder, [*unplanned, *self.faults.unplanned]
+    def _write_plan(self, drain_begin_ns: int) -> None:
+        """Replace the cluster's plan by one that repeats the run. If none does, store the reasons, and the plan without
+        the faults that it has never injected."""
+        folder, unplanned = self._cluster.folder, [*self._unplanned, *self.faults.unplanned]
         plan = self.faults.schedule.repeating_plan(self._cluster.plan, self._first_leader, drain_begin_ns)
         if not unplanned:
             try:
                 check_plan(plan)
             except LabError as error:
                 unplanned = [f"a plan with its faults is refused: {error}"]
+        if unplanned:
+            plan = replace(plan, fault=(), nemesis=Nemesis(), time_limit=self._cluster.plan.time_limit)
+        folder.write_plan(write_plan(with_copied_system_file(plan, folder)))
         write_unplanned(folder, unplanned)
-        folder.write_plan(write_plan(with_copied_system_file(self._cluster.plan if unplanned else plan, folder)))
 
     # --- the end
 

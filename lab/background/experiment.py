@@ -12,6 +12,7 @@ from checkers.programs.observations import Obstacle
 from checkers.programs.standstill import RESUME_MIN_S
 from lab.background.driven_load import Ask, Load, drain_cluster
 from lab.background.node_logs import ExpectedLine, Node, NodeLog, expected_line
+from lab.background.single_fault import ArmedFault
 from lab.errors import PlanError, ProgramError, UnprovenError
 from lab.programs.application_report import test_and_command
 from lab.programs.finishing import record_stores
@@ -45,13 +46,19 @@ class Experiment:
         self._sizes: Mapping[str, int] | None = None  # of the journals, after the drain
         self._are_programs_finished = False
         self.has_load = False
-        self.has_armed = False  # whether a fault may still be waiting for its moment
+        self.armed: list[ArmedFault] = []  # they may still be waiting for their moments
+        self._has_commands = False
         self.verdict: Verdict | None = None
 
     @property
     def is_under_load(self) -> bool:
         """Whether the load has begun, and the run is not over."""
         return self.has_load and self._sizes is None
+
+    @property
+    def has_used_up_cluster(self) -> bool:
+        """Whether it has done anything that healing and emptying the topics may not undo."""
+        return self.has_load or self.verdict is not None or bool(self.armed) or self._has_commands
 
     def load(self, rate: int | None, *, idle: bool) -> Load:
         """See `Cluster.load`."""
@@ -82,7 +89,7 @@ class Experiment:
         variables. Raises PlanError."""
         if may_remove not in tuple(Removal):
             raise PlanError(f"may_remove={may_remove!r}: write one of {', '.join(Removal)}")
-        words = tuple(map(str, run))
+        words, self._has_commands = tuple(map(str, run)), True
         if target is not None:
             self.note_fault(f"command:{target}")
         return {
@@ -125,6 +132,7 @@ class Experiment:
         if resume_s is not None and not resume_s > 0:
             raise PlanError(f"resume_within={resume_s!r}: write a number of seconds above 0")
         compiled("key", keys.get(""))
+        self._collect_armed()
         if not self._are_programs_finished and any(one.is_producer or one.is_consumer for one in recording.programs):
             self._are_programs_finished = True
             topics = [topic for topic in topics if not self.has_load or topic != cluster.plan.load.topic]
@@ -143,6 +151,15 @@ class Experiment:
                 record_stores(cluster)
         if self.has_load:
             recording.write_beside_load(self._folder)
+
+    def _collect_armed(self) -> None:
+        """Let the armed faults miss their moments, and add those that have struck to the faults after which the
+        programs must go on, even if the test has not asked for them. The history has those that are not proven."""
+        if self.armed:
+            self._ask({"do": "disarm"})
+        for armed in self.armed:
+            with contextlib.suppress(UnprovenError):
+                armed.wait()
 
     def judge(self, without: Sequence[str], out: Path) -> "Verdict":
         """Return the verdict, and list the run in the index of the folder ``out``. The load is drained first, and is

@@ -26,7 +26,7 @@ from lab.background.known_topics import KnownTopics
 from lab.background.masters import Masters
 from lab.background.stored_topics import is_unknown, other_topics, send_message, store_doubts
 from lab.cluster.cleanup.manifest import start_ticks
-from lab.errors import LabError, SetupError
+from lab.errors import LabBugError, LabError, SetupError
 from lab.plan_checks.checked_plan import check_tables
 from lab.plans.mistakes import Source
 from lab.plans.planfile import read_plan
@@ -114,6 +114,7 @@ class Server:
             "where": lambda command: describe_host(cluster, str(command["host"])),
             "node": lambda command: find_node(cluster, str(command["word"])),
             "armed": lambda command: run.faults.await_injection(str(command["id"])),
+            "disarm": self._disarm,
             "exec-end": self._commands.end_exec,
             "tools": self._commands.find_tools,
             "sends": run.count_sends,
@@ -123,7 +124,7 @@ class Server:
             "habits": self._programs.habits,
             "pending": self._programs.pending,
             "send": self._send,
-            "program": self._programs.state,
+            "program": self._commands.state,
             "playing": self._exchange_with_play,
             "down": self._down,
         }
@@ -218,8 +219,10 @@ class Server:
                 answer = await self._run_command(command)
             except (LabError, CatalogueError, LeverError, OSError, ValueError) as error:
                 answer = {"error": masked_text(str(error), secrets_in(command))}
-                if isinstance(error, SetupError) and command.get("do") in OF_LOAD:
+                if isinstance(error, SetupError) and command.get("do") in (*OF_LOAD, "sends"):
                     answer["is_setup_error"] = True
+            except LabBugError as error:
+                answer = {"error": masked_text(str(error), secrets_in(command)), "is_lab_bug": True}
             writer.write(json.dumps(answer).encode() + b"\n")
             await writer.drain()
         finally:
@@ -352,6 +355,10 @@ class Server:
             return await self._run.faults.heal(command.get("id"))
         await self._topics.look()
         return self._run.faults.healing_answer(await self._played.scheduler.heal_all())
+
+    async def _disarm(self, command: Mapping[str, Any]) -> Answer:
+        await self._run.faults.end_waiting()
+        return {}
 
     async def _exchange_with_play(self, command: Mapping[str, Any]) -> Answer:
         if self._played is None:

@@ -65,12 +65,19 @@ class ArmedFault:
     def __init__(self, await_injection: Callable[[], Fault]) -> None:
         self._await_injection = await_injection
         self._fault: Fault | None = None
+        self._error: UnprovenError | None = None
 
     def wait(self) -> Fault:
         """Return the fault as soon as it has struck. Raises UnprovenError if its moment does not come within the time
         of its option ``within``, or if the cluster's state does not prove its effect."""
+        if self._error is not None:
+            raise self._error
         if self._fault is None:
-            self._fault = self._await_injection()
+            try:
+                self._fault = self._await_injection()
+            except UnprovenError as error:
+                self._error = error
+                raise
         return self._fault
 
     @property

@@ -3,9 +3,12 @@
 These commands only talk to the background process, so they import nothing of plans, faults and nodes.
 """
 
+import fcntl
 import json
 import os
 import shutil
+import struct
+import termios
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn
@@ -53,8 +56,23 @@ def exec_in(out: Path, host: str, command: Sequence[str]) -> NoReturn:
     os.environ["PATH"] = os.pathsep.join([ask(folder, {"do": "tools"})["folder"], os.environ.get("PATH", os.defpath)])
     if shutil.which(command[0]) is None:  # a mistyped name is no step
         run_on_host(host, location, command)
-    step_id = ask(folder, {"do": "exec", "host": host, "argv": list(command)})["id"]
-    run_and_report(host, location, command, lambda code: ask(folder, {"do": "exec-end", "id": step_id, "code": code}))
+    program = os.path.abspath(command[0]) if os.sep in command[0] else command[0]  # a replay may run in another folder
+    step_id = ask(folder, {"do": "exec", "host": host, "argv": [program, *command[1:]]})["id"]
+    unread_before = _unread_input_bytes()
+
+    def report(code: int) -> None:
+        has_read_input = _unread_input_bytes() < unread_before
+        ask(folder, {"do": "exec-end", "id": step_id, "code": code, "has_read_input": has_read_input})
+
+    run_and_report(host, location, command, report)
+
+
+def _unread_input_bytes() -> int:
+    """Return how many bytes wait in the standard input; 0 if it is no pipe, file or terminal."""
+    try:
+        return int(struct.unpack("i", fcntl.ioctl(0, termios.FIONREAD, bytes(4)))[0])
+    except OSError:
+        return 0
 
 
 def _released_environment(location: Mapping[str, Any]) -> dict[str, str]:

@@ -8,7 +8,7 @@ from lab.background.control_socket import ask, wait_for_end
 from lab.background.driven_load import drain_cluster
 from lab.commands.background_cluster import still_running_text
 from lab.commands.run_and_judge import verdict_output
-from lab.errors import ExitCode, LabError
+from lab.errors import ExitCode, LabBugError, LabError
 from lab.recording.rundir import RunDir
 from lab.run.judging_phase import judge_recording
 from lab.show import show_for
@@ -25,7 +25,7 @@ def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -
     with contextlib.closing(show_for()) as show:
         try:
             sizes = drain_cluster(partial(ask, folder), show)
-        except LabError:
+        except (LabError, LabBugError):
             with contextlib.suppress(LabError):
                 _stop(folder)
             raise

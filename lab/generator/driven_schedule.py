@@ -74,6 +74,11 @@ class DrivenSchedule:
             self._steps[step_id] = replace(step, timeout=Duration.seconds(math.ceil(2 * took_s)))
         self._anchor = _Anchor(after=step_id, at_ns=at_ns)
 
+    def note_exit_code(self, step_id: str, exit_code: int) -> None:
+        """Let the plan expect this exit code of a command. If it accepted any, a run in which the command fails would
+        pass for a repetition."""
+        self._steps[step_id] = replace(self._steps[step_id], exit_code=exit_code or None)
+
     def note_healing(self, step_id: str, asked_ns: int, healed_ns: int) -> None:
         """Take note of a healing that was asked for at one time, and was proven at the other."""
         anchor, end_ns = self._anchor, asked_ns

@@ -6,14 +6,17 @@ import msgspec
 
 from checkers.safe_files import read_regular, replace_file
 from checkers.text.escaping import visible_line
+from checkers.text.passwords import masked_text
 from lab.errors import PlanError
 from lab.recording.rundir import RunDir
 
 
 def write_unplanned(folder: RunDir, reasons: Sequence[str]) -> None:
-    """Store what a run did that no plan can say, each as a clause; nothing is written without a reason."""
+    """Store what a run did that no plan can say, each as a clause, in place of the reasons so far."""
     if reasons:
-        replace_file(folder.unplanned, msgspec.json.encode(list(dict.fromkeys(reasons))))
+        replace_file(folder.unplanned, msgspec.json.encode(list(dict.fromkeys(map(masked_text, reasons)))))
+    else:
+        folder.unplanned.unlink(missing_ok=True)
 
 
 def refuse_unplanned(folder: RunDir) -> None:

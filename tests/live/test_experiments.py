@@ -1,5 +1,6 @@
 """Experiments by hand and in Python on real processes. tests/unit/lab/test_driven_runs.py has their rules."""
 
+import contextlib
 import json
 import subprocess
 import sys
@@ -7,6 +8,7 @@ import sys
 import pytest
 
 import brokerlab
+from lab.background.cluster_pool import ClusterPool
 from lab.plans.plan import SHIPPED_SYSTEMS
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import read_outcome
@@ -55,7 +57,7 @@ def test_a_loss_by_hand_is_judged_and_leaves_its_plan(tmp_path):
     assert result["lost"] > 0
     steps = stored_plan(RunDir(tmp_path / "runs" / "latest")).fault
     assert [step.kind for step in steps] == ["partition:replication", "command", "destroy:master", "promote:slave"]
-    assert steps[1].run == ("mqadmin", "clusterList")
+    assert (steps[1].run, steps[1].exit_code) == (("mqadmin", "clusterList"), None)
     assert json.loads(lab(tmp_path, "check", "--json", code=1))["lost"] == result["lost"]  # it is the latest run
     lab(tmp_path, "status", code=2)
 
@@ -87,11 +89,20 @@ def test_code_reacts_to_nodes_and_their_logs(tmp_path):
             load.wait(acknowledged=20, timeout=120)
             listing = cluster.spawn("sh", "-c", 'echo "at $TARGET_NODE"; exit 4', target=first, exit_code=4)
             assert (listing.wait(), listing.output) == (4, f"at {first}")
-        verdict = cluster.judge()
+            with cluster.arm("pause:follower"):  # the drain heals it before the end of its block
+                verdict = cluster.judge()
         assert verdict, verdict.why
         assert cluster.judge() is verdict
     assert cluster.report.exists()
-    assert stored_plan(RunDir(cluster.folder)).fault[-1].exit_code == 4
+    listing_step, last_step = stored_plan(RunDir(cluster.folder)).fault[-2:]
+    assert (listing_step.exit_code, last_step.after) == (4, listing_step.id)
+
+
+def test_a_load_without_a_verdict_does_not_go_on_after_its_test(tmp_path):
+    with contextlib.closing(ClusterPool(tmp_path / "runs")) as pool:
+        with pool.cluster(replicas=1, mode="master-slave", proxies=0) as cluster:
+            cluster.load(idle=True)
+        assert not cluster.folder.exists()
 
 
 @pytest.mark.thorough

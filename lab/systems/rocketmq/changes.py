@@ -15,13 +15,8 @@ from nemesis.restarting import Change, Reported
 
 def weakest_plan(plan: Plan) -> Plan:
     """Return the plan with those of the releases and settings of its rolls with which SEND_OK promises least."""
-
-    def strength(stage: Plan) -> tuple[int, bool, bool, int]:
-        claims = claims_of(stage)
-        return claims.needed_replicas, claims.leader_synced, claims.written, claims.copies
-
     later = later_plans(plan, product_of(plan).changed)
-    weakest = min([plan, *later], key=strength) if later else plan
+    weakest = min([plan, *later], key=lambda stage: claims_of(stage).strength) if later else plan
     return plan if weakest is plan else replace(weakest, fault=plan.fault, nemesis=plan.nemesis)
 
 

@@ -4,12 +4,15 @@ import pytest
 
 from checkers.verdict import Validity
 from lab.commands.run_and_judge import tables_to_replay
-from lab.errors import PlanError
+from lab.errors import PlanError, SetupError
 from lab.generator.driven_schedule import ORDER_MARGIN_NS, DrivenSchedule
 from lab.generator.faults import fault_schedule
 from lab.plans.duration import Duration
 from lab.plans.plan import FaultStep, Plan
+from lab.recording.rundir import RunDir
+from lab.run.load_phase import LoadPhase
 from lab.stored.settings import stored_plan
+from lab.stored.unplanned import write_unplanned
 from tests.driven import driven_cluster
 from tests.simulated import SMALL, simulate
 
@@ -70,13 +73,18 @@ def test_an_armed_fault_strikes_at_its_moment_and_names_its_node(tmp_path):
         assert struck["proven"]
         assert struck["targets"] not in ([], [first])
         assert len(cluster.do("heal")["healed"]) == 2
+        assert (struck["is_open"], cluster.do("armed", id=armed["id"])["is_open"]) == (True, False)
         verdict = cluster.judge()
     assert verdict.valid, verdict.why
 
 
 def test_an_armed_fault_whose_moment_never_comes_leaves_the_run_unknown(tmp_path):
-    with driven_cluster(SMALL, tmp_path) as cluster:
+    skipping = {**SMALL, "nemesis": {"faults": ["kill:one"], "skip_missed": True}}  # that is for the plan's own faults
+    with driven_cluster(skipping, tmp_path) as cluster:
         cluster.do("load")
+        cluster.do("hurt", fault="kill:follower")
+        cluster.do("heal")
+        cluster.do("recovery")
         cluster.do("arm", fault="kill:that-node,when=elected,within=600s")
         assert cluster.judge().valid is Validity.UNKNOWN
 
@@ -118,6 +126,107 @@ def test_a_run_that_no_plan_can_say_is_judged_and_not_replayed(tmp_path):
     assert (verdict.valid, verdict.advice) == (Validity.INVALID, ())
     with pytest.raises(PlanError, match="it ran the program shop-1"):
         tables_to_replay(cluster.folder.path)
+
+
+@pytest.mark.parametrize("ending", [(), ("stop-load",)])
+def test_a_fault_that_is_open_at_the_end_still_meets_enough_sends(tmp_path, ending):
+    with driven_cluster(SMALL, tmp_path) as cluster:
+        cluster.do("load")
+        cluster.do("hurt", fault="kill:follower")
+        for word in ending:
+            cluster.do(word)
+        verdict = cluster.judge()
+    assert verdict.valid, verdict.why
+
+
+def test_a_fault_from_idle_time_meets_enough_sends_of_the_resumed_load(tmp_path):
+    with driven_cluster(SMALL, tmp_path) as cluster:
+        cluster.do("load")
+        cluster.do("stop-load")
+        cluster.do("hurt", fault="kill:follower")
+        cluster.wait(5)
+        before = cluster.do("sends")["acknowledged"]
+        cluster.do("load")
+        cluster.do("heal")
+        assert cluster.do("sends")["acknowledged"] - before >= 20
+
+
+def test_arming_a_fault_that_has_failed_at_once_says_so(tmp_path):
+    with driven_cluster(SMALL, tmp_path) as cluster:
+        assert cluster.do("arm", fault="idle")["proven"] is False  # there is no load to stop
+
+
+def test_a_load_that_could_not_begin_is_not_taken_for_one_that_runs(tmp_path, monkeypatch):
+    async def fail(*_):
+        raise SetupError("not ready")
+
+    monkeypatch.setattr(LoadPhase, "await_clients", fail)
+    with driven_cluster(SMALL, tmp_path) as cluster:
+        for word in ("load", "load", "sends", "stop-load", "drain"):
+            with pytest.raises(SetupError, match="not ready"):
+                cluster.do(word)
+
+
+WEAKENING = "roll,set=brokerRole=ASYNC_MASTER"
+
+
+def test_a_roll_cannot_weaken_the_promise_by_which_the_load_is_judged(tmp_path):
+    with driven_cluster(pair("SYNC_MASTER"), tmp_path) as cluster:
+        cluster.do("load", idle=True)
+        with pytest.raises(PlanError, match="weakens"):
+            cluster.do("hurt", fault=WEAKENING)
+        assert cluster.do("hurt", fault="roll,set=slaveTimeout=600")["proven"]
+
+
+@pytest.mark.parametrize("is_in_plan", [True, False])
+def test_no_load_begins_if_the_nodes_promise_other_than_the_plan(tmp_path, is_in_plan):
+    steps = [{"kind": WEAKENING, "at": "1s"}] if is_in_plan else []
+    with driven_cluster({**pair("SYNC_MASTER"), "fault": steps}, tmp_path) as cluster:
+        if not is_in_plan:
+            assert cluster.do("hurt", fault=WEAKENING)["proven"]
+        with pytest.raises(PlanError, match="weakens"):
+            cluster.do("load")
+
+
+def test_the_plan_of_the_cluster_does_not_pass_for_that_of_the_experiment(tmp_path):
+    tables = {**SMALL, "fault": [{"kind": "kill:leader", "at": "2s", "for": "1s"}], "judge": {"expect": "valid"}}
+    with driven_cluster(tables, tmp_path) as cluster:
+        cluster.do("load")
+        with pytest.raises(PlanError, match="no verdict"):
+            tables_to_replay(cluster.folder.path)
+        cluster.do("drain")  # as after the longest load
+        cluster.judge(["it ran the program shop-1"])
+    with pytest.raises(PlanError, match="shop-1"):
+        tables_to_replay(cluster.folder.path)
+    plan = stored_plan(cluster.folder)
+    assert (plan.fault, plan.judge.expect) == ((), "")
+
+
+def test_a_reason_against_replaying_has_no_secret(tmp_path):
+    folder = RunDir(tmp_path)
+    write_unplanned(folder, ["its code took the target of roll:broker-1,set=requirepass=hunter2 from a log line"])
+    assert "hunter2" not in folder.unplanned.read_text()
+
+
+@pytest.mark.parametrize(
+    ("argv", "ending", "is_repeated"),
+    [
+        (["cli", "DO"], {"code": 3}, True),
+        (["cli"], {"code": 0, "has_read_input": True}, False),
+        (["cli", "MONITOR"], {"code": -2}, False),
+        (["bash", "-l"], {"code": 0}, False),
+    ],
+)
+def test_a_replay_expects_of_a_typed_command_what_it_has_done(tmp_path, monkeypatch, argv, ending, is_repeated):
+    monkeypatch.setattr("lab.background.driven_run.check_plan", lambda plan: None)  # a simulation runs no program
+    with driven_cluster(SMALL, tmp_path) as cluster:
+        cluster.do("load")
+        step_id = cluster.do("exec", host="client-1", argv=argv)["id"]
+        cluster.do("exec-end", id=step_id, **ending)
+        verdict = cluster.judge()
+    assert verdict.valid, verdict.why
+    assert cluster.folder.unplanned.exists() != is_repeated
+    assert [step.exit_code for step in stored_plan(cluster.folder).fault] == ([3] if is_repeated else [])
 
 
 def test_a_healing_cannot_overtake_the_step_before_it():

@@ -1,0 +1,39 @@
+"""Keeps the promise by which an experiment is judged equal to that of its nodes.
+
+A run is judged by the weakest promise of the settings in its plan, those of its rolls included. That is fixed when the
+cluster starts, and an experiment neither plays these rolls nor announces its own.
+"""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from lab.errors import PlanError
+from lab.plans.fault_tables import FaultStep, Nemesis
+from lab.plans.plan import Plan
+from lab.systems.interface.changes import changes_of
+from lab.systems.registry import product_of
+
+
+def refuse_weakening_rolls(plan: Plan, steps: Sequence[FaultStep]) -> None:
+    """Raise PlanError if a roll of the cluster's plan, or one among the steps of its experiment, lets an
+    acknowledgement promise less than at the start."""
+    calm = replace(plan, fault=(), nemesis=Nemesis())
+    if _is_weakened(calm, plan):
+        raise PlanError(
+            "a roll in the cluster's plan weakens what an acknowledgement promises, so the load would be judged by "
+            "settings that no node has: remove that roll, or use `lab run`"
+        )
+    if _is_weakened(calm, replace(calm, fault=tuple(steps))):
+        raise PlanError(
+            "a roll that weakens what an acknowledgement promises cannot be combined with the lab's load here, which "
+            "is judged by the settings of the start: write it in a plan for `lab run`"
+        )
+
+
+def _is_weakened(calm: Plan, rolled: Plan) -> bool:
+    return any(changes_of(rolled)) and _promise(rolled) != _promise(calm)
+
+
+def _promise(plan: Plan) -> tuple[int, bool, bool, int]:
+    return product_of(plan).claims(plan).strength
