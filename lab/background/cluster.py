@@ -30,7 +30,7 @@ from lab.background.control_socket import ask, wait_for_end
 from lab.background.differences import LoggedDifferences, warn_of
 from lab.background.driven_load import Load
 from lab.background.experiment import Experiment
-from lab.background.node_logs import WAIT_S, ExpectedLine, Node
+from lab.background.node_logs import WAIT_S, ExpectedLine, Node, node_roles
 from lab.background.single_fault import ArmedFault
 from lab.background.single_fault import Fault as Fault
 from lab.background.startup import reap, start_cluster, with_spare_hosts
@@ -400,17 +400,8 @@ class Cluster:
         the first topic; without it, a broker that leads any is a master. With ``own_words``, master and slave are
         called as the system calls them. Raises PlanError for a role or a partition that the cluster does not have.
         """
-        topology, status = self._checked.topology, self._ask({"do": "status"})
-        if role is not None and role not in topology.roles:
-            raise PlanError(f"the cluster has no role {role!r}; it has {', '.join(topology.roles)}")
-        if partition is not None and partition not in range(len(topology.groups)):
-            raise PlanError(f"the cluster has no partition {partition!r}; it has 0 to {len(topology.groups) - 1}")
-        titles, roles = status["own_words"] if own_words else {}, {}
-        for node in status["nodes"]:
-            word = node["role"] if partition is None else node["groups"].get(topology.groups[partition].name)
-            if word is not None and (node["kind"] == role if role else node["role"] != "proxy"):
-                roles[node["node"]] = titles.get(word, word) if node["state"] == "running" else node["state"]
-        return roles
+        status = self._ask({"do": "status"})
+        return node_roles(self._checked.topology, status, role, partition, own_words=own_words)
 
     def store_doubts(self) -> list[str]:
         """Return a sentence for each power cut or other fault of a store that may have missed the messages of the first

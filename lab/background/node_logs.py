@@ -7,11 +7,12 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from lab.cluster.privileges.permissions import regular_files
 from lab.cluster.processes.log_tails import LogTails
 from lab.errors import PlanError, UnprovenError
+from lab.plans.topology import Topology
 from nemesis.log_pattern import LogPattern
 
 WAIT_S: Final = 60.0
@@ -102,6 +103,22 @@ class Node:
 
     def __str__(self) -> str:
         return self.name
+
+
+def node_roles(
+    topology: Topology, status: Mapping[str, Any], role: str | None, partition: int | None, *, own_words: bool
+) -> dict[str, str]:
+    """Return the result of `Cluster.nodes` from the cluster's answer to the command ``status``."""
+    if role is not None and role not in topology.roles:
+        raise PlanError(f"the cluster has no role {role!r}; it has {', '.join(topology.roles)}")
+    if partition is not None and partition not in range(len(topology.groups)):
+        raise PlanError(f"the cluster has no partition {partition!r}; it has 0 to {len(topology.groups) - 1}")
+    titles, roles = status["own_words"] if own_words else {}, {}
+    for node in status["nodes"]:
+        word = node["role"] if partition is None else node["groups"].get(topology.groups[partition].name)
+        if word is not None and (node["kind"] == role if role else node["role"] != "proxy"):
+            roles[node["node"]] = titles.get(word, word) if node["state"] == "running" else node["state"]
+    return roles
 
 
 class ExpectedLine:

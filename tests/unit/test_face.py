@@ -83,6 +83,7 @@ class StandIn:
 
     report = Path("report.html")
     failed = False
+    is_under_load = False
 
     def __init__(self, plan, topics, out):
         self.topics = topics
