@@ -49,11 +49,19 @@ class ProgramRow:
     is_accepted: bool = False
     report: Path | None = None
     command: str = ""  # repeats its run
+    downtime_samples: int = 1  # the runs of which the downtimes are the longest
+    waited_for_healing: bool = False  # a program went on only when the lab had ended the fault
+    consumer_away_s: float = 0.0  # so much of `consumers_down_s` the lab itself kept the consumer down
 
     @property
     def gate(self) -> str:
         """What the row means for the exit code: valid, invalid or unknown."""
         return "valid" if self.is_accepted else self.result.gate
+
+    @property
+    def longest_down_s(self) -> float:
+        """The longer downtime of the producer and the consumers."""
+        return max(self.producer_down_s or 0.0, self.consumers_down_s or 0.0)
 
     @property
     def has_duplicates(self) -> bool:
@@ -74,6 +82,7 @@ class ProgramRow:
             "stuck": list(self.stuck),
             "producer_down_s": self.producer_down_s,
             "consumers_down_s": self.consumers_down_s,
+            "downtime_samples": self.downtime_samples,
             "notes": list(self.notes),
             "accepted": self.is_accepted,
             "report": None if self.report is None else str(self.report),

@@ -20,7 +20,7 @@ from lab.events.event import Victim
 from lab.events.exposures import Exposure as Exposure
 from lab.events.row_evidence import Evidence
 from lab.findings.finding import Finding
-from lab.findings.forecast import Forecast
+from lab.findings.forecast import Forecast, Service
 from lab.patches.hunks import Hunk
 from lab.patches.patch import Patch
 from lab.stored.spread import Spread
@@ -232,6 +232,15 @@ class Row:
     victim: Victim = Victim.PART_OF_CLUSTER  # of its event
     is_left_out: bool = False  # it has no run, since the user's timers make it so long that --only must name it
     programs: ProgramRow | None = None  # the same event with the user's own programs, if they took part
+    sampled_down_s: tuple[float, ...] = ()  # the longest stall of any client in each sample, in the order of time
+    may_exceed_downtime: bool = False  # the row is unknown only because its stall cannot be judged by --downtime
+    until_healing_s: Mapping[str, float] = field(default_factory=dict, hash=False)  # see `own_wait_s`
+    timer_spread_s: Mapping[str, float] = field(default_factory=dict, hash=False)  # of each stall, with equal settings
+
+    @property
+    def downtime_samples(self) -> int:
+        """How often the downtime was measured. The row has the longest."""
+        return len(self.sampled_down_s) or int(bool(self.producers_down_s or self.consumers_down_s))
 
     @property
     def is_at_risk(self) -> bool:
@@ -247,6 +256,12 @@ class Row:
     def down_s(self, who: str) -> Interval | None:
         """Return the longest stall of `PRODUCERS` or `CONSUMERS`."""
         return self.producers_down_s if who == PRODUCERS else self.consumers_down_s
+
+    def own_wait_s(self, who: str) -> float | None:
+        """Return the upper bound of that stall without `until_healing_s`, the part in which it only waited for the lab
+        to end the fault. None if it has no upper bound."""
+        _, upper = self.down_s(who) or (0.0, None)
+        return None if upper is None else max(0.0, upper - self.until_healing_s.get(who, 0.0))
 
     @property
     def needs_advice(self) -> bool:
@@ -300,7 +315,10 @@ class Row:
             "redelivered": self.redelivered,
             "producers_down_s": _bounds(self.producers_down_s),
             "consumers_down_s": _bounds(self.consumers_down_s),
+            "downtime_samples": self.downtime_samples,
+            "sampled_down_s": list(self.sampled_down_s),
             "waited_for_healing": list(self.waited_for_healing),
+            "until_healing_s": dict(self.until_healing_s),
             "groups_down": [msgspec.to_builtins(outage) for outage in self.groups_down],
             "lost_by_promotion": self.lost_by_promotion,
             "processor_wait_s": self.processor_wait_s or None,
@@ -351,6 +369,16 @@ class Worsening:
 
 
 @dataclass(frozen=True, slots=True)
+class ExpectedCost:
+    """An event that was not run with the advice, and whose forecast has a worse service with it than without."""
+
+    event: str
+    title: str  # as that of a `Row`
+    service: Service
+    is_of_slow_disk: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class AdviceStep:
     """One step of the advice, and its runs. The second step has only the changes that it adds to the first."""
 
@@ -364,6 +392,7 @@ class AdviceStep:
     stops_sends: bool = False  # with it, no send is acknowledged while one replica is down
     needs_application: tuple[str, ...] = ()  # the settings of the producers without which it is not safe
     defects: tuple[Exposure, ...] = ()  # those that it adds, or that break a promise which it adds
+    expected_costs: tuple[ExpectedCost, ...] = ()
 
     @property
     def remedy(self) -> Remedy:
@@ -378,6 +407,7 @@ class AdviceStep:
             "rows": [row.to_json() for row in self.rows if not row.is_skipped],
             "not_run": [row.event for row in self.rows if row.is_skipped],
             "worse": {event: worsening.clause for event, worsening in self.worsenings.items()},
+            "expected_worse": {cost.event: cost.service.name.lower() for cost in self.expected_costs},
             "only_reduces_risk": list(self.unpromised),
             "limit": self.limit or None,
             "stops_sends": self.stops_sends,

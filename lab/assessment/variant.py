@@ -14,6 +14,7 @@ from lab.assessment.chosen_load import RATE_OF_CONSUMER, consumers_for
 from lab.errors import PlanError
 from lab.events import Event, Step, Target
 from lab.events.claimed_advice import without_mode_for_other_clients
+from lab.events.timers import time_limit_for
 from lab.generator.aged_plans import LONGEST_PERIOD_S
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
 from lab.plan_checks.remedied import lacking_changes, present_topology, with_changes
@@ -21,7 +22,7 @@ from lab.plan_checks.slow_consumers import BACKLOG_S, CONSUMED_SHARE, backlog_lo
 from lab.plans.aging_table import CHECKPOINT
 from lab.plans.mistakes import Source
 from lab.plans.node_values import NO_FAILOVER
-from lab.plans.plan import EMPTY, MIN_TIME_LIMIT, SAME, Drain, Plan
+from lab.plans.plan import EMPTY, SAME, Drain, Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.planfile import without_consumers
 from lab.settings.assignments import Origins
@@ -168,7 +169,7 @@ class Variant:
         """Return the unchecked tables of a plan with these faults, and their source. It has none of the lab's
         consumers, whose timers would lengthen every wait for a user's programs."""
         load = {key: value for key, value in self._tables["load"].items() if key not in CONSUMERS} | {"consumers": 0}
-        plan = {"name": name, "time_limit": str(MIN_TIME_LIMIT), "load": load, "fault": list(steps)}
+        plan = {"name": name, "time_limit": time_limit_for(steps), "load": load, "fault": list(steps)}
         return self._tables | plan, self._source
 
     def given_value(self, setting: str) -> str | None:
@@ -202,7 +203,7 @@ class Variant:
         return {key: value for key, value in least.items() if 0 < getattr(self.plan.load, key) < value}
 
     def _checked_plan(self, name: str, text: str, steps: Sequence[Step], load: Mapping[str, Any], **keys: Any) -> Plan:
-        tables = {**self._tables, "name": name, "text": text, "seed": SEED, "time_limit": str(MIN_TIME_LIMIT), **keys}
+        tables = {**self._tables, "name": name, "text": text, "seed": SEED, "time_limit": time_limit_for(steps), **keys}
         return check_tables(tables | {"load": {**tables["load"], **load}, "fault": list(steps)}, self._source).plan
 
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from math import inf
 
 from lab.assessment.assess import assess
+from lab.assessment.trials.sample_cells import REPEATED
 from lab.assessment.variant import CONSUMERS
 from lab.batch.process import outcome_of
 from lab.plan_checks.checked_plan import check_plan
@@ -47,8 +48,9 @@ LASTING = {kind: Defect(kind, 0.0, inf) for kind in (LATE_SYNC, LATE_COPY, UNREA
 
 @dataclass(frozen=True)
 class Order:
-    """What the user asks of `lab assess`. The broker has `first_defects` only in the first run of each event. With
-    `rebuilt_defects` the user interrupts after one run, builds a server that has these, and repeats the command."""
+    """What the user asks of `lab assess`. The broker has `first_defects` only in the first run of each event, and
+    `later_defects` only in the others. With `rebuilt_defects` the user interrupts after one run, builds a server that
+    has these, and repeats the command."""
 
     scenario: Scenario
     events: tuple[str, ...]
@@ -56,6 +58,7 @@ class Order:
     is_thorough: bool = False
     has_costly_start: bool = False  # so that events may share a cluster
     first_defects: tuple[Defect, ...] = ()
+    later_defects: tuple[Defect, ...] = ()
     rebuilt_defects: tuple[Defect, ...] = ()
     options: Mapping[str, object] = field(default_factory=dict)  # further arguments of `assess`
 
@@ -69,6 +72,7 @@ class EventRun:
     events: tuple[str, ...]
     truth: Truth
     answer: Answer
+    times: int = 1  # so often each of its events happened
 
 
 def order_of(seed):
@@ -182,7 +186,7 @@ def _assessed(order, folder):
     def call(scenario, most_runs=inf):
         server.write_text(f"#!/bin/sh\n# {scenario.defects}\n")
         server.chmod(0o755)
-        executor = _Executor(scenario, order.first_defects, most_runs)
+        executor = _Executor(scenario, order, most_runs)
         replacements = {
             "lab.batch.suite.LocalExecutor": executor.opened,
             "lab.assessment.trials.candidate_runs.refuse_lacking": lambda plan: None,  # the model needs no root
@@ -212,7 +216,7 @@ def _users_tables(scenario, system_file):
 
 
 def _events_in(plan):
-    return tuple(plan.name.split("_"))
+    return tuple(plan.name.removesuffix(REPEATED).split("_"))
 
 
 class _Executor:
@@ -220,8 +224,8 @@ class _Executor:
 
     slots = 1
 
-    def __init__(self, scenario, first_defects, most_runs):
-        self._scenario, self._first_defects, self._most_runs = scenario, first_defects, most_runs
+    def __init__(self, scenario, order, most_runs):
+        self._scenario, self._order, self._most_runs = scenario, order, most_runs
         self.runs = []
 
     @contextlib.contextmanager
@@ -234,7 +238,8 @@ class _Executor:
             raise KeyboardInterrupt
         scenario = self._scenario_of(plan)
         run, record = recorded_plan(scenario, check_plan(plan), self._out)
-        self.runs.append(EventRun(_events_in(plan), Truth(scenario, record), answer_about(run)))
+        times = len(plan.fault) if plan.name.endswith(REPEATED) else 1
+        self.runs.append(EventRun(_events_in(plan), Truth(scenario, record), answer_about(run), times))
         future = Future()
         future.set_result(self._examine(outcome_of(run.folder)))
         return future
@@ -248,5 +253,5 @@ class _Executor:
             scenario.with_settings({key: str(value).lower() for key, value in plan.broker.items()}),
             shape=replace(scenario.shape, consumers=load.consumers, replicas=plan.cluster.replicas),
             behaviour=replace(scenario.behaviour, busy_share=busy_share),
-            defects=(*scenario.defects, *(self._first_defects if is_first else ())),
+            defects=(*scenario.defects, *(self._order.first_defects if is_first else self._order.later_defects)),
         )

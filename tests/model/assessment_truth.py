@@ -60,6 +60,7 @@ def wrong_statements_of_assessment(order, assessment, runs):
             truths = _truths(runs, row, scenario)
             wrong = [*wrong_row(row, scenario, truths), *wrong_advice_of_row(row, scenario, runs)]
             wrong += wrong_downtime_of_row(row, truths, order.downtime_s)
+            wrong += wrong_samples_of_row(row, _runs_of(runs, row, scenario), order.downtime_s)
             yield from ((kind, f"{row.event} with {scenario.settings}: {text}") for kind, text in wrong)
     failed = (run for run in runs if _is_same(run.truth.scenario, users) and _why_worse(run.truth))
     if assessment.verdict == "valid" and (run := next(failed, None)):
@@ -101,10 +102,15 @@ def wrong_step(step, scenario, candidate):
 
 def _truths(runs, row, scenario):
     """Return the truths of the runs of a row. One with several events counts if the row says that it rests on it."""
-    mine = (run for run in runs if row.event in run.events and (len(run.events) == 1 or row.shared_with))
+    return [run.truth for run in _runs_of(runs, row, scenario) if len(run.events) == 1 or row.shared_with]
+
+
+def _runs_of(runs, row, scenario):
+    """Return the runs in which the event of a row happened to this cluster."""
+    mine = (run for run in runs if row.event in run.events)
     if row.event == "lose-zone":
         mine = (run for run in mine if _powerless(run.truth) == scenario.shape.in_one_zone)
-    return [run.truth for run in mine if _is_same(run.truth.scenario, scenario)]
+    return [run for run in mine if _is_same(run.truth.scenario, scenario)]
 
 
 def _powerless(truth):
@@ -165,6 +171,21 @@ def wrong_downtime_of_row(row, truths, allowed_s):
         yield "downtime passes", f"{longest_s:.1f} s, and {allowed_s:g} s are allowed"
     if row.exceeds_downtime and not row.stalls and all(truth.record.load.length_s < allowed_s for truth in truths):
         yield "false downtime", f"no run lasted {allowed_s:g} s"
+
+
+def wrong_samples_of_row(row, runs, allowed_s):
+    """A row claims no more samples than its event has had. It passes --downtime only with two if the service stopped,
+    and with five if that took more than half of the limit."""
+    happened = sum(run.times for run in runs)
+    if row.downtime_samples > happened:
+        yield "invented samples", f"{row.downtime_samples}, and the event happened {happened} times"
+    own = [run.truth for run in runs if len(run.events) == 1]
+    if allowed_s is None or row.result.gate != "valid" or not own:
+        return
+    longest_s = max(max(longest_outage_s(truth), longest_standstill_s(truth)) for truth in own) - TOLERANCE_S
+    needed = 5 if longest_s > allowed_s / 2 else 2 if longest_s > 1 else 1
+    if row.downtime_samples < needed:
+        yield "too few samples", f"{row.downtime_samples} for {longest_s:.1f} s, and {allowed_s:g} s are allowed"
 
 
 def wrong_advice_of_row(row, scenario, runs):

@@ -32,6 +32,15 @@ class Downtime:
     longest: tuple[float, Row] | None  # of the other rows: the highest upper bound in seconds, with its row
 
 
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """The longest wait of the lab's clients in some rows, without the time until the lab ended a fault."""
+
+    seconds: float
+    row: Row
+    omits_fault: bool  # a row shows a longer downtime, which includes such a time
+
+
 def stop_of(row: Row) -> Stop | None:
     """Return how the service stopped in a row; None if it resumed by itself.
 
@@ -67,3 +76,13 @@ def downtime_of(rows: Sequence[Row], who: str) -> Downtime:
         else:
             recovered.append((float(end), row))
     return Downtime(bool(ends), endless, until_healed, max(recovered, key=lambda pair: pair[0], default=None))
+
+
+def longest_wait(rows: Sequence[Row]) -> Wait | None:
+    """Return the highest upper bound of a wait of producers or consumers; None if they never waited."""
+    waits = [(seconds, row) for row in rows for who in (PRODUCERS, CONSUMERS) if (seconds := row.own_wait_s(who))]
+    if not waits:
+        return None
+    seconds, row = max(waits, key=lambda pair: pair[0])
+    shown = (down[1] for each in rows for down in (each.producers_down_s, each.consumers_down_s) if down)
+    return Wait(float(seconds), row, omits_fault=any(upper is not None and upper > seconds for upper in shown))

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from lab.assessment.conclusions.downtime import Stop, stop_of
+from lab.assessment.conclusions.downtime import Stop, Wait, stop_of
 from lab.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow, Programs
 from lab.assessment.result import Candidate, Result, Row
 
@@ -45,6 +45,17 @@ class ProgramTable:
         """The events in which only the programs lost messages, but the cluster is not known to rule that out."""
         losing = ((row, programs) for row, programs in self.pairs if programs.lost and not row.lost)
         return [row for row, programs in losing if not _is_own_loss(row, programs)]
+
+    @property
+    def longest_wait(self) -> Wait | None:
+        """The longest wait of a program that went on by itself, without the time for which the lab kept it down."""
+        resumed = [(row, own) for row, own in self.pairs if not (own.stuck or own.waited_for_healing)]
+        waits = [(own.producer_down_s or 0.0, row) for row, own in resumed]
+        waits += [((own.consumers_down_s or 0.0) - own.consumer_away_s, row) for row, own in resumed]
+        seconds, row = max(waits, key=lambda pair: pair[0], default=(0.0, None))
+        if row is None or not seconds:
+            return None
+        return Wait(seconds, row, omits_fault=any(own.longest_down_s > seconds for _, own in self.pairs))
 
     @property
     def loses(self) -> bool:

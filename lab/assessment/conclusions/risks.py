@@ -70,12 +70,6 @@ def rows_by_stop(rows: Sequence[Row]) -> dict[Stop, list[Row]]:
     return {stop: stopped for stop, stopped in grouped.items() if stopped}
 
 
-def longest_wait_s(rows: Sequence[Row]) -> float:
-    """Return the highest upper bound of a downtime of producers or consumers; 0 if none was measured."""
-    downtimes = (down for row in rows for down in (row.producers_down_s, row.consumers_down_s) if down)
-    return float(max((upper or 0.0 for _, upper in downtimes), default=0.0))
-
-
 def findings_beyond_runs(candidate: Candidate) -> list[Finding]:
     """Return a finding of each kind whose harm the lab's own cluster cannot show."""
     contradicting = [finding for row in candidate.rows for finding in row.contradicted_by]

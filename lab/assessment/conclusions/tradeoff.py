@@ -9,7 +9,7 @@ from lab.assessment.conclusions.downtime import Stop, stop_of
 from lab.assessment.conclusions.known_losses import unavoidable
 from lab.assessment.conclusions.risks import rows_by_stop
 from lab.assessment.conclusions.table import excludes_loss
-from lab.assessment.result import INVALID, NOT_TRIED, AdviceStep, Candidate, Change, Goal, Row, Worse
+from lab.assessment.result import INVALID, NOT_TRIED, AdviceStep, Candidate, Change, ExpectedCost, Goal, Row, Worse
 from lab.stored.spread import Difference
 
 
@@ -46,6 +46,7 @@ class Cost:
     new_stops: dict[Stop, list[Row]]  # the rows with the advice, in events that are not among `worse`
     duplicates: Duplicates | None
     latency: Difference | None  # the figure that got slower, or else the median with the last step
+    expected: list[ExpectedCost]  # in events without a run, apart from the stop without a replica
 
 
 def steps_in_turn(candidate: Candidate) -> list[AdviceStep]:
@@ -89,14 +90,17 @@ def cost_of(candidate: Candidate, steps: Sequence[AdviceStep]) -> Cost:
     rows_by_kind = {kind: [row for row in candidate.rows if (row.event, kind) in worse] for kind in Worse}
     resumed = {row.event for row in candidate.rows if not stop_of(row)} - {event for event, _ in worse}
     stopped = {row.event: row for step in steps for row in step.rows if row.event in resumed and stop_of(row)}
+    expected = {cost.event: cost for step in steps for cost in step.expected_costs}
+    stops_without_replica = any(step.stops_sends for step in steps)
     return Cost(
         topology=[change for change in changes if change.kind is ChangeKind.TOPOLOGY],
         changes_application=any(change.kind is ChangeKind.APPLICATION or change.needs_of_clients for change in changes),
-        stops_without_replica=any(step.stops_sends for step in steps),
+        stops_without_replica=stops_without_replica,
         worse={kind: rows for kind, rows in rows_by_kind.items() if rows},
         new_stops=rows_by_stop([*stopped.values()]),
         duplicates=added_duplicates(candidate.rows, [row for step in steps for row in step.rows]),
         latency=_latency(steps),
+        expected=[cost for cost in expected.values() if cost.is_of_slow_disk or not stops_without_replica],
     )
 
 

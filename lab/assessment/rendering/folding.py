@@ -6,11 +6,10 @@ from typing import Final
 
 from checkers.text.formatting import many
 from lab.assessment.conclusions.downtime import stop_of
-from lab.assessment.conclusions.risks import longest_wait_s
 from lab.assessment.conclusions.table import Result, result_of
 from lab.assessment.program_result import ProgramResult
+from lab.assessment.rendering.downtimes import wait_text
 from lab.assessment.result import Candidate, Row
-from lab.stored.formatting import cell
 
 FEWEST_FOLDED: Final = 4
 """Fewer rows that have passed take hardly more room than the line that would stand for them."""
@@ -75,8 +74,8 @@ def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = (), *, can_un
 
 def passed_text(rows: Sequence[Row]) -> str:
     """Return the clause that stands for the rows that have passed."""
-    longest_s = longest_wait_s(rows)
-    outage = f", and clients waited for at most {cell(longest_s, ' s')}" if longest_s else ""
+    longest = wait_text(rows)
+    outage = longest and f", and clients waited for at most {longest}"
     events = many(len({row.event for row in rows}), "event")
     doubled = len({row.event for row in rows if _has_duplicates(row)})
     return f"{events} lost nothing, as promised{outage}{f'; {doubled} had duplicates' if doubled else ''}"

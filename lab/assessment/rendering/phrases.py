@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from typing import Final, Literal
 
 from checkers.facts.group_outages import GroupOutage
-from checkers.summary import Interval
 from checkers.text.formatting import listed, many, sentence
 from lab.assessment.conclusions.downtime import Stop, downtime_of, stop_of
 from lab.assessment.conclusions.table import Result, Table, excludes_loss, result_of
-from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Assessment, Candidate, Change, Row
+from lab.assessment.rendering.downtimes import notable_recovery_s, samples_text
+from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Assessment, Candidate, Change, ExpectedCost, Row
 from lab.findings.forecast import SERVICE_TEXT, Forecast
 from lab.stored.formatting import NOTHING, cell, count
 
@@ -48,8 +48,9 @@ LEGEND: Final = (
     "Lost messages had been acknowledged to their producer; the age of the oldest is the time from its "
     "acknowledgement to the event. Duplicates are messages that are stored twice, or delivered to consumers again. "
     "Consumers are down only while messages wait for them. A downtime “until healed” ended only after the lab had "
-    "ended the fault. Each figure is that of one run, and the times in a cause count from the beginning of that run. "
-    "A range or “≤” gives the bounds that the recording of the run allows. "
+    "ended the fault. A downtime is one sample, or the longest of those that its row lists. Each other figure is that "
+    "of one run, and the times in a cause count from the beginning of that run. "
+    "A range or “≤” gives the bounds that the recording of the run allows, and says nothing about other runs. "
     "Runs differ in length, so compare how many messages they lost, and not which share."
 )
 
@@ -109,11 +110,11 @@ def shown_row(row: Row) -> ShownRow:
         _lost(row),
         NOTHING if not row.lost else "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s"),
         count(row.second_copies),
-        standstill(row.producers_down_s, until_healed="producers" in row.waited_for_healing) + _extent(row),
-        standstill(row.consumers_down_s, until_healed="consumers" in row.waited_for_healing),
+        standstill(row, PRODUCERS) + _extent(row),
+        standstill(row, CONSUMERS),
     )
     remarks = [row.reason, row.evidence.text if row.evidence else "", row.promise, row.operator, *row.notes]
-    remarks += map(_group_text, row.groups_down)
+    remarks += [*map(_group_text, row.groups_down), samples_text(row)]
     if row.exceeds_downtime:
         remarks.append("Producers or consumers stalled for longer than --downtime allows.")
     if row.is_excused and row.gates_only_if_named:
@@ -169,13 +170,15 @@ def _lost(row: Row) -> str:
     return f"0 of {count(row.acknowledged)}" if row.acknowledged else "0"
 
 
-def standstill(interval: Interval | None, *, until_healed: bool = False) -> str:
-    """Format how long clients stalled. Without an upper bound, they still did when the run ended."""
-    if interval is None:
+def standstill(row: Row, who: str) -> str:
+    """Return how long producers or consumers stalled. Without an upper bound, they still did when the run ended."""
+    if (interval := row.down_s(who)) is None:
         return NOTHING
     if interval[1] is None:
         return f"{cell(interval, ' s')}, no end seen"
-    if until_healed:
+    if recovery_s := notable_recovery_s(row, who):
+        return f"{cell(interval, ' s')}, until {cell(recovery_s, ' s')} after the healing"
+    if who in row.waited_for_healing:
         return f"{cell(interval, ' s')}, until healed"
     return cell(interval, " s") if interval[1] else "0 s"
 
@@ -284,7 +287,7 @@ def named_events(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "
     return listed([*(when(row) + detail(row) for row in named), *more])
 
 
-def when(row: Row) -> str:
+def when(row: Row | ExpectedCost) -> str:
     """Return the event of a row as a clause: "when the leader is killed"."""
     return f"when {row.title[:1].lower()}{row.title[1:]}"
 

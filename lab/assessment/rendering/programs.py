@@ -7,7 +7,8 @@ from typing import Final
 from checkers.text.formatting import listed, many
 from lab.assessment.conclusions.programs import ProgramTable, program_table
 from lab.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow
-from lab.assessment.rendering.phrases import MARKS, Tone, named_events, shown_row
+from lab.assessment.rendering.downtimes import WITHOUT_FAULTS
+from lab.assessment.rendering.phrases import MARKS, Tone, named_events, shown_row, when
 from lab.assessment.rendering.terminal_text import INDENT, table_rows, wrapped
 from lab.assessment.result import Candidate, Row
 from lab.stored.formatting import NOTHING, cell, count
@@ -72,7 +73,8 @@ def _shown(row: Row, programs: ProgramRow) -> ShownPrograms:
     downtimes = (NOTHING if s is None else cell(s, " s") for s in (programs.producer_down_s, programs.consumers_down_s))
     counts = {"stored twice": programs.stored_twice, "handled twice": programs.handled_twice}
     duplicates = ", ".join(f"{number:,} {what}" for what, number in counts.items() if number)
-    remarks = filter(None, (programs.reason, *programs.notes, duplicates and f"Duplicates: {duplicates}."))
+    samples = f"The downtimes are the longest of {taken} samples." if (taken := programs.downtime_samples) > 1 else ""
+    remarks = filter(None, (programs.reason, *programs.notes, samples, duplicates and f"Duplicates: {duplicates}."))
     cells = (row.event, shown_row(row).headline, headline(programs), *downtimes)
     return ShownPrograms(row, programs, tone_of(programs), cells, tuple(remarks))
 
@@ -86,6 +88,8 @@ def common_remarks(candidate: Candidate) -> list[str]:
         remarks.append(f"At the start, whatever the event: {common.start_reason} {accepted}")
     if common.left_out:
         remarks.append(f"Your programs were not tried in {listed(common.left_out)}.")
+    if any(own.longest_down_s and own.downtime_samples == 1 for _, own in program_table(candidate).pairs):
+        remarks.append("A downtime of your programs is 1 sample, unless its row says otherwise.")
     return [*remarks, *common.notes]
 
 
@@ -133,6 +137,9 @@ def _risks(table: ProgramTable) -> Iterator[str]:
         yield f"Your programs have no result {named_events(open_rows)}, so they may lose messages."
     if not (table.loses or table.stuck or open_rows):
         yield f"Your programs lost nothing in {many(len(table.pairs), 'event')}."
+    if wait := table.longest_wait:
+        omission = f", {WITHOUT_FAULTS}" if wait.omits_fault else ""
+        yield f"Your programs waited for up to {cell(wait.seconds, ' s')} {when(wait.row)}{omission}."
     if table.common.weak_acknowledgements and not losing:
         yield "Your programs acknowledge too early, so another failure may lose messages."
     if table.common.left_out:

@@ -7,6 +7,7 @@ from checkers.text.formatting import listed
 from lab.assessment.conclusions.table import Table
 from lab.assessment.rendering import phrases
 from lab.assessment.rendering.causes import cause_line
+from lab.assessment.rendering.downtimes import recovery_texts, samples_legend, samples_text
 from lab.assessment.rendering.folding import Folded, folded_rows, passed_text, worst_first
 from lab.assessment.rendering.terminal_text import INDENT, table_rows, wrapped
 from lab.assessment.result import CONSUMERS, PRODUCERS, Row
@@ -19,17 +20,19 @@ ONE_GROUP: Final = "†"
 
 
 def events_table(rows: Sequence[Row], width: int, settings: Sequence[ShownSetting] = (), *, folds: bool) -> list[str]:
-    """Return the table with the cause and the duplicates under each row. `settings` are those of the runs. If it
-    `folds`, the events that have passed or do not apply are only named."""
+    """Return the table with the cause, the samples and the duplicates under each row. `settings` are those of the
+    runs. If it `folds`, the events that have passed or do not apply are only named."""
     parts = folded_rows(rows, can_unfold=False) if folds else Folded(worst_first(rows), [], [])
     head, *bodies = table_rows(HEAD, [(row.event, *row_cells(row)) for row in parts.shown], width)
     lines = head if bodies else []
     remarks = _events_by_remark(parts.shown, settings)
     for row, body in zip(parts.shown, bodies, strict=True):
         cause = cause_line(row, settings) if _is_red(row) else ""
-        lines += [*body, *wrapped(cause, width, "  "), *wrapped(phrases.duplicates_text(row), width, "  ")]
+        details = (cause, *recovery_texts(row), samples_text(row), phrases.duplicates_text(row))
+        lines += [*body, *(line for text in details for line in wrapped(text, width, "  "))]
     texts = [*_footnotes(parts.shown), *(f"{', '.join(events)}: {remark}" for remark, events in remarks.items())]
-    return lines + [line for text in (*texts, *_folded(parts)) for line in wrapped(text, width, INDENT, first="")]
+    texts += [*_folded(parts), samples_legend(rows)]
+    return lines + [line for text in texts for line in wrapped(text, width, INDENT, first="")]
 
 
 def row_cells(row: Row) -> tuple[str, str, str]:
@@ -60,7 +63,7 @@ def _events_by_remark(rows: Sequence[Row], settings: Sequence[ShownSetting]) -> 
 
 def _footnotes(rows: Sequence[Row]) -> Iterator[str]:
     if any(row.waited_for_healing for row in rows):
-        yield f"{UNTIL_HEALED} until the lab ended the fault"
+        yield f"{UNTIL_HEALED} includes the time until the lab ended the fault"
     if any(row.groups_down for row in rows):
         yield f"{ONE_GROUP} one group was down, and another went on acknowledging"
 

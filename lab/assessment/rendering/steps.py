@@ -10,8 +10,9 @@ from lab.assessment.conclusions.known_losses import avoided_by_advice
 from lab.assessment.conclusions.tradeoff import Duplicates, added_duplicates
 from lab.assessment.rendering.known_losses import step_texts
 from lab.assessment.rendering.phrases import NAMED, advice_text, named_events, quoted, when
-from lab.assessment.result import NOT_TRIED, AdviceStep, Candidate, Change, Goal, Row
+from lab.assessment.result import NOT_TRIED, AdviceStep, Candidate, Change, ExpectedCost, Goal, Row
 from lab.events.added_defects import defects_phrase
+from lab.findings.forecast import Service
 from lab.stored.formatting import cell
 
 LABELS: Final = {Goal.ONE_NODE: "step 1", Goal.POWER_CUT: "step 2", Goal.SERVERS_ALONE: "servers alone"}
@@ -25,6 +26,11 @@ _STALLS: Final = {
     Remainder.TOO_FEW_REPLICAS: "too few replicas are left to confirm a send",
     Remainder.NO_FAILOVER: "sends need the leader's disk, and no other node takes them over",
     Remainder.OLD_LEADER: "they still reach the old leader, so nothing makes them reconnect",
+}
+_EXPECTED_SERVICE: Final = {
+    Service.DEGRADED: "a part of the service stops",
+    Service.NEEDS_OPERATOR: "sends stop until an operator acts",
+    Service.STOPS: "sends stop until the fault is repaired",
 }
 
 
@@ -81,6 +87,7 @@ def effects(candidate: Candidate, step: AdviceStep) -> list[str]:
     if effect.unconfirmed:
         clauses.append(f"the advice is not confirmed {named_events(effect.unconfirmed)}")
     sentences = [f"{'; '.join(clauses)}.", *_how_worse(step, effect.worse)]
+    sentences += map(expected_cost_text, step.expected_costs)
     if duplicates := added_duplicates(candidate.rows, step.rows):
         sentences.append(duplicates_text(duplicates))
     if step.latency_cost is not None:
@@ -94,6 +101,12 @@ def effects(candidate: Candidate, step: AdviceStep) -> list[str]:
     sentences += (f"About `{change.setting}`: {change.vendor}" for change in changes if change.vendor)
     sentences += [_decision(candidate, effect.only_needed_for)] if effect.only_needed_for else []
     return sentences
+
+
+def expected_cost_text(cost: ExpectedCost) -> str:
+    """Return a sentence about a cost that follows from the settings, and that no run has shown."""
+    effect = "sends slow down or stop" if cost.is_of_slow_disk else _EXPECTED_SERVICE[cost.service]
+    return sentence(f"{when(cost)}, {effect} (a forecast; `{cost.event}` was not run with the advice)")
 
 
 def duplicates_text(duplicates: Duplicates) -> str:
@@ -164,9 +177,17 @@ def _how_worse(step: AdviceStep, rows: Sequence[Row]) -> list[str]:
     if len(rows_by_way) > NAMED:
         return [f"The result got worse {named_events(rows)}."]
     return [
-        f"The result got worse {named_events(same)}: {way} (one run{' each' if len(same) > 1 else ''})."
+        f"The result got worse {named_events(same)}: {way}{_single_runs(step, same)}."
         for way, same in rows_by_way.items()
     ]
+
+
+def _single_runs(step: AdviceStep, rows: Sequence[Row]) -> str:
+    """Return a remark if the events of these rows had only one run each with a step."""
+    events = {row.event for row in rows}
+    if any(row.downtime_samples > 1 for row in step.rows if row.event in events):
+        return ""
+    return " (one run each)" if len(rows) > 1 else " (one run)"
 
 
 def _decision(candidate: Candidate, helped: Row) -> str:

@@ -10,9 +10,9 @@ from typing import Final
 from checkers.remedy import ChangeKind
 from checkers.text.formatting import capitalized, joined, listed, many, sentence
 from lab.assessment.conclusions.advice import AdviceState, advice_state
-from lab.assessment.conclusions.downtime import Stop, downtime_of
+from lab.assessment.conclusions.downtime import Stop, downtime_of, longest_wait
 from lab.assessment.conclusions.known_losses import added_by_upgrade
-from lab.assessment.conclusions.risks import Level, Risks, longest_wait_s, risks_of
+from lab.assessment.conclusions.risks import Level, Risks, risks_of
 from lab.assessment.conclusions.table import Harm, harm_of
 from lab.assessment.conclusions.tradeoff import (
     Benefit,
@@ -23,6 +23,7 @@ from lab.assessment.conclusions.tradeoff import (
     steps_in_turn,
 )
 from lab.assessment.rendering import programs, steps, summary
+from lab.assessment.rendering.downtimes import wait_text
 from lab.assessment.rendering.phrases import NAMED, named_events, when
 from lab.assessment.result import CONSUMERS, PRODUCERS, AdviceStep, Assessment, Candidate, Row, Worse
 from lab.stored.formatting import cell, count
@@ -91,8 +92,14 @@ def _harms(risks: Risks) -> Iterator[str]:
     if table.too_slow:
         yield f"The downtime exceeds your limit {named_events(table.too_slow)}."
     has_recovered = not (risks.stops or any(downtime_of(table.rows, who).endless for who in (PRODUCERS, CONSUMERS)))
-    if has_recovered and (waited_s := longest_wait_s(table.rows)):
-        yield f"In these runs, clients waited for up to {cell(waited_s, ' s')}."
+    wait = longest_wait(table.rows) if has_recovered else None
+    if wait is not None:
+        clients = "the lab's clients" if risks.programs.pairs else "clients"
+        yield f"In these runs, {clients} waited for up to {wait_text(table.rows)}."
+    named = [row for row in table.rows if row.exceeds_downtime or row.may_exceed_downtime or (wait and row is wait.row)]
+    if delayed := [row for row in named if row.processor_wait_s]:
+        waits = named_events(delayed, lambda row: f" ({cell(row.processor_wait_s, ' s')})")
+        yield f"The test machine's lack of CPUs added to the downtime {waits}."
 
 
 def _some_events(rows: Sequence[Row]) -> str:
@@ -188,6 +195,7 @@ def _costs(cost: Cost) -> Iterator[str]:
         yield "Sends stop while one replica is down."
     yield from (sentence(f"{_some_events(rows)}, {_WORSE[kind]}") for kind, rows in cost.worse.items())
     yield from (sentence(f"{_some_events(rows)}, {_STOPS[stop]}") for stop, rows in cost.new_stops.items())
+    yield from map(steps.expected_cost_text, cost.expected)
     if cost.duplicates:
         yield steps.duplicates_text(cost.duplicates)
     if cost.topology:

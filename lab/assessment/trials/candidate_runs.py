@@ -12,16 +12,29 @@ from typing import Any, Final
 from checkers.remedy import MODE, ChangeKind, Remedy, combined, is_of_topology, topology_step
 from checkers.text.formatting import sentence
 from lab.assessment.audited_rows import AuditedRows
-from lab.assessment.result import NOT_TRIED, VALID, AdviceStep, Candidate, Change, Goal, Row
-from lab.assessment.trials.advice_runs import AdviceRuns
+from lab.assessment.result import (
+    CONSUMERS,
+    NOT_TRIED,
+    PRODUCERS,
+    VALID,
+    AdviceStep,
+    Candidate,
+    Change,
+    ExpectedCost,
+    Goal,
+    Row,
+)
+from lab.assessment.trials.advice_runs import COST_OF_COPIES, COST_OF_DISK, AdviceRuns
 from lab.assessment.trials.costs import Work, demand_of, expected_s, needs_all_cpus, runs_at_once
 from lab.assessment.trials.event_cells import EventCell
 from lab.assessment.trials.latency_cost import TURNS, LatencyCost
 from lab.assessment.trials.native_lines import native_hunks
 from lab.assessment.trials.row_runs import RowRun, RowRuns
 from lab.assessment.trials.rows import row_of, row_of_runs, untried_row
+from lab.assessment.trials.sample_cells import SampleRun
+from lab.assessment.trials.samples import longest_down_s, with_longest_downtimes, with_missing_samples
 from lab.assessment.trials.shared_clusters import SharedCluster, shared_cluster_named, shared_clusters
-from lab.assessment.trials.worsening import worsenings_of
+from lab.assessment.trials.worsening import expected_cost, worsenings_of
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell
@@ -30,6 +43,7 @@ from lab.events import Event, NotApplicableError, OnlyIfNamedError, Victim, even
 from lab.events.added_defects import added_defects
 from lab.events.claimed_advice import goal_of, stops_sends
 from lab.events.exposures import defects_after_advice, exposures_of
+from lab.events.timers import timer_spread_s
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.upgrade import first_version
 from lab.plans.plan import Plan
@@ -41,6 +55,8 @@ from lab.systems.reading.configuration import Configuration, Location
 from lab.systems.registry import product_named, product_of
 
 INTERRUPTED: Final = "The assessment ended before this event."
+SAMPLE_SEED: Final = SEED + 100
+"""The seeds of further samples follow this one, so that they differ from those of a row's first runs."""
 SKIPPED: Final = "Not run with the advice; --thorough runs it."
 
 
@@ -91,6 +107,7 @@ class CandidateRuns:
         self._audited = AuditedRows(configuration, self._as_given.plan)
         self.events: Sequence[Event] = events_of(self.users.target, upgrade, self._audited.subject)
         self._sharable = [event for event in self.events if event.may_share_cluster]  # also those that --only omits
+        self._showing_cost = [event for event in self.events if event.name in (*COST_OF_DISK, *COST_OF_COPIES)]
         self.advice = AdviceRuns(self, ())
         self.step_costs: dict[Goal, LatencyCost] = {}
         self.latency: tuple[Spread, ...] = ()
@@ -103,6 +120,7 @@ class CandidateRuns:
         self._is_local = is_local
         self._notes = [*product_of(self.users.plan).assessment_notes(self.users.plan)]
         self._cells: dict[tuple[str, frozenset[tuple[str, str]]], EventCell] = {}
+        self._sample_cells: dict[tuple[str, str], EventCell] = {}
 
     @cached_property
     def _programs_digest(self) -> str:
@@ -141,13 +159,26 @@ class CandidateRuns:
 
     def runs_of(self, cell: EventCell, runs: TableRuns) -> RowRuns:
         """Return the runs of a cell's row."""
+        unshared = RowRuns(runs, cell, self._sample_cell, self._gate.downtime_s)
         for cluster in self.shared if cell.variant is self.users else ():
             if cell.event.name in cluster.own_ids:
                 selected = {event.name for event in self.events}
                 selected_first = sorted(self._sharable, key=lambda event: event.name not in selected)
                 sharing = [self.cell(event, self.users) for event in selected_first if event.name in cluster.own_ids]
-                return RowRuns(runs, cell, self.cell(cluster.event, self.users), sharing)
-        return RowRuns(runs, cell)
+                return replace(unshared, shared=self.cell(cluster.event, self.users), sharing=sharing)
+        return unshared
+
+    def _sample_cell(self, own: EventCell, run: SampleRun) -> EventCell:
+        """Return the cell of a run that takes further samples for the row of a cell."""
+        key = own.key_of_further(run.name)
+        if key not in self._sample_cells:
+            planned = self._new_cell(run.event(own.event), own.variant)
+            scenario, configuration = key
+            seed = SAMPLE_SEED + run.number
+            cell = replace(planned.cell, scenario=scenario, configuration=configuration, seed=seed, more_runs=0)
+            file = own.file and own.file.with_stem(f"{own.file.stem}-{run.name}")
+            self._sample_cells[key] = replace(planned, event=own.event, cell=cell, file=file)
+        return self._sample_cells[key]
 
     def wanted(self, runs: TableRuns) -> Iterator[tuple[EventCell, EventCell | None]]:
         """Yield the cell of each row that is known to be needed, with the cell whose next run it waits for, if any."""
@@ -177,7 +208,10 @@ class CandidateRuns:
         """Return the row of one run of a cell."""
         row = row_of(cell.event, cell.variant.claims, outcome, command, self._gate.downtime_s)
         row = self._audited.row(row, cell.event, cell.variant.changes)
-        return replace(row, is_accepted=self._gate.accepts(cell.event))
+        of_producers_s = timer_spread_s(cell.variant.target)
+        of_consumers_s = max(of_producers_s, cell.variant.claims.redelivery_s or 0.0)
+        spread_s = {PRODUCERS: of_producers_s, CONSUMERS: of_consumers_s}
+        return replace(row, is_accepted=self._gate.accepts(cell.event), timer_spread_s=spread_s)
 
     def result(self, runs: TableRuns) -> Candidate:
         """Return the candidate with all runs that have ended."""
@@ -241,7 +275,16 @@ class CandidateRuns:
             stops_sends=variant.claims.replicas > 1 and stops_sends(variant.claims),
             needs_application=tuple(self.advice.needed_in_application(own)),
             defects=defects_after_advice(first if first and earlier else self.users, variant, self._upgrade_to),
+            expected_costs=tuple(self._expected_costs(first if first and earlier else self.users, variant, rows)),
         )
+
+    def _expected_costs(self, before: Variant, advised: Variant, rows: Sequence[Row]) -> Iterator[ExpectedCost]:
+        """Yield the forecast costs of a step in the events that would show them, but have no run with it."""
+        tried = {row.event for row in rows if row.verdict != NOT_TRIED}
+        for event in (event for event in self._showing_cost if event.name not in tried):
+            cost = expected_cost(event, before.claims, advised.claims)
+            if cost is not None and self.cell(event, advised).is_applicable:
+                yield cost
 
     def _untried_steps(self, rows: Sequence[Row]) -> Iterator[AdviceStep]:
         """Yield the steps that have no run, since only an edit of the user's compose file makes their changes."""
@@ -286,9 +329,14 @@ class CandidateRuns:
 
     def final_row(self, cell: EventCell, runs: TableRuns) -> Row:
         """Return the row of a cell, from all its runs that have ended."""
-        if found := self.runs_of(cell, runs).worst_first():
-            chosen, *others = (self._row_of_run(cell, each) for each in found)
-            return row_of_runs(chosen, others)
+        row_runs = self.runs_of(cell, runs)
+        if found := row_runs.worst_first():
+            rows = {id(each): self._row_of_run(cell, each) for each in found}
+            chosen, *others = rows.values()
+            decided = [rows[id(each)] for each in found if each.has_result]
+            sampled_s = tuple(longest_down_s(rows[id(each)]) for each in row_runs.in_order if each.is_sample)
+            row = replace(with_longest_downtimes(row_of_runs(chosen, others), decided), sampled_down_s=sampled_s)
+            return with_missing_samples(row, row_runs.missing_samples())
         row = untried_row(cell.event, cell.cell.obstacle or INTERRUPTED, is_applicable=cell.is_applicable)
         if not cell.cell.obstacle:  # its run may yet lose messages, which count for most events
             row = replace(row, gates_only_loss=False)

@@ -40,6 +40,10 @@ class EventCell:
         cell = replace(self.cell, configuration=f"{self.cell.configuration}, alone", more_runs=0, is_alone=True)
         return replace(self, cell=cell)
 
+    def key_of_further(self, name: str) -> tuple[str, str]:
+        """Return the key of the cell for the row's further run of this name."""
+        return self.cell.scenario, f"{self.cell.configuration}, {name}"
+
     def seeded_plan(self, seed: int) -> Plan:
         """Return the plan of a cell that can be tried, with another seed."""
         assert self.plan is not None, "a cell with an obstacle gets no run"

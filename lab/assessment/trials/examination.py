@@ -9,6 +9,7 @@ import msgspec
 from checkers.safe_files import read_regular
 from lab.assessment.trials.latency_cost import CALM_SENDS, calm_sends_in
 from lab.assessment.trials.rows import with_evidence
+from lab.assessment.trials.sample_cells import REPEATED, with_samples
 from lab.assessment.trials.shared_clusters import with_parts
 from lab.events.evidence import Proof
 from lab.plans.node_values import NO_FAILOVER
@@ -36,6 +37,8 @@ class Examination:
         verdict = msgspec.json.decode(read_regular(folder.verdict, folder.path))
         if own_ids := self.shared.get(plan["name"]):
             outcome = with_parts(outcome, verdict, own_ids, self.evidence)
+        elif plan["name"].endswith(REPEATED):
+            outcome = with_samples(outcome, verdict, self.evidence[plan["name"].removesuffix(REPEATED)])
         else:
             outcome = with_evidence(outcome, verdict, self.evidence[plan["name"]])
         examined = outcome.examined | {CALM_SENDS: calm_sends_in(verdict)}

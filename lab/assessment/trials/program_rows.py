@@ -13,7 +13,7 @@ from checkers.text.formatting import listed, many
 from checkers.text.passwords import masked_text
 from checkers.verdict import Severity
 from lab.assessment.program_result import ProgramResult, ProgramRow
-from lab.events import Event
+from lab.events import Event, Victim
 from lab.events.evidence import Gap, NoRisk, missing_proof
 from lab.events.faults import BACKLOG, LEADER
 from lab.events.observed import Observed, ObservedFault, observed_from
@@ -44,6 +44,10 @@ def program_row(event: Event, trial: Trial, downtime_s: float | None) -> Program
         if fault_id in (LEADER, *OF_SPARED_NODES)
     )
     is_too_slow = downtime_s is not None and (has_waited or max(producer_s or 0, consumers_s or 0) > downtime_s)
+    away_s = min(_consumer_away_s(event, observed), consumers_s or 0.0)
+    notes = [*_notes(event, trial, reasons), *([_WAITED] if has_waited and not stuck else [])]
+    if away_s:
+        notes.append(f"The consumers' downtime includes up to {away_s:.1f} s for which the lab kept the consumer down.")
     conditions = {
         ProgramResult.LOSS: lost,
         ProgramResult.LONG_DOWNTIME: is_too_slow and not stuck,
@@ -64,8 +68,31 @@ def program_row(event: Event, trial: Trial, downtime_s: float | None) -> Program
         stuck,
         producer_s,
         consumers_s,
-        (*_notes(event, trial, reasons), *([_WAITED] if has_waited and not stuck else [])),
+        tuple(notes),
         report=trial.report,
+        waited_for_healing=has_waited,
+        consumer_away_s=away_s,
+    )
+
+
+def _consumer_away_s(event: Event, observed: Observed) -> float:
+    """Return the longest time for which the lab kept a killed consumer down."""
+    kills = (fault for fault_id, fault in observed.faults.items() if fault_id in KILLS_AT_WORK)
+    return max((fault.lasted_s for fault in kills), default=0.0) if event.victim is Victim.CONSUMER else 0.0
+
+
+def row_of_samples(samples: Sequence[ProgramRow]) -> ProgramRow:
+    """Return the row of the worst of several runs, with the longest downtimes of all."""
+    worst = min(samples, key=lambda row: (list(ProgramResult).index(row.result), -row.longest_down_s))
+    of_producer = max(samples, key=lambda row: row.producer_down_s or 0.0)
+    of_consumers = max(samples, key=lambda row: row.consumers_down_s or 0.0)
+    decided = [row for row in samples if row.result not in (ProgramResult.NOT_TRIED, ProgramResult.UNDECIDED)]
+    return replace(
+        worst,
+        producer_down_s=of_producer.producer_down_s,
+        consumers_down_s=of_consumers.consumers_down_s,
+        consumer_away_s=of_consumers.consumer_away_s,
+        downtime_samples=max(1, len(decided)),
     )
 
 

@@ -9,9 +9,16 @@ from typing import Final
 from checkers.safe_files import replace_file
 from checkers.text.passwords import masked_command
 from lab.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow, Programs
-from lab.assessment.result import Candidate, Result, Row
-from lab.assessment.trials.candidate_runs import INTERRUPTED, CandidateRuns, Gate
-from lab.assessment.trials.program_rows import as_sentences, lacks_only_risk, program_row, weak_acknowledgements
+from lab.assessment.result import VALID, Candidate, Result, Row
+from lab.assessment.trials.candidate_runs import INTERRUPTED, SAMPLE_SEED, CandidateRuns, Gate
+from lab.assessment.trials.program_rows import (
+    as_sentences,
+    lacks_only_risk,
+    program_row,
+    row_of_samples,
+    weak_acknowledgements,
+)
+from lab.assessment.trials.samples import samples_wanted
 from lab.assessment.variant import SEED
 from lab.background.cluster_arguments import with_proxy
 from lab.background.trial import Application, Trial, checked_trial, try_program
@@ -20,6 +27,7 @@ from lab.errors import PlanError, SetupError
 from lab.events import Event, NotApplicableError
 from lab.events.event import Victim
 from lab.events.program_steps import FOR_PROGRAMS, KILLS_TIME_LIMIT, program_steps
+from lab.events.timers import delayed_steps, phase_delay_s
 from lab.plan_checks.remedied import with_changes
 from lab.plans.planfile import write_short_plan
 from lab.show import Silent
@@ -49,7 +57,7 @@ class ProgramRuns:
             if idle := next((trial for trial in self._trials if not trial.has_begun), None):
                 row = ProgramRow(ProgramResult.NOT_TRIED, as_sentences(idle.findings[0].text))
             else:
-                row = self._row_of_runs(event)
+                row = self._row_of_samples(event)
             self._rows[event.name] = row
             yield event, row
 
@@ -85,13 +93,23 @@ class ProgramRuns:
             return True
         return True
 
-    def _row_of_runs(self, event: Event) -> ProgramRow:
+    def _row_of_samples(self, event: Event) -> ProgramRow:
+        """With --downtime, a row passes only with enough samples. The first one that does not pass decides."""
+        samples, allowed_s = [self._row_of_runs(event, 0)], self._gate.downtime_s
+        while allowed_s is not None and samples[-1].result.gate == VALID:
+            if len(samples) >= samples_wanted(event, max(row.longest_down_s for row in samples), allowed_s):
+                break
+            samples.append(self._row_of_runs(event, len(samples)))
+        return row_of_samples(samples)
+
+    def _row_of_runs(self, event: Event, sample: int) -> ProgramRow:
         """Only a run that has put nothing at risk is repeated, so no repetition removes a finding. The kill of a
         consumer is repeated within one run."""
         repeats = 0 if event.victim is Victim.CONSUMER else event.repeats
-        for seed in range(SEED, SEED + 1 + repeats):
+        first_seed = sample * SAMPLE_SEED if sample else SEED
+        for seed in range(first_seed, first_seed + 1 + repeats):
             try:
-                trial, command = self._trial(event, seed)
+                trial, command = self._trial(event, seed, sample)
             except (PlanError, SetupError) as error:
                 return ProgramRow(ProgramResult.NOT_TRIED, as_sentences(str(error)))
             row = replace(program_row(event, trial, self._gate.downtime_s), command=command)
@@ -99,14 +117,17 @@ class ProgramRuns:
                 break
         return row
 
-    def _trial(self, event: Event, seed: int) -> tuple[Trial, str]:
+    def _trial(self, event: Event, seed: int, sample: int) -> tuple[Trial, str]:
         """Return the result of one run, and the command that repeats it. Raises PlanError and SetupError."""
-        tables, source = self._variant.tables_for_programs(event.name, program_steps(event, self._target))
+        steps = program_steps(event, self._target)
+        if event.victim is not Victim.CONSUMER:  # its kills have different phases already, and fill the time limit
+            steps = delayed_steps(steps, phase_delay_s(self._target, sample))
+        tables, source = self._variant.tables_for_programs(event.name, steps)
         tables = with_proxy(with_changes(tables, self._settings) | {"seed": seed})
         if event.victim is Victim.CONSUMER:
             tables["time_limit"] = KILLS_TIME_LIMIT
         checked, written = checked_trial(tables, source, self._application)
-        file = self._folder / f"{event.name}.toml"
+        file = self._folder / (f"{event.name}-sample-{sample + 1}.toml" if sample else f"{event.name}.toml")
         try:
             self._folder.mkdir(parents=True, exist_ok=True)
             replace_file(file, write_short_plan(written).encode())

@@ -12,7 +12,7 @@ from checkers.claims import Claims
 from checkers.explanation.consumer_explanations import BY_LIMIT
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
-from checkers.summary import RecoveryState, outage_text
+from checkers.summary import RecoveryState
 from checkers.text.formatting import first_clause, many
 from lab.assessment.result import (
     CONSUMERS,
@@ -27,8 +27,15 @@ from lab.assessment.result import (
     Row,
     RowVerdict,
 )
+from lab.assessment.trials.downtime_limit import judged_by_limit
 from lab.assessment.trials.operator_steps import lost_by_promotion, operator_text, promoted_in
-from lab.assessment.trials.standstills import consumers_standstill, groups_down, producers_standstill, standstill_notes
+from lab.assessment.trials.standstills import (
+    consumers_standstill,
+    groups_down,
+    producers_standstill,
+    standstill_notes,
+    times_until_healing,
+)
 from lab.assessment.trials.timeline import timeline_of
 from lab.events import Event, Victim
 from lab.events.evidence import Proof, evidence_of, missing_proof
@@ -196,9 +203,10 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         gates_only_if_named=event.gates_only_if_named,
         fault_s=max((fault.lasted_s for fault in lasting), default=0.0),
     )
+    row = replace(row, until_healing_s=times_until_healing(row, observed, lasting))
     if outcome.refusal and not lost and row.stalls and any(fault.reaction.failover is False for fault in lasting):
         row = _broken_down(row, Result.NO_FAILOVER, outcome)
-    return row if downtime_s is None else _with_downtime(row, faults, downtime_s)
+    return row if downtime_s is None else judged_by_limit(row, faults.values(), downtime_s)
 
 
 def _broken_down(row: Row, result: Result, outcome: Outcome) -> Row:
@@ -211,10 +219,15 @@ def _broken_down(row: Row, result: Result, outcome: Outcome) -> Row:
 def row_of_runs(chosen: Row, others: Sequence[Row]) -> Row:
     """Return the row of an event from that of its `worst_run` and those of its other runs, which it names.
 
-    One of those takes its place if only that fails the gate, as by a stall in a run that put nothing at risk.
+    One of those takes its place if only that fails the gate, as by a stall in a run that put nothing at risk, or if
+    only its stall may exceed --downtime.
     A row without a loss has the evidence of any run that has acknowledged too early.
     """
-    row, *others = sorted([chosen, *others], key=lambda each: each.result.gate != INVALID)
+
+    def mildness(each: Row) -> tuple[bool, bool]:
+        return each.result.gate != INVALID, not (chosen.verdict == VALID and each.may_exceed_downtime)
+
+    row, *others = sorted([chosen, *others], key=mildness)
     if row.verdict == VALID and not row.is_at_risk and (risky := [other for other in others if other.is_at_risk]):
         promise, notes_of_risk = _PROMISE_NOT_KEPT if row.is_promised else row.promise, (*row.notes, _RISK_OF_OTHER_RUN)
         row = replace(row, evidence=risky[0].evidence, is_promised=False, promise=promise, notes=notes_of_risk)
@@ -358,22 +371,3 @@ def _roll_notes(handover: Handover, observed: Observed) -> Iterator[str]:
     yield f"The lab sent each node {signal}, and took the next one when {pace}"
     if failed_sends := observed.failed_sends:
         yield f"{many(failed_sends, 'send')} failed or got no answer in time; your producers must repeat such sends."
-
-
-def _with_downtime(row: Row, faults: Faults, allowed_s: float) -> Row:
-    """Judge the stalls of a row. One that may be too long makes a valid row unknown."""
-    standstills = [interval for interval in (row.producers_down_s, row.consumers_down_s) if interval is not None]
-    if any(lower > allowed_s for lower, _ in standstills):
-        return replace(row, exceeds_downtime=True)
-    if row.stalls:
-        return replace(row, exceeds_downtime=True, notes=(*row.notes, "Such a stall exceeds every limit."))
-    doubtful = [interval for interval in standstills if interval[1] is None or interval[1] > allowed_s]
-    still_waited = any(fault.reaction.consumers is False for fault in faults.values())
-    if row.verdict == VALID and not standstills:
-        reason = "No stall of the clients was measured, so --downtime cannot be judged."
-        return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")
-    if row.verdict != VALID or not (doubtful or still_waited):
-        return row
-    length = f"for {outage_text(doubtful[0], 1)}" if doubtful else "until the fault was healed"
-    reason = f"Clients stalled {length}, which may be more than --downtime allows."
-    return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")

@@ -41,17 +41,18 @@ def shared_clusters(variant: Variant, events: Sequence[Event]) -> list[SharedClu
     """Return clusters of about equal size for those of these events that can share one. All can be tried."""
     if not variant.has_costly_start or variant.needs_backlog:  # a backlog would grow from event to event
         return []
-    fitting = [
-        event
-        for event in events
-        if event.may_share_cluster and event.is_promised(variant.claims) and len(event.steps(variant.target)) == 1
-    ]
+    fitting = [event for event in events if can_follow_others(event, variant)]
     clusters = []
     for gates_only_loss in (False, True):  # a finding may go to any row of its cluster, and must count alike in each
         alike = [event for event in fitting if event.gates_only_loss is gates_only_loss]
         count = math.ceil(len(alike) / MOST_EVENTS) if len(alike) > 1 else 0
         clusters += [_shared(alike[first::count], variant.target) for first in range(count)]
     return clusters
+
+
+def can_follow_others(event: Event, variant: Variant) -> bool:
+    """Return whether an event is a single fault after which the claims promise a cluster as it was before."""
+    return event.may_share_cluster and event.is_promised(variant.claims) and len(event.steps(variant.target)) == 1
 
 
 def shared_cluster_named(name: str, events: Sequence[Event], target: Target) -> SharedCluster | None:

@@ -1,12 +1,13 @@
 """The longest stalls of a run, for its row. Clients wait whether or not a stall began with the event."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.facts.group_outages import GroupOutage
 from checkers.reasons import SentenceKind, texts_of
 from checkers.summary import Interval
-from lab.events import Event
+from lab.assessment.result import CONSUMERS, PRODUCERS, Row
+from lab.events import Event, Victim
 from lab.events.faults import OPERATOR
 from lab.events.observed import Observed, ObservedFault
 from lab.stored.outcome import RECOVERY, Outcome
@@ -18,7 +19,7 @@ SAME_OUTAGE_S: Final = 1.0
 def producers_standstill(event: Event, outcome: Outcome) -> Interval | None:
     """Return the bounds of the longest stall of the producers; None if none was measured."""
     gap_s = _gap_without_fault_s(event, outcome)
-    return _longest(outcome.rto_s, (0.0, gap_s) if gap_s else None)
+    return longest_interval(outcome.rto_s, (0.0, gap_s) if gap_s else None)
 
 
 def consumers_standstill(outcome: Outcome, observed: Observed) -> Interval | None:
@@ -27,7 +28,7 @@ def consumers_standstill(outcome: Outcome, observed: Observed) -> Interval | Non
     if unrelated and unrelated[1] is None and outcome.never_handled:
         unrelated = None
     earlier = (fault.earlier_standstill_s for fault in observed.faults.values())
-    return _longest(outcome.consumer_rto_s, unrelated, *earlier)
+    return longest_interval(outcome.consumer_rto_s, unrelated, *earlier)
 
 
 def groups_down(event: Event, observed: Observed) -> tuple[GroupOutage, ...]:
@@ -44,6 +45,36 @@ def groups_down(event: Event, observed: Observed) -> tuple[GroupOutage, ...]:
 def _producers_down_s(fault: ObservedFault) -> float:
     begin, end = fault.producers_span or (0.0, 0.0)
     return end - begin
+
+
+def times_until_healing(row: Row, observed: Observed, lasting: Sequence[ObservedFault]) -> dict[str, float]:
+    """Return for producers and consumers how much of their stall only the end of the `lasting` faults could end."""
+    unserved = {Victim.ALL_BROKERS: (PRODUCERS, CONSUMERS), Victim.CONSUMER: (CONSUMERS,)}.get(row.victim, ())
+    spans = {
+        PRODUCERS: [fault.producers_span for fault in observed.faults.values() if fault.producers_span],
+        CONSUMERS: [fault.consumers_span for fault in observed.faults.values() if fault.consumers_span],
+    }
+    return {
+        who: _time_until_healing_s(stall, spans[who], lasting)
+        for who in (PRODUCERS, CONSUMERS)
+        if (stall := row.down_s(who)) and lasting and who in (*row.waited_for_healing, *unserved)
+    }
+
+
+def _time_until_healing_s(
+    stall: Interval, spans: Sequence[tuple[float, float]], lasting: Sequence[ObservedFault]
+) -> float:
+    """`spans` are the certain parts of the outages that began with a fault. Without one, the stall may have begun as
+    early as the fault."""
+    lower_s, upper_s = stall
+    healings = [fault.span[1] for fault in lasting if fault.span]
+    if not (spans and healings and lower_s):
+        fault_s = max(fault.lasted_s for fault in lasting)
+        return fault_s if upper_s is None else min(fault_s, upper_s)
+    begin, end = max(spans, key=lambda span: span[1] - span[0])
+    if end - begin < lower_s - SAME_OUTAGE_S:  # the longest stall is another one
+        return 0.0
+    return max(0.0, min(end, max(healings)) - begin)
 
 
 def standstill_notes(event: Event, outcome: Outcome) -> Iterator[str]:
@@ -67,7 +98,8 @@ def unexplained_gap_s(outcome: Outcome) -> float:
     return gap_s if gap_s > explained_s + SAME_OUTAGE_S else 0.0
 
 
-def _longest(*intervals: Interval | None) -> Interval | None:
+def longest_interval(*intervals: Interval | None) -> Interval | None:
+    """Return the bounds of the longest of these stalls; None if none was measured."""
     if not (measured := [interval for interval in intervals if interval is not None]):
         return None
     ends = [upper for _, upper in measured if upper is not None]

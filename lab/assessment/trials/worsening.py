@@ -1,15 +1,19 @@
-"""Tells what got worse with the advice."""
+"""Tells what got worse with the advice, and what is expected to in events that were not run with it."""
 
 from collections.abc import Sequence
 from typing import Final
 
+from checkers.claims import Claims
 from checkers.summary import Interval, outage_text
 from checkers.text.formatting import many
-from lab.assessment.result import CONSUMERS, INVALID, NOT_TRIED, PRODUCERS, VALID, Row, Worse, Worsening
+from lab.assessment.result import CONSUMERS, INVALID, NOT_TRIED, PRODUCERS, VALID, ExpectedCost, Row, Worse, Worsening
+from lab.events import Event
+from lab.events.forecasts import forecast_of
+from lab.findings.forecast import Failure
 
 WORSE_FACTOR: Final = 2.0
 WORSE_MARGIN_S: Final = 2.0
-"""A stall is worse only if it is longer by this factor and this margin; elections alone vary twofold."""
+"""A stall is worse only if it is longer by this factor and this margin, and by more than the spread of the timers."""
 
 
 def worsenings_of(rows: Sequence[Row], advised_rows: Sequence[Row]) -> dict[str, Worsening]:
@@ -30,11 +34,21 @@ def what_got_worse(before: Row, after: Row) -> Worsening | None:
         return Worsening(Worse.STALL, "sends stop for as long as the fault lasts")
     for who in (PRODUCERS, CONSUMERS):
         first, second = before.down_s(who), after.down_s(who)
-        if first is not None and second is not None and _is_much_longer(second[0] - after.processor_wait_s, first):
+        spread_s = max(row.timer_spread_s.get(who, 0.0) for row in (before, after))
+        if first and second and _is_much_longer(second[0] - after.processor_wait_s, first, spread_s):
             clause = f"{who} stalled for {outage_text(second, 1)} instead of {outage_text(first, 1)}"
             return Worsening(Worse.LONGER_DOWNTIME, clause)
     return None
 
 
-def _is_much_longer(standstill_s: float, other: Interval) -> bool:
-    return other[1] is not None and standstill_s > WORSE_FACTOR * other[1] + WORSE_MARGIN_S
+def _is_much_longer(standstill_s: float, other: Interval, spread_s: float) -> bool:
+    _, other_s = other
+    return other_s is not None and standstill_s > max(WORSE_FACTOR * other_s + WORSE_MARGIN_S, other_s + spread_s)
+
+
+def expected_cost(event: Event, before: Claims, advised: Claims) -> ExpectedCost | None:
+    """Return the service that is forecast for an event with the advice; None unless it is worse than without."""
+    service = forecast_of(event, advised).service
+    if service <= forecast_of(event, before).service:
+        return None
+    return ExpectedCost(event.name, event.title, service, is_of_slow_disk=Failure.DISK_SLOW in event.failures)

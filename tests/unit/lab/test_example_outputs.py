@@ -132,6 +132,9 @@ def test_each_output_of_an_assessment_has_its_rows(example, stand_in_runs):
     for output in outputs:
         assert [word for word in (str(LOST), *advised) if word not in output] == []
 
+    if candidate["system"] == "nats":  # slow-disk was left out, and its cost is known
+        assert candidate["steps"][-1]["expected_worse"] == {"slow-disk": "degraded"}
+
     patches = [patch for patch in candidate["patches"] if patch["path"]]
     assert patches or not advised
     for patch in patches:

@@ -1,0 +1,69 @@
+"""How many samples a downtime needs before --downtime may judge it, and the row that has the longest of them."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from lab.assessment.result import CONSUMERS, PRODUCERS, UNKNOWN, VALID, Row
+from lab.assessment.trials.standstills import longest_interval
+from lab.events import Event
+from lab.events.timers import MOST_SAMPLES
+from lab.findings.forecast import Failure
+
+FEWEST_SAMPLES: Final = 2
+NOTABLE_STALL_S: Final = 1.0
+MOST_FAILED_RUNS: Final = 3
+"""Sampling ends after so many runs that gave fewer samples than planned."""
+_STOPPING: Final = frozenset({Failure.BROKER_DOWN, Failure.ALL_DOWN, Failure.QUICK_RESTART, Failure.CONSUMER_DOWN})
+"""These failures may stop the service even if one sample shows no stall."""
+
+
+def samples_wanted(event: Event, longest_s: float, allowed_s: float) -> int:
+    """Return how many samples an event needs in all, if the longest one so far has this downtime."""
+    if longest_s > allowed_s / 2:
+        return MOST_SAMPLES
+    stops_service = longest_s >= NOTABLE_STALL_S or not _STOPPING.isdisjoint(event.failures)
+    return FEWEST_SAMPLES if stops_service else 1
+
+
+def longest_down_s(row: Row) -> float:
+    """Return the longer downtime of producers and consumers by its upper bound, or by the lower if it has none."""
+    downtimes = filter(None, (row.producers_down_s, row.consumers_down_s))
+    return float(max((lower if upper is None else upper for lower, upper in downtimes), default=0.0))
+
+
+def with_longest_downtimes(row: Row, runs: Sequence[Row]) -> Row:
+    """Return the row with the longest downtimes and the most duplicates of its own run and of these."""
+    for other in runs:
+        for who in (PRODUCERS, CONSUMERS):
+            row = _with_longer_downtime(row, other, who)
+        if other.second_copies:
+            row = replace(row, second_copies=max(other.second_copies, row.second_copies or 0))
+        if other.redelivered:
+            row = replace(row, redelivered=max(other.redelivered, row.redelivered or 0))
+    return row
+
+
+def _with_longer_downtime(row: Row, other: Row, who: str) -> Row:
+    longest = longest_interval(row.down_s(who), other.down_s(who))
+    if longest == row.down_s(who):
+        return row
+    row = replace(row, producers_down_s=longest) if who == PRODUCERS else replace(row, consumers_down_s=longest)
+    if longest != other.down_s(who):  # only one of its bounds is higher
+        return row
+    waited = {*row.waited_for_healing, *({who} & {*other.waited_for_healing})}
+    return replace(
+        row,
+        waited_for_healing=tuple(each for each in (PRODUCERS, CONSUMERS) if each in waited),
+        until_healing_s={**row.until_healing_s, who: other.until_healing_s.get(who, 0.0)},
+        processor_wait_s=max(row.processor_wait_s, other.processor_wait_s),
+    )
+
+
+def with_missing_samples(row: Row, missing: int) -> Row:
+    """Return the row, which is unknown if it would pass with fewer samples than it needs."""
+    if not missing or row.result.gate != VALID:
+        return row
+    taken = len(row.sampled_down_s)
+    reason = f"Only {taken} of {taken + missing} samples of the downtime were taken, so --downtime cannot be judged."
+    return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="")

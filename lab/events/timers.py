@@ -1,0 +1,51 @@
+"""How a cluster's timers make its downtimes vary, and how repeated faults meet those timers in different phases."""
+
+import math
+from collections.abc import Sequence
+from typing import Final
+
+from lab.events.faults import Step, duration
+from lab.events.target import Target
+from lab.plans.duration import Duration
+from lab.plans.plan import MIN_TIME_LIMIT
+
+MOST_SAMPLES: Final = 5
+SHORTEST_PERIOD_S: Final = 5
+LONGEST_PERIOD_S: Final = 30
+"""The samples of a downtime are spread over the longest timer of the cluster, within these bounds."""
+
+
+def timer_spread_s(target: Target) -> float:
+    """Return by how much two downtimes of producers may differ with equal settings. A fault may hit just before a
+    timer runs out, or just after it has begun again."""
+    return max(target.claims.election_s, target.claims.recovery_s) + _route_poll_s(target)
+
+
+def phase_delay_s(target: Target, sample: int) -> float:
+    """Return how long the fault of a sample waits. The first sample has the number 0, and does not wait.
+
+    The delays divide the longest timer evenly. The added second divides a heartbeat of one second, too.
+    """
+    longest_timer_s = math.ceil(max(target.claims.election_s, _route_poll_s(target)))
+    period_s = min(max(longest_timer_s, SHORTEST_PERIOD_S), LONGEST_PERIOD_S)
+    return (period_s + 1) * (sample % MOST_SAMPLES) / MOST_SAMPLES
+
+
+def delayed_steps(steps: Sequence[Step], delay_s: float) -> list[Step]:
+    """Return the faults of an event so that they begin later."""
+    first, *further = steps
+    return [first | {"at": f"{1000 * delay_s:.0f}ms"}, *further] if delay_s else [*steps]
+
+
+def time_limit_for(steps: Sequence[Step]) -> str:
+    """Return the time limit of a plan with these faults. It is the shortest possible, unless the faults are delayed:
+    each of them must be due within it."""
+    if not steps or not Duration.parse(steps[0]["at"]).ns:
+        return str(MIN_TIME_LIMIT)
+    delays = [step.get("at", "0s") for step in steps]
+    fixed_lengths = [step["for"] for step in steps[:-1] if "for" in step and "until" not in step]
+    return duration(MIN_TIME_LIMIT.s + sum(Duration.parse(time).s for time in (*delays, *fixed_lengths)))
+
+
+def _route_poll_s(target: Target) -> float:
+    return target.route_poll_s if target.claims.abilities.has_name_servers else 0.0
