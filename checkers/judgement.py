@@ -56,7 +56,7 @@ from checkers.node_logs.traces import Recognizer
 from checkers.run_verdict import INTERRUPTED as INTERRUPTED
 from checkers.run_verdict import not_applicable, unreadable_verdict, verdict_of
 from checkers.server_evidence import with_server_evidence
-from checkers.verdict import Record, Verdict
+from checkers.verdict import Record, Validity, Verdict
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,6 +171,22 @@ REQUIRED: Final = (
 ALWAYS: Final = (CheckCode.HISTORY_SOUND, CheckCode.ACKNOWLEDGED_SURVIVE, CheckCode.FAULTS_PROVEN)
 """Checks that are required even if a run declares them as not applicable."""
 
+OF_LOSSES: Final = frozenset(
+    {CheckCode.ACKNOWLEDGED_SURVIVE, CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD, CheckCode.LOSS_PER_FAULT}
+)
+"""The checks that see what came after the restart of a cluster that hung."""
+OF_FINAL_READ: Final = OF_LOSSES | {
+    CheckCode.FIRST_IN_FIRST_OUT,
+    CheckCode.LOG_FOLLOWS_TIME,
+    CheckCode.NO_DIRTY_READS,
+    CheckCode.READ_AS_WRITTEN,
+    CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED,
+    CheckCode.REPLICAS_AGREE,
+    CheckCode.TRANSACTIONS_HOLD,
+    "delivery",
+}
+"""Those that see it if the restart has removed no message. Otherwise they would report its consequences."""
+
 
 def required_checkers(history: History) -> tuple[str, ...]:
     """Return the codes of the checkers without which a run cannot be valid."""
@@ -201,8 +217,15 @@ def _applies(checker: Checker, facts: Facts) -> bool:
 
 
 def run_checker(checker: Checker, facts: Facts, budget: Budget) -> Record:
-    """Run one check. An exception or an exceeded budget makes its record unknown, never valid."""
-    return record_within_budget(checker.name, checker.title, checker.check, facts, budget)
+    """Run one check. An exception or an exceeded budget makes its record unknown, never valid. A violation from
+    before the restart of a cluster that hung stays, even if the restart has repaired it."""
+    record = record_within_budget(checker.name, checker.title, checker.check, facts.before_restart or facts, budget)
+    if facts.before_restart is None or facts.restart is None:
+        return record
+    if checker.name not in (OF_LOSSES if facts.restart.doubtful else OF_FINAL_READ):
+        return record
+    later = record_within_budget(checker.name, checker.title, checker.check, facts, budget)
+    return record if record.valid is Validity.INVALID and later.valid is not Validity.INVALID else later
 
 
 def check_words() -> tuple[str, ...]:
@@ -264,7 +287,7 @@ def _selected_checkers(facts: Facts, only: Sequence[str] | None, without: Sequen
     waived = not_applicable(facts.history).keys() - ALWAYS
     wanted = [checker for checker in wanted if checker.name not in waived]
     is_left_out = all(checker.name != NO_HANG.name for checker in wanted)
-    if is_left_out and (only is None or NO_HANG.name in only) and _applies(NO_HANG, facts):
+    if is_left_out and (only is None or NO_HANG.name in only) and _applies(NO_HANG, facts.before_restart or facts):
         wanted.append(NO_HANG)
     return [checker for checker in wanted if checker.name not in without]
 

@@ -46,15 +46,15 @@ def odd_settings(history: History) -> list[str]:
 
 def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...], folder: Path | None) -> Verdict:
     """Return the verdict of a run. It is the worst result of its checks, but not valid if one of the `required` checks
-    did not run or the cluster was not the user's, and unknown if the history is broken. If a node contradicts the
-    settings from which the claims follow, only a loss decides, since no claim excuses one. `folder` is that of the run;
-    the advice may name its plan."""
+    did not run, or the cluster was not the user's or needed a restart, and unknown if the history is broken. If a node
+    contradicts the settings from which the claims follow, only a loss decides, since no claim excuses one. `folder` is
+    that of the run; the advice may name its plan."""
     history = facts.history
     ran = {record.checker for record in records}
     programs = result_in(_details_of(records, CheckCode.PROGRAMS_GO_ON))
     missing = [name for name in required if name not in ran]
     valid = worst(record.valid for record in records)
-    if missing or differences_of(history):
+    if missing or differences_of(history) or facts.restart is not None:
         valid = max(valid, Validity.UNKNOWN)
     is_history_broken = is_broken(history)
     is_unreliable = is_history_broken or bool(programs.shared_topic or odd_settings(history))

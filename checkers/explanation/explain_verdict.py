@@ -23,7 +23,13 @@ from checkers.explanation.loss_faults import explained_losses
 from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.reader_explanations import late_messages_texts
-from checkers.explanation.restart_explanations import failure_texts, failures_found, messages_text, roll_texts
+from checkers.explanation.restart_explanations import (
+    failure_texts,
+    failures_found,
+    messages_text,
+    operator_restart_text,
+    roll_texts,
+)
 from checkers.explanation.risk_explanations import riskless_fault_sentences
 from checkers.explanation.transaction_explanations import (
     advice_for_transactions,
@@ -115,6 +121,7 @@ def explain(
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
+        Sentence(SentenceKind.NOT_RECOVERED, operator_restart_text(facts)),
         _drawback(facts.history.meta, combined(explanation.change for _, explanation in explained)),
         *(check_sentence(record.name, reason) for record, reason in of_transactions),
         late_requests_text(facts, records),

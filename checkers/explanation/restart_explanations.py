@@ -82,3 +82,19 @@ def _impatience_texts(facts: Facts, roll: Roll) -> Iterator[str]:
             f"The roll waited only for open ports: it stopped {later.targets[0]} at {at(later.inject_begin)}, "
             f"{gap_s:.1f} s after it had started {earlier.targets[0]}."
         )
+
+
+def operator_restart_text(facts: Facts) -> str:
+    """Return which groups did not recover, and what the lab's restart of all nodes has shown; empty without one."""
+    if (restart := facts.restart) is None:
+        return ""
+    groups = [hang.group for hang in restart.hangs]
+    waited_s = min(hang.waited_s for hang in restart.hangs)
+    names = joined([group or "The cluster" for group in groups], 3)
+    sentences = [
+        f"{names} had not recovered after {waited_s:.0f} s without a fault, so the lab restarted all nodes.",
+        "The cluster recovered only then." if restart.cured.issuperset(groups) else "That did not help.",
+    ]
+    if restart.doubtful:
+        sentences.append(f"{many(restart.doubtful, 'message')} went missing, perhaps only by this restart.")
+    return " ".join(sentences)

@@ -14,11 +14,13 @@ from checkers.facts.client_absences import cluster_faults
 from checkers.facts.deliveries_under_way import caught_by_fault_of_consumer
 from checkers.facts.drain import Doubt, Drain, judge_drain, promises, queue_scopes, split_queue
 from checkers.facts.fault_windows import Phases, Window, phases, windows
+from checkers.facts.hangs import OperatorRestart, facts_with_restart, history_before
 from checkers.facts.idle_time import IdleTime, idle_time
 from checkers.facts.node_answers import NodeAnswers
 from checkers.facts.observations import Observed, observe
 from checkers.facts.queue_logs import QueueLogs, queue_logs
 from checkers.facts.replica_dumps import Replicas, load_replicas, values_on_replicas
+from checkers.facts.restarts import recorded_hangs
 from checkers.facts.retention import Retention, judge_retention
 from checkers.facts.topic_readings import judge_readings
 from checkers.history.columns import NEVER, OK, History, Int, Mask
@@ -68,6 +70,8 @@ class Facts:
     lost: Lost
     observed: Observed
     retention: Retention = _NOT_GIVEN  # programs of earlier releases do not give it; it is derived then
+    restart: OperatorRestart | None = None  # of a cluster that did not recover
+    before_restart: Facts | None = None  # None if these facts have nothing from after a restart
     answers: NodeAnswers = field(init=False)
     cluster_windows: tuple[Window, ...] = field(init=False)  # without the faults that only take clients away
     idle: IdleTime = field(init=False)
@@ -265,6 +269,13 @@ def _offset_keys(queue: Int, offset: Int) -> Int:
 
 def gather(history: History, dumps: Path | None = None) -> Facts:
     """Work out the facts of a history. `dumps` is the folder of its replica dump files."""
+    facts = _gathered(history, dumps)
+    if not (hangs := tuple(recorded_hangs(history))):
+        return facts
+    return facts_with_restart(_gathered(history_before(history, hangs[0].index), dumps), facts, hangs)
+
+
+def _gathered(history: History, dumps: Path | None) -> Facts:
     span = phases(history)
     faults = windows(history, span)
     load_end = span.load_end if "load-end" in span.seen else 0

@@ -1,8 +1,9 @@
-"""Reads what the lab has recorded about rolls, and about nodes that did not come back after a start."""
+"""Reads what the lab has recorded about rolls, nodes that did not come back after a start, and groups that hung."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from enum import StrEnum
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import msgspec
@@ -12,6 +13,8 @@ if TYPE_CHECKING:
 
 FAILED_START: Final = "failed-start"
 ROLL: Final = "roll"
+HANG: Final = "hang"
+OPERATOR_RESTART: Final = "operator-restart"
 
 
 class FailedStart(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -81,7 +84,29 @@ class Roll(msgspec.Struct, frozen=True, kw_only=True):
         return self.verified is True
 
 
-Value = TypeVar("Value", FailedStart, Roll)
+class HangSign(StrEnum):
+    """How a healed group showed that it had not recovered."""
+
+    NOT_READY = "not-ready"
+    NO_END_MARKER = "no-end-marker"
+
+
+class Hang(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The value of an event ``hang``: a healed group has not recovered in its time, and the lab restarts all nodes."""
+
+    group: str
+    sign: HangSign
+    waited_s: float  # since the last healing, start of a node, or acknowledgement of the group under load
+    index: int = 0
+    time: int = 0
+
+
+Value = TypeVar("Value", FailedStart, Roll, Hang)
+
+
+def recorded_hangs(history: History) -> list[Hang]:
+    """Return the groups for which the lab has restarted all nodes."""
+    return _values(history, HANG, Hang)
 
 
 def failed_starts(history: History) -> list[FailedStart]:

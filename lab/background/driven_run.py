@@ -279,7 +279,7 @@ class DrivenRun:
         load_begin_ns = load.clock.begin - self.recording.journal.start_ns
         self._meta["time_limit_ns"] = max(1, self.faults.schedule.load_end_ns(now_ns) - load_begin_ns)
         self._write_meta()
-        await drain_run(load, 0.0, has_hit_stores=self.faults.has_hit_stores)
+        await drain_run(load, has_hit_stores=self.faults.has_hit_stores)
         self.recording.ignore_exits()
         self._cluster.stop_supervising()
         self._pool.close()

@@ -1,4 +1,4 @@
-"""All client workers of a run, as the drain uses them (``lab.run.drain.Clients``)."""
+"""All client workers of a run, as the drain uses them (``lab.run.drain_protocols.Clients``)."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final, TypeVar

@@ -6,18 +6,20 @@ Only nodes that the plan destroyed or removed are excluded, and each of them is 
 
 import asyncio
 import math
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final, Protocol
+from typing import Final
 
 import msgspec
 
 from checkers.drain_rules import DrainRule
+from checkers.facts.restarts import Hang, HangSign
 from lab.infrastructure import MACHINE_CLOCK, Clock
 from lab.plans.duration import Duration
 from lab.plans.plan import Drain as Bounds
 from lab.plans.topology import Group, Queue, Topology
-from lab.run.readiness import RoutedLeaders, replication_lag
+from lab.run.drain_protocols import Clients, Cluster, Recorder, Recovery
+from lab.run.readiness import replication_lag
 from lab.run.waits import Waits
 from lab.systems.interface.contract import Declaration, View, Views
 from lab.workloads.client_process import Sentinel
@@ -29,6 +31,8 @@ COPYING_S: Final = 5.0
 """Replicas that report unequal amounts are taken to be copying until none of these has changed for so long."""
 LAST_TRY: Final = Duration.seconds(5)
 """For so long the lab still tries to use a group that did not become Ready, or to read a topic that no replica has."""
+LEAST_WAIT_S: Final = 10.0
+"""A group whose time has passed under load gets so long without load."""
 STALLED: Final = 0.25  # part of the deadline: a replica that has not caught up at all for so long is stalled
 _LATE_CONSUMERS: Final = "the consumers still took messages out of the queue after drain.consume_within"
 
@@ -48,99 +52,6 @@ STEPS: Final[Mapping[str, str]] = {
 """What each rule does, for the progress output. Recordings and checks use the short names."""
 
 
-class Cluster(Protocol):
-    """The operations that the drain needs of the cluster: those of the run's own cluster, or of a fake in tests.
-
-    Most return whether they succeeded, with a description.
-    """
-
-    async def heal_all(self) -> tuple[bool, str]:
-        """Heal every fault, newest first; return whether all of them are proven healed, with a description."""
-        ...
-
-    async def revive(self) -> tuple[bool, str]:
-        """Resume, restart or replace all nodes that do not run; return whether all nodes run, with a description."""
-        ...
-
-    def excluded(self) -> tuple[str, ...]:
-        """Return the nodes that the plan destroyed or removed."""
-        ...
-
-    def failed(self) -> tuple[str, ...]:
-        """Return the nodes that have ended after their last start, and that nothing will start again."""
-        ...
-
-    def members(self, group: Group) -> tuple[str, ...]:
-        """Return the nodes of the group's surviving configuration."""
-        ...
-
-    async def views(self) -> Mapping[str, Views]:
-        """Return for each group the view of every broker that answers."""
-        ...
-
-    async def routed_leaders(self) -> RoutedLeaders:
-        """Return the leaders that each name server reports."""
-        ...
-
-    def reasons_not_ready(self, group: Group, views: Views, routed: RoutedLeaders) -> tuple[str, ...]:
-        """Return why a group is not Ready; empty if it is."""
-        ...
-
-    async def restart_all(self) -> tuple[bool, str]:
-        """Kill and start every node (D8)."""
-        ...
-
-    async def dump(self, group: Group, view: View, sentinels: Collection[str], turn: int) -> tuple[bool, str]:
-        """Dump one replica (D7); return whether it was read completely, with a description."""
-        ...
-
-    async def settle(self, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
-        """Rule D9: wait, while consumers continue, until every message that they sent back was delivered again; return
-        whether this was so before the deadline, with a description."""
-        ...
-
-
-class Clients(Protocol):
-    """The operations that the drain needs of the client workers."""
-
-    async def stop_load(self) -> tuple[bool, str]:
-        """Rule D1: stop the generators and wait until no operation is outstanding."""
-        ...
-
-    async def place_sentinels(
-        self, queues: Sequence[Queue], deadline_ns: int, first_counter: int
-    ) -> tuple[tuple[Sentinel, ...], tuple[Queue, ...]]:
-        """Rule D5: append a last message (sentinel) to each queue; return the sentinels, and the queues without one."""
-        ...
-
-    async def drain(
-        self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int
-    ) -> tuple[tuple[Queue, ...], tuple[Queue, ...]]:
-        """Rule D6: return the queues that were read up to their sentinel, and those that were not."""
-        ...
-
-    async def suspend_consumers(self, deadline_ns: int) -> bool:
-        """Let each consumer leave its group as soon as it gets nothing more; return whether all have done so."""
-        ...
-
-    def resume_consumers(self) -> None:
-        """Let the suspended consumers join their group again."""
-        ...
-
-    async def consume_until(self, goal: Mapping[Queue, int], deadline_ns: int) -> Mapping[str, int]:
-        """Rule D9: return by queue how many messages the consumers have not consumed; empty if they have consumed
-        all."""
-        ...
-
-
-class Recorder(Protocol):
-    """Records the steps of the drain."""
-
-    def step(self, rule: str, scope: str, ok: bool, detail: str, excluded: Sequence[str]) -> None:
-        """Record one ``drain-step`` event."""
-        ...
-
-
 @dataclass(slots=True)
 class Outcome:
     """The results of the drain that the last events of the history need."""
@@ -150,13 +61,9 @@ class Outcome:
     ready: dict[str, bool] = field(default_factory=dict)
 
 
-def drain_bounds(planned: Bounds, system: Declaration, recovering_s: float = 0.0) -> Bounds:
-    """Return the time limits of the drain: those of the plan, but longer for nodes that start or elect slowly.
-
-    The cluster has had ``recovering_s`` of its system's time already, since the load went on after the last healing.
-    """
-    remaining_s = system.recover_s - (0.0 if planned.restart_all else min(recovering_s, system.recover_s))
-    recover_within = max(planned.recover_within, Duration.seconds(math.ceil(remaining_s)))
+def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
+    """Return the time limits of the drain: those of the plan, but longer for nodes that start or elect slowly."""
+    recover_within = max(planned.recover_within, Duration.seconds(math.ceil(system.recover_s)))
     return msgspec.structs.replace(planned, recover_within=recover_within)
 
 
@@ -165,7 +72,8 @@ class DrainPhase:
 
     ``held_back`` returns why messages that a leader has stored may still appear in their topic. A group is not Ready
     until there is no such reason. With ``consuming_removes`` the consumers are suspended while the queues are read.
-    ``limits`` are the settings by which the topic removes old messages.
+    ``limits`` are the settings by which the topic removes old messages. With ``recovery``, the time before the drain
+    counts too, and a cluster that has not recovered is restarted and read again.
     """
 
     def __init__(
@@ -183,6 +91,7 @@ class DrainPhase:
         clock: Clock = MACHINE_CLOCK,
         waits: Waits | None = None,
         poll_s: float = READY_POLL_S,
+        recovery: Recovery | None = None,
     ) -> None:
         self._topology = topology
         self._bounds = bounds
@@ -196,33 +105,70 @@ class DrainPhase:
         self._clock = clock
         self._waits = waits or Waits(clock)
         self._poll_s = poll_s
+        self._recovery = recovery
         self._counter = 0
+        self._turn = 0  # how often the reading of everything has begun
+        self._is_catching_up = False  # whether a replica made progress when the last wait for readiness ended
 
     async def run(self) -> Outcome:
         """Carry out all rules in order. This never raises for a cluster that does not recover: the recorded steps then
         say which rules were not kept."""
         outcome = Outcome()
         self._step(DrainRule.LOAD_STOPPED, *await self._clients.stop_load())
-        self._step(DrainRule.HEALED, *await self._cluster.heal_all())
+        is_healed, healing = await self._cluster.heal_all()
+        self._step(DrainRule.HEALED, is_healed, healing)
         self._step(DrainRule.ALL_RUNNING, *await self._cluster.revive())
         deadline_ns = self._clock.monotonic_ns() + self._bounds.consume_within.ns
         is_late = self._consuming_removes and not await self._clients.suspend_consumers(deadline_ns)
         if is_late and not await self._suspend_late_consumers():
             # Two reads of a queue that consumers are emptying would differ, which would count against the system.
-            outcome.ready = await self._wait_until_ready()
+            outcome.ready = await self._wait_until_ready(self._remaining_s())
             self._step(DrainRule.READ_BACK, False, _LATE_CONSUMERS)
             outcome.behind = dict(await self._clients.consume_until({}, deadline_ns))
             return outcome
-        await self._read_back(outcome, 1)
+        await self._read_back(outcome, self._remaining_s())
+        if is_healed and self._recovery is not None:
+            await self._restart_if_hung(outcome, self._recovery)
         if self._bounds.restart_all:
             ok, detail = await self._cluster.restart_all()
             self._step(DrainRule.RESTARTED, ok, detail)
-            await self._read_back(outcome, 2)
+            await self._read_back(outcome, self._same_for_all(self._bounds.recover_within.s))
         if self._consuming_removes:
             self._clients.resume_consumers()
         await self._consume(outcome, is_late=is_late)
         self._retention(await self._cluster.views())
         return outcome
+
+    def _remaining_s(self) -> dict[str, float]:
+        """Return for each group how long it may still take to serve."""
+        if (recovery := self._recovery) is None:
+            return self._same_for_all(self._bounds.recover_within.s)
+        return {group.name: max(recovery.remaining_s(group.name), LEAST_WAIT_S) for group in self._topology.groups}
+
+    def _same_for_all(self, seconds: float) -> dict[str, float]:
+        return {group.name: seconds for group in self._topology.groups}
+
+    async def _restart_if_hung(self, outcome: Outcome, recovery: Recovery) -> None:
+        """If a group has not recovered in its time, restart all nodes and read everything again. A restart would only
+        disturb a replica that is catching up, and helps neither a node that cannot start nor a topic that is gone."""
+        hangs = [
+            Hang(group=group.name, sign=sign, waited_s=round(recovery.waited_s(group.name), 1))
+            for group in self._topology.groups
+            if (sign := self._hang_sign(group, outcome)) is not None and recovery.has_outlasted_timers(group.name)
+        ]
+        if not hangs or self._cluster.failed() or self._lacks_topic(views := await self._cluster.views()):
+            return
+        self._retention(views)  # without this rule, the reading before the restart would prove no loss
+        self._step(DrainRule.ALL_RUNNING, *await self._cluster.restart_after(hangs))
+        await self._read_back(outcome, self._same_for_all(recovery.joining_s))
+
+    def _hang_sign(self, group: Group, outcome: Outcome) -> HangSign | None:
+        if not self._cluster.members(group):
+            return None
+        if not outcome.ready[group.name]:
+            return None if self._is_catching_up else HangSign.NOT_READY
+        queues = {queue for queue in self._topology.queues if queue.group == group.name}
+        return None if queues <= outcome.sentinels.keys() else HangSign.NO_END_MARKER
 
     async def _suspend_late_consumers(self) -> bool:
         """Wait longer for consumers that have broken rule D9, since only the final read can prove a loss; return
@@ -233,17 +179,20 @@ class DrainPhase:
         self._waits.end()
         return have_left
 
-    async def _read_back(self, outcome: Outcome, turn: int) -> None:
-        outcome.ready = await self._wait_until_ready()
+    async def _read_back(self, outcome: Outcome, limits_s: Mapping[str, float]) -> None:
+        """Carry out D4 to D7. Each group has its limit to become Ready, and as long again for its sentinels."""
+        self._turn += 1
+        outcome.ready = await self._wait_until_ready(limits_s)
         is_gone = not any(outcome.ready.values()) and self._lacks_topic(await self._cluster.views())
         budget = min(self._bounds.budget, LAST_TRY) if is_gone else self._bounds.budget
-        budget_ns = self._clock.monotonic_ns() + budget.ns
-        await self._sentinels(outcome, budget_ns)
+        now_ns = self._clock.monotonic_ns()
+        budget_ns = now_ns + budget.ns
+        await self._sentinels(outcome, min(budget_ns, now_ns + int(max(limits_s.values()) * 1e9)))
         self._waits.note("not everything is read back", budget_ns)
-        await self._drain(outcome, budget_ns, turn)
+        await self._drain(outcome, budget_ns, self._turn)
         views = await self._caught_up_views(outcome, budget_ns)
         self._waits.end()
-        await self._dumps(views, outcome, turn)
+        await self._dumps(views, outcome, self._turn)
 
     def _lacks_topic(self, views: Mapping[str, Views]) -> bool:
         """Return whether every member of every group answers that it does not have the topic. A broker for publish and
@@ -255,11 +204,10 @@ class DrainPhase:
 
     # --- D4
 
-    async def _wait_until_ready(self) -> dict[str, bool]:
+    async def _wait_until_ready(self, limits_s: Mapping[str, float]) -> dict[str, bool]:
         """Wait until all groups are Ready; a replica that is still catching up at the deadline gets more time. Return
         for each group whether it is Ready."""
-        deadline = self._clock.monotonic() + self._bounds.recover_within.s
-        final_deadline = deadline + EXTENSION * self._bounds.recover_within.s
+        began = self._clock.monotonic()
         ready_since: float | None = None
         smallest_lag: dict[str, int] = {}
         last_progress = 0.0  # when a group's lag was last smaller than ever before
@@ -275,6 +223,10 @@ class DrainPhase:
                 for view in group_views.values():
                     if self._held_back is not None and view.leads:
                         reasons_by_group[name] += tuple(await self._held_back(view))
+            unready = [name for name, reasons in reasons_by_group.items() if reasons]
+            limit_s = max(limits_s[name] for name in unready or limits_s)
+            deadline = began + limit_s
+            final_deadline = deadline + EXTENSION * self._bounds.recover_within.s
             now, before, amounts = self._clock.monotonic(), amounts, self._unequal_amounts(views)
             last_copying = now if amounts != before else last_copying
             is_copying = bool(amounts) and now < min(last_copying + COPYING_S, deadline)
@@ -288,7 +240,8 @@ class DrainPhase:
                 ready_since = now if ready_since is None else ready_since
             if ready_since is not None and now - ready_since >= self._bounds.ready_for.s and not is_copying:
                 break
-            stalled = now - last_progress >= STALLED * self._bounds.recover_within.s
+            stalled = now - last_progress >= STALLED * limit_s
+            self._is_catching_up = not stalled or (bool(amounts) and now < last_copying + STALLED * limit_s)
             if ready_since is None and self._waits_in_vain(reasons_by_group):
                 break
             if ready_since is None and now >= deadline and (stalled or now >= final_deadline):
@@ -392,10 +345,12 @@ class DrainPhase:
         one that syncs indexes them only after that. A follower in a group that elects its leader learns with
         the leader's next heartbeat that they are committed, and indexes them only then. A replica that does not answer
         is polled again, because the goal needs the answers of all. The replicas get as long as for becoming Ready,
-        however little time the drain has left; after that they are dumped as they are.
+        however little time the drain has left; after that they are dumped as they are. So are those of a group that
+        has acknowledged no sentinel.
         """
         deadline_ns = max(deadline_ns, self._clock.monotonic_ns() + self._bounds.recover_within.ns)
-        ready = [group for group in self._topology.groups if outcome.ready.get(group.name)]
+        with_sentinel = {queue.group for queue in outcome.sentinels}
+        ready = [g for g in self._topology.groups if outcome.ready.get(g.name) and g.name in with_sentinel]
         first_ends: dict[str, int] = {}
         while True:
             views = await self._cluster.views()

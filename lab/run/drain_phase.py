@@ -15,17 +15,15 @@ from lab.run.testcluster import TestCluster
 from lab.workers.messages import JournalSize, ReportJournalSize
 
 
-async def drain_run(
-    load: LoadPhase, recovering_s: float, *, has_hit_stores: bool, before_end: Callable[[], None] = lambda: None
-) -> None:
+async def drain_run(load: LoadPhase, *, has_hit_stores: bool, before_end: Callable[[], None] = lambda: None) -> None:
     """End the load, and complete the recording. Raises SetupError if a worker hangs or has died.
 
-    The cluster has had ``recovering_s`` to recover since the last healing. ``has_hit_stores`` says whether a fault has
-    acted on a store; the proof that the messages lay there may stop all nodes. ``before_end`` may write further events.
+    ``has_hit_stores`` says whether a fault has acted on a store; the proof that the messages lay there may stop all
+    nodes. ``before_end`` may write further events.
     """
     cluster, recording = load.cluster, load.recording
     _record_samples(load)
-    outcome = await _read_back(load, recovering_s)
+    outcome = await _read_back(load)
     await load.observers.stop()
     await _record_consumer_group(cluster, recording, outcome)
     _record_logs(cluster, recording)
@@ -46,7 +44,7 @@ def _record_samples(load: LoadPhase) -> None:
         recording.record.note("node-samples", {**value, "clients": clients} if clients else value)
 
 
-async def _read_back(load: LoadPhase, recovering_s: float) -> Outcome:
+async def _read_back(load: LoadPhase) -> Outcome:
     cluster, plan, record = load.cluster, load.cluster.plan, load.recording.record
     assert load.scheduler is not None, "the load has begun"
     load.show.line("load ends; now all faults are healed, the cluster gets ready, and all messages are read back")
@@ -54,7 +52,7 @@ async def _read_back(load: LoadPhase, recovering_s: float) -> Outcome:
     record.differences(claims.differences)
     rules = DrainPhase(
         cluster.topology,
-        drain_bounds(plan.drain, cluster.system.declaration, recovering_s),
+        drain_bounds(plan.drain, cluster.system.declaration),
         DrainTarget(cluster, load.scheduler, record, load.waits),
         PhaseRecordingWorkers(load.pool, plan, record),
         ShownSteps(record, load.show),
@@ -64,6 +62,7 @@ async def _read_back(load: LoadPhase, recovering_s: float) -> Outcome:
         limits=[limit.setting for limit in claims.limits],
         clock=cluster.clock,
         waits=load.waits,
+        recovery=load.limits,
         poll_s=plan.poll_pause_s(READY_POLL_S),
     )
     return await rules.run()

@@ -1,11 +1,14 @@
-"""The cluster under test as the drain uses it (``lab.run.drain.Cluster``): heal faults, restart nodes, dump
+"""The cluster under test as the drain uses it (``lab.run.drain_protocols.Cluster``): heal faults, restart nodes, dump
 replicas."""
 
 import asyncio
-from collections.abc import Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Final
 
+import msgspec
+
 from checkers.drain_rules import DrainRule
+from checkers.facts.restarts import HANG, OPERATOR_RESTART, Hang
 from lab.plans.topology import Group, Queue
 from lab.run.fault_scheduler import FaultScheduler
 from lab.run.lab_journal import LabJournal
@@ -18,6 +21,8 @@ from nemesis.fault import Verified
 from nemesis.world import LeverError, NodeState, PortState
 
 ANSWER_POLL_S: Final = 0.1
+STOP_GRACE_S: Final = 10.0
+"""How long a node of a cluster that hangs gets to end by itself, as with `docker stop`."""
 
 
 class DrainTarget:
@@ -94,23 +99,44 @@ class DrainTarget:
 
     async def restart_all(self) -> tuple[bool, str]:
         """Rule D8: SIGKILL all nodes at once, then start them again."""
-        supervisor = self._cluster.supervisor
         nodes = list(self._cluster.running_nodes())
-        failed = []
-        killed = await asyncio.gather(
-            *(supervisor.kill(node, DrainRule.RESTARTED) for node in nodes), return_exceptions=True
+        _, failed = await self._restart(nodes, lambda node: self._cluster.supervisor.kill(node, DrainRule.RESTARTED))
+        return not failed, "; ".join(failed) or f"killed and started {len(nodes)} nodes"
+
+    async def restart_after(self, hangs: Sequence[Hang]) -> tuple[bool, str]:
+        """Record the hangs, and restart all nodes as an operator would: with their stop signal, and with SIGKILL for
+        those that do not end."""
+        cluster = self._cluster
+        for hang in hangs:
+            self._record.note(HANG, msgspec.to_builtins(hang))
+        nodes = [node for node in cluster.running_nodes() if node in cluster.topology.nodes]
+        grace_s = min(cluster.system.declaration.patience.end_s, STOP_GRACE_S)
+        done, failed = await self._restart(
+            nodes, lambda node: cluster.supervisor.terminate(node, grace_s, OPERATOR_RESTART)
         )
-        for node, result in zip(nodes, killed, strict=True):
+        self._record.note(OPERATOR_RESTART, {"nodes": nodes, "done": done, "failed": failed})
+        failed += cluster.operator.unreplaced.values()
+        groups = ", ".join(hang.group for hang in hangs)
+        return not failed, "; ".join([f"{groups} did not recover, so all nodes were restarted", *failed])
+
+    async def _restart(
+        self, nodes: Sequence[str], stop: Callable[[str], Awaitable[str]]
+    ) -> tuple[list[str], list[str]]:
+        """Stop the nodes at once, start them, and wait until they answer; return what was done, and what failed."""
+        supervisor = self._cluster.supervisor
+        done, failed = [], []
+        stopped = await asyncio.gather(*map(stop, nodes), return_exceptions=True)
+        for node, result in zip(nodes, stopped, strict=True):
             try:
                 if isinstance(result, BaseException):
                     raise result
-                await supervisor.start(node)
+                done += [result, await supervisor.start(node)]
             except LeverError as error:  # the node ended by itself meanwhile, or cannot be started
                 failed.append(str(error))
         failed += [
             f"after all were restarted, {self._why_silent(node)}" for node in nodes if not await self._answers(node)
         ]
-        return not failed, "; ".join(failed) or f"killed and started {len(nodes)} nodes"
+        return done, failed
 
     async def dump(self, group: Group, view: View, sentinels: Collection[str], turn: int) -> tuple[bool, str]:
         """Rule D7 for one replica: write everything it stores to a file.

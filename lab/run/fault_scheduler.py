@@ -152,6 +152,7 @@ class FaultScheduler:
         self._is_stopped: Callable[[], bool] = lambda: False
         self._courses = {fault.id: Course() for fault in faults}
         self.has_begun = False  # whether the injection of any fault has begun; an idle step is none
+        self.healed_ns = 0  # when the last fault was over, in the time of the history
 
     @property
     def open(self) -> tuple[str, ...]:
@@ -166,6 +167,10 @@ class FaultScheduler:
     def _has_open_faults(self) -> bool:
         """Return whether a fault is injected and not healed. An idle step is none."""
         return any(not catalogue.effects_of(incident.fault.kind).has(Effect.STOPS_LOAD) for incident in self._open)
+
+    def _note_healing(self, record: Record) -> None:
+        self.healed_ns = self._world.now_ns()
+        self._after_healing(record)
 
     def use_world(self, world: World) -> None:
         """Let later faults act on this world, which adds to the present one. Open faults are healed in their own."""
@@ -215,7 +220,7 @@ class FaultScheduler:
             return record
         self._say(f"{fault.id} {fault.spec} at {asked_ns / 1e9:.1f} s: {record.done} ({_proof(record)})")
         if incident.fault.permanent:
-            self._after_healing(record)
+            self._note_healing(record)
             if self._after_permanent is not None:
                 await self._after_permanent(record)
         return record
@@ -235,7 +240,7 @@ class FaultScheduler:
             else:
                 record = await self._recorder.half(step, action)
                 self._open_steps.remove(step)
-                self._after_healing(record)
+                self._note_healing(record)
             self._say(f"{title} at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof(record)})")
             return record
 
@@ -252,7 +257,7 @@ class FaultScheduler:
             return None
         self._open.remove(incident)
         record = await self._recorder.half(incident, Action.HEAL, notes)
-        self._after_healing(record)
+        self._note_healing(record)
         spec = _spec_text(incident.fault)
         self._say(f"{fault_id} {spec} healed at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof(record)})")
         return record

@@ -45,7 +45,7 @@ def with_start(meta: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
 
 
 class LabJournal:
-    """The lab's own journal. Implements ``lab.run.drain.Recorder``."""
+    """The lab's own journal. Implements ``lab.run.drain_protocols.Recorder``."""
 
     def __init__(self, journal: Journal, *, awaits_meta: bool = False) -> None:
         self.journal = journal

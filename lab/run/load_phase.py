@@ -14,6 +14,7 @@ from lab.run.fault_scheduler import FaultScheduler
 from lab.run.observers import Observers, name_server_addresses
 from lab.run.overtime import Overtime
 from lab.run.progress_line import ProgressLine, leaders_of
+from lab.run.recovery_limits import RecoveryLimits
 from lab.run.refused_load import RefusalWatch
 from lab.run.run_recording import RunRecording
 from lab.run.send_watch import JournalSends
@@ -97,6 +98,8 @@ class LoadPhase:
         self.clock = LoadClock(0, cluster.clock)
         self.gates: Mapping[str, float] = {}  # those of the meta event
         self.scheduler: FaultScheduler | None = None  # from `begin` on
+        self.limits: RecoveryLimits | None = None  # likewise
+        self._is_recovering = False  # all faults are over, and the load goes on only to show the recovery
         self.refusals = RefusalWatch(pool.progress.values, cluster.clock.monotonic)
         self._on_refusal = on_refusal
         self._line = ProgressLine(time_limit_ns, declaration.words.leader, is_claimed=declaration.leaders_are_claimed)
@@ -161,6 +164,7 @@ class LoadPhase:
         """
         begin_ns = self.cluster.clock.monotonic_ns() + BEGIN_DELAY_NS
         self.scheduler = scheduler
+        self.limits = RecoveryLimits(self.cluster, self.recording.journal.now, lambda: scheduler.healed_ns)
         self.clock = LoadClock(begin_ns, self.cluster.clock)
         self.pool.on_progress = self._take_progress
         self.pool.on_trouble = self.stop  # without all clients of the plan the run cannot be judged
@@ -212,24 +216,18 @@ class LoadPhase:
 
     async def run_overtime(
         self, faults: Awaitable[object], await_recovery: Callable[[LoadClock], Awaitable[object]] | None = None
-    ) -> float:
-        """Go on until the ``faults`` are done and, if all are healed, the cluster has recovered; then stop.
-
-        Returns for how many seconds the load has gone on without a fault and with the same running processes.
-        """
-        cluster = self.cluster
+    ) -> None:
+        """Go on until the ``faults`` are done and, if all are healed, the cluster has recovered or a group has not done
+        so in its time; then stop."""
         self._line.is_overtime = True
         await faults
-        healed_s = cluster.clock.monotonic()
-        processes = cluster.running_nodes()
         if self.scheduler is not None and not self.scheduler.open:
+            self._is_recovering = True
             if await_recovery is not None:
                 await await_recovery(self.clock)
             await self.await_gates()
         self.stop()
         self._line.is_overtime = False
-        is_calm = processes.keys() >= set(cluster.topology.brokers) and processes == cluster.running_nodes()
-        return cluster.clock.monotonic() - healed_s if is_calm else 0.0
 
     # --- inside
 
@@ -238,6 +236,10 @@ class LoadPhase:
 
     def _take_progress(self) -> None:
         self._stop_if_refused()
+        if self.limits is not None and not self.clock.stopped.is_set():
+            self.limits.note_progress(self.pool.progress.values(), is_idle=self.pool.is_idle())
+            if self._is_recovering and self.limits.is_any_overdue():
+                self.stop()
         if not isinstance(self.show, Silent):
             self._show_progress()
 

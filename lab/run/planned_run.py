@@ -132,10 +132,8 @@ class Run:
         try:
             with self._interruption.watching():
                 await self._start(clients)
-                recovering_s = await self._run_load()
-                await drain_run(
-                    self._load, recovering_s, has_hit_stores=hits_stores(self.plan), before_end=self._before_end
-                )
+                await self._run_load()
+                await drain_run(self._load, has_hit_stores=hits_stores(self.plan), before_end=self._before_end)
                 self.timings.drained = self._elapsed_s()
         finally:
             self._end_phase(Phase.DRAIN)  # while the nodes still report their CPU time
@@ -170,8 +168,8 @@ class Run:
         self.recording.record.meta(meta)
         record_late_groups(self.cluster, self.recording.record)
 
-    async def _run_load(self) -> float:
-        """Run the load with the plan's faults. Returns for how long the cluster has been recovering at its end."""
+    async def _run_load(self) -> None:
+        """Run the load with the plan's faults."""
         plan, load = self.plan, self._load
         service = None
         if plan.awaits_service:
@@ -185,10 +183,9 @@ class Run:
         await load.age_stores()
         faults = asyncio.get_running_loop().create_task(self._run_faults(scheduler))
         faults.add_done_callback(lambda _: self._end_phase(Phase.FAULTS))
-        recovering_s = await self._end_load(faults, service)
+        await self._end_load(faults, service)
         self._end_phase(Phase.RECOVERY)
         self.timings.load_ended = self._elapsed_s()
-        return recovering_s
 
     def _make_scheduler(self, service: ServiceWatch | None) -> FaultScheduler:
         load = self._load
@@ -216,18 +213,17 @@ class Run:
         repeating_plan = faults.schedule(with_copied_system_file(self.plan, self.folder))
         self.folder.schedule.write_text(write_plan(repeating_plan), "utf-8")
 
-    async def _end_load(self, faults: Awaitable[None], service: ServiceWatch | None) -> float:
-        """Wait for the time limit, for the injections and healings that are under way, and for any overtime. Return
-        for how long that overtime has had no fault and the same running processes."""
+    async def _end_load(self, faults: Awaitable[None], service: ServiceWatch | None) -> None:
+        """Wait for the time limit, for the injections and healings that are under way, and for any overtime."""
         load = self._load
         is_whole = await load.clock.until(self.plan.time_limit.ns)
         if not is_whole or not self.plan.is_open_ended:
             load.stop()
             if not is_whole or not product_of(self.plan).overtime_ns:
                 await faults
-                return 0.0
+                return
             load.renew_clock()
-        return await load.run_overtime(faults, None if service is None else service.recovery)
+        await load.run_overtime(faults, None if service is None else service.recovery)
 
     def _fail(self, error: SetupError) -> None:
         self._interruption.fail(error)

@@ -26,6 +26,7 @@ class Broker:
         self.running, self._paused, self._cut = set(), set(), frozenset()
         self._defects = {defect.kind: defect for defect in scenario.defects}
         self._occasions = Counter()
+        self._restarted = set()  # the nodes that were asked to end after the load
         self.holds = {}  # by the fault that lasts: the late requests, each a function that carries it out
 
     @property
@@ -101,6 +102,8 @@ class Broker:
             return False
         if kind in (HANG, UNREADABLE) and not self.hits_on(self.nodes, 0):
             return False
+        if defect.ends_at_restart and self._restarted.issuperset(self.nodes):
+            return False
         self._occasions[kind] += 1
         if (self._occasions[kind] - 1) % defect.every:
             return False
@@ -120,6 +123,8 @@ class Broker:
         """End a node in good order."""
         for partition in self.partitions:
             partition.sync(node)
+        if self.now > self.record.load.end_s:
+            self._restarted.add(node)
         self.kill(node)
 
     def kill(self, host, kind="kill"):

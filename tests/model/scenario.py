@@ -80,6 +80,7 @@ class Defect:
     `drop` acknowledges a message and does not store it, `skip` lets the group pass one, `copy` stores one twice, `late`
     shows one to readers only after its successors, and `silence` never answers its send. `stall` acknowledges nothing,
     and `standstill` delivers nothing to the group. `hang` is a stall that begins with a fault of a broker, and stays;
+    with `ends_at_restart`, only until the lab has asked all brokers to end after the load.
     `unreadable` lets all reads fail from then on. `late sync` and `late copy` hold for the whole run: the broker syncs
     or replicates a moment after the acknowledgement, although its settings promise that it does so before.
 
@@ -94,6 +95,7 @@ class Defect:
     lasting_s: float
     every: int = 1
     partition: int | None = None  # None: all
+    ends_at_restart: bool = field(default=False, repr=False)
 
 
 @dataclass(frozen=True)
@@ -182,7 +184,7 @@ class Scenario:
             "cluster": {"system": str(system_file), "replicas": shape.replicas},
             "broker": self.settings,
             "load": load,
-            "drain": {"ready_for": "200ms", "budget": "3s", "consume_within": "15s"},
+            "drain": {"ready_for": "200ms", "budget": "30s" if self.has(HANG) else "3s", "consume_within": "15s"},
             "judge": {"gates": gates, "bounds": bounds},
         }
         if self.adaptive:
@@ -370,7 +372,7 @@ def _defect(rng, kind, shape, time_limit_s):
     if kind in (STALL, STANDSTILL):
         return Defect(kind, rng.choice([0.0, 1.0, 4.0]), rng.choice([1.0, 5.0, 14.0, 14.0]), partition=partition)
     if kind == HANG:
-        return Defect(kind, 0.0, float("inf"), partition=partition)
+        return Defect(kind, 0.0, float("inf"), partition=partition, ends_at_restart=rng.random() < 0.75)
     if kind == SILENCE:
         return Defect(kind, 0.0, time_limit_s, every=4)
     return Defect(kind, rng.uniform(0, time_limit_s - 3), rng.choice([1.0, 3.0]), every=rng.choice([3, 10]))

@@ -4,9 +4,9 @@ The topology and the faults determine at each instant whether a group has to ser
 Once that has held for the grace period, every window of a fixed length must see a send answered SEND_OK, and a delivery
 where messages wait; otherwise the group has stalled. A group that was not ready at the drain's deadline never
 recovered, unless it served and its followers were still catching up (`follower_catch_up.py`). Nor did one that
-acknowledged nothing any more; that alone is judged on a system that promises no time for its recovery. For sends, grace
-periods and windows do not run while the load is idle. Takes O(n log n) time in operations, plus the number of changes
-of conditions.
+acknowledged nothing any more, or recovered only by a restart; that alone is judged on a system that promises no time
+for its recovery. For sends, grace periods and windows do not run while the load is idle. Takes O(n log n) time in
+operations, plus the number of changes of conditions.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from checkers.facts.serving_conditions import (
 )
 from checkers.facts.text import seconds_text
 from checkers.history.columns import NEVER, Int, Mask
-from checkers.history.meta import GRACE_MOST_S
+from checkers.history.meta import GRACE_MOST_S, Meta
 from checkers.summary import ENDLESS_STALLS
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -441,6 +441,37 @@ def hangs(facts: Facts) -> list[Anomaly]:
 
 
 def _hang(facts: Facts, group: str) -> Anomaly | None:
+    """Return a finding if a healed group never served again, or did so only after a restart."""
+    return _endless_silence(facts, group) or _cure_by_restart(facts, group)
+
+
+def _cure_by_restart(facts: Facts, group: str) -> Anomaly | None:
+    """Return a finding if a healed group was stuck for longer than its recovery may take, and the lab's restart of all
+    nodes has ended that. So the group had lacked nothing else."""
+    restart, meta = facts.restart, facts.history.meta
+    if restart is None or group not in restart.cured or not _is_healed(facts, group) or _lost_for_good(facts, group):
+        return None
+    hang = next(hang for hang in restart.hangs if hang.group == group)
+    if hang.waited_s <= _recovery_s(meta):
+        return None
+    scopes = ("*", "", group)
+    not_ready = facts.drain.detail(DrainRule.READY, scopes)
+    if not_ready and catch_up_text(facts, group, facts.drain.time(DrainRule.READY, scopes)):
+        return None
+    stall = Stall(group, "send", hang.time - round(hang.waited_s * 1e9), hang.time)
+    excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, machine_pauses(facts))
+    state = not_ready or "a queue acknowledged no end marker"
+    text = f"{group} did not recover without a restart: after {hang.waited_s:.0f} s without a fault, {state}{excuse}"
+    severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
+    return Anomaly(NEVER_RECOVERED, severity, text, group, ops=(hang.index,), core=(hang.index,))
+
+
+def _recovery_s(meta: Meta) -> float:
+    """Return how long a healed group may take until it has shown that it serves."""
+    return max(meta.progress.grace_s, meta.claims.recovery_s) + meta.progress.window_s
+
+
+def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
     """Return a finding if a healed group did not even acknowledge a sentinel (D5), whatever its nodes reported, and had
     acknowledged nothing for longer than its recovery may take."""
     meta = facts.history.meta
@@ -467,10 +498,7 @@ def _hang(facts: Facts, group: str) -> Anomaly | None:
         DrainRule.READY, ("*", "", group)
     ):  # else the lab saw all the time that the group was not ready
         since = int(asked.min(initial=end))
-    if (
-        facts.idle.loaded_ns(since, end)
-        <= (max(meta.progress.grace_s, meta.claims.recovery_s) + meta.progress.window_s) * 1e9
-    ):
+    if facts.idle.loaded_ns(since, end) <= _recovery_s(meta) * 1e9:
         return None
     stall = Stall(group, "send", since, end)
     excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, machine_pauses(facts))

@@ -249,8 +249,8 @@ class Promise:
 @dataclass(frozen=True, slots=True)
 class Status:
     """What one node says about a partition. The load and the final read begin when all replicas report the same
-    leader, term and position. After the last healing they have ``start_s`` plus the longest stall for that, or the
-    plan's drain.recover_within if that is longer."""
+    leader, term and position. After the last healing they have the longest stall and a margin for that, or the plan's
+    drain.recover_within if that is longer. A restarted node has ``start_s`` in addition."""
 
     leader: str | None  # name or address of the node that leads; None while this node knows none or is catching up
     term: int = 0  # grows with each new leader; two leaders in one term make a run invalid

@@ -432,14 +432,6 @@ def test_the_drain_waits_for_a_start_and_an_election_or_as_long_as_planned(plann
     assert drain_bounds(planned, slow.declaration).recover_within.s == waited_s
 
 
-@pytest.mark.parametrize(
-    ("recovering_s", "restart_all", "waited_s"), [(40, False, 80), (90, False, 60), (40, True, 120)]
-)
-def test_the_drain_counts_the_time_since_the_last_healing(recovering_s, restart_all, waited_s, tmp_path):
-    slow = system(tmp_path, "election_s = 5", "election_s = 90")
-    assert drain_bounds(Drain(restart_all=restart_all), slow.declaration, recovering_s).recover_within.s == waited_s
-
-
 def test_a_replica_is_dumped_when_it_has_the_sentinel(tmp_path):
     """Its status need not tell how much it holds. This one gets a further message after each call."""
     replica = "def replica(self, node, topic): self.calls.append(node); return self.log[: len(self.calls)]"

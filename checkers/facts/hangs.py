@@ -1,0 +1,117 @@
+"""Separates what a history shows before and after the lab has restarted a cluster that did not recover.
+
+The hang is judged by the part before the restart. The part after it may decide the fate of the messages, but a message
+that the restart itself may have removed stays undecided.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, fields, replace
+from typing import TYPE_CHECKING, Final, TypeVar
+
+import numpy as np
+
+from checkers.drain_rules import DrainRule
+from checkers.facts.drain import split_queue
+from checkers.facts.restarts import Hang
+from checkers.history.columns import Ends, Entries, History, Int, Mask, Reads, Sends
+from checkers.history.event import LAB
+
+if TYPE_CHECKING:
+    from checkers.facts.facts import Facts
+
+_OF_STATE: Final = frozenset(
+    {"drain-step", "dump", "status", "route", "membership", "group-final", "pipeline-progress"}
+)
+"""The lab's events that describe the cluster at their own time. Its other events are about the whole run."""
+
+Table = TypeVar("Table", Sends, Reads, Entries, Ends)
+
+
+@dataclass(frozen=True, slots=True)
+class OperatorRestart:
+    """The restart of all nodes after some `hangs`. The `cured` groups were ready afterwards, and acknowledged an end
+    marker in each queue. `doubtful` counts the acknowledged messages that are missing since then, and that may have
+    been there before."""
+
+    hangs: tuple[Hang, ...]
+    cured: frozenset[str]
+    doubtful: int
+
+
+def history_before(history: History, index: int) -> History:
+    """Return a history without what clients and nodes did from the event with this index on. No index changes."""
+    reads = _first_rows(history.reads, int(np.count_nonzero(history.reads.returned < index)))
+    other_events = {
+        f: [event for event in events if event.index < index or (event.process == LAB and f not in _OF_STATE)]
+        for f, events in history.other_events.items()
+    }
+    return replace(
+        history,
+        sends=_first_rows(history.sends, int(np.count_nonzero(history.sends.invoked < index))),
+        reads=reads,
+        entries=_first_rows(history.entries, int(reads.stop.max(initial=0))),
+        ends=_first_rows(history.ends, int(np.count_nonzero(history.ends.returned < index))),
+        other_events=other_events,
+    )
+
+
+def _first_rows(table: Table, count: int) -> Table:
+    return replace(table, **{column.name: getattr(table, column.name)[:count] for column in fields(table)})
+
+
+def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> Facts:
+    """Return the facts by which a run with a restart is judged, from those `before` it and those of the whole history.
+
+    They are the earlier ones if the later ones decide less, or lack a loss that was proven.
+    """
+    lost, proven = after.lost, _lost_rows(before)
+    is_doubtful = ~_is_unaffected(before, after, hangs[0].index)
+    missing = _lost_rows(after)
+    doubtful = missing[is_doubtful[missing]]
+    cured = frozenset(hang.group for hang in hangs if _serves(after, hang.group))
+    restart = OperatorRestart(hangs, cured, len(doubtful))
+    before = replace(before, restart=restart)
+    is_less_complete = any(not after.drain.decided[queue] for queue in np.flatnonzero(before.drain.decided))
+    is_less_complete |= len(lost.undecided) > len(before.lost.undecided)
+    if is_less_complete or not np.isin(proven, missing).all():
+        return before
+    lost = replace(
+        lost,
+        lost=lost.lost[~is_doubtful[lost.lost]],
+        vanished=lost.vanished[~is_doubtful[lost.vanished]],
+        undecided=np.union1d(lost.undecided, doubtful),
+        weak=lost.weak[~is_doubtful[lost.weak]],
+        weak_undecided=np.union1d(lost.weak_undecided, lost.weak[is_doubtful[lost.weak]]),
+    )
+    return replace(after, lost=lost, restart=restart, before_restart=before)
+
+
+def _lost_rows(facts: Facts) -> Int:
+    return np.concatenate([facts.lost.lost, facts.lost.vanished])
+
+
+def _serves(facts: Facts, group: str) -> bool:
+    queues = [name for name in facts.history.queues if split_queue(name)[1] == group]
+    return bool(facts.drain.step(DrainRule.READY, (group,)) and facts.drain.step(DrainRule.END_MARKER, queues))
+
+
+def _is_unaffected(before: Facts, after: Facts, index: int) -> Mask:
+    """Mark the sends whose messages the restart at the event `index` cannot have removed, if they are missing.
+
+    Either they were proven lost before, or no read just before found them, and the restart has left their place in the
+    log: every replica still holds them, or a later message of their queue is there. A restart takes only the end of a
+    log.
+    """
+    sends, count = after.history.sends, len(after.history.values)
+    is_left = np.zeros(len(sends), dtype=bool)
+    survives = after.promised & after.logs.drained[sends.value] & (sends.invoked < index)
+    for queue in np.unique(after.send_queue[survives]).tolist():
+        in_queue = after.send_queue == queue
+        is_left |= in_queue & (sends.returned < sends.invoked[survives & in_queue].max())
+    for group, dumps in after.replicas.final.items():
+        if all(dump.index > index for dump in dumps):
+            is_left |= (after.replicas.holders(group, count) == len(dumps))[sends.value]
+    is_unaffected: Mask = is_left & ~before.logs.drained[sends.value]
+    is_unaffected[_lost_rows(before)] = is_unaffected[before.lost.weak] = True
+    return is_unaffected

@@ -1,0 +1,128 @@
+"""What the rules of the drain (`lab.run.drain`) need of the cluster, the clients and the recording."""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Protocol
+
+from checkers.facts.restarts import Hang
+from lab.plans.topology import Group, Queue
+from lab.run.readiness import RoutedLeaders
+from lab.systems.interface.contract import View, Views
+from lab.workloads.client_process import Sentinel
+
+
+class Cluster(Protocol):
+    """The operations that the drain needs of the cluster: those of the run's own cluster, or of a fake in tests.
+
+    Most return whether they succeeded, with a description.
+    """
+
+    async def heal_all(self) -> tuple[bool, str]:
+        """Heal every fault, newest first; return whether all of them are proven healed, with a description."""
+        ...
+
+    async def revive(self) -> tuple[bool, str]:
+        """Resume, restart or replace all nodes that do not run; return whether all nodes run, with a description."""
+        ...
+
+    def excluded(self) -> tuple[str, ...]:
+        """Return the nodes that the plan destroyed or removed."""
+        ...
+
+    def failed(self) -> tuple[str, ...]:
+        """Return the nodes that have ended after their last start, and that nothing will start again."""
+        ...
+
+    def members(self, group: Group) -> tuple[str, ...]:
+        """Return the nodes of the group's surviving configuration."""
+        ...
+
+    async def views(self) -> Mapping[str, Views]:
+        """Return for each group the view of every broker that answers."""
+        ...
+
+    async def routed_leaders(self) -> RoutedLeaders:
+        """Return the leaders that each name server reports."""
+        ...
+
+    def reasons_not_ready(self, group: Group, views: Views, routed: RoutedLeaders) -> tuple[str, ...]:
+        """Return why a group is not Ready; empty if it is."""
+        ...
+
+    async def restart_all(self) -> tuple[bool, str]:
+        """Kill and start every node (D8)."""
+        ...
+
+    async def restart_after(self, hangs: Sequence[Hang]) -> tuple[bool, str]:
+        """Record the hangs and restart every node; return whether all nodes run again, with a description."""
+        ...
+
+    async def dump(self, group: Group, view: View, sentinels: Collection[str], turn: int) -> tuple[bool, str]:
+        """Dump one replica (D7); return whether it was read completely, with a description."""
+        ...
+
+    async def settle(self, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
+        """Rule D9: wait, while consumers continue, until every message that they sent back was delivered again; return
+        whether this was so before the deadline, with a description."""
+        ...
+
+
+class Clients(Protocol):
+    """The operations that the drain needs of the client workers."""
+
+    async def stop_load(self) -> tuple[bool, str]:
+        """Rule D1: stop the generators and wait until no operation is outstanding."""
+        ...
+
+    async def place_sentinels(
+        self, queues: Sequence[Queue], deadline_ns: int, first_counter: int
+    ) -> tuple[tuple[Sentinel, ...], tuple[Queue, ...]]:
+        """Rule D5: append a last message (sentinel) to each queue; return the sentinels, and the queues without one."""
+        ...
+
+    async def drain(
+        self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int
+    ) -> tuple[tuple[Queue, ...], tuple[Queue, ...]]:
+        """Rule D6: return the queues that were read up to their sentinel, and those that were not."""
+        ...
+
+    async def suspend_consumers(self, deadline_ns: int) -> bool:
+        """Let each consumer leave its group as soon as it gets nothing more; return whether all have done so."""
+        ...
+
+    def resume_consumers(self) -> None:
+        """Let the suspended consumers join their group again."""
+        ...
+
+    async def consume_until(self, goal: Mapping[Queue, int], deadline_ns: int) -> Mapping[str, int]:
+        """Rule D9: return by queue how many messages the consumers have not consumed; empty if they have consumed
+        all."""
+        ...
+
+
+class Recovery(Protocol):
+    """The time that the groups have had and still have to recover; see `lab.run.recovery_limits`."""
+
+    @property
+    def joining_s(self) -> float:
+        """How long the groups may take to get ready once all nodes answer after a restart."""
+        ...
+
+    def waited_s(self, group: str) -> float:
+        """Return for how long the group has had no reason not to serve."""
+        ...
+
+    def remaining_s(self, group: str) -> float:
+        """Return how much of the group's time is left."""
+        ...
+
+    def has_outlasted_timers(self, group: str) -> bool:
+        """Return whether no timer of the system can explain any more that the group does not serve."""
+        ...
+
+
+class Recorder(Protocol):
+    """Records the steps of the drain."""
+
+    def step(self, rule: str, scope: str, ok: bool, detail: str, excluded: Sequence[str]) -> None:
+        """Record one ``drain-step`` event."""
+        ...

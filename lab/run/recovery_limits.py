@@ -1,0 +1,83 @@
+"""Decides for how long the lab waits for a healed group, so that load and drain do not both wait for one that hangs."""
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from lab.plans.topology import Queue
+from lab.run.testcluster import TestCluster
+from lab.workers.messages import Progress
+
+MARGIN_S: Final = 10.0
+"""The time beyond a system's longest timer in which a group must show that it serves."""
+JOINING_SHARE: Final = 1 / 3
+"""Nodes that answer after a restart get this share of their time for a recovery to form their groups again."""
+
+
+class RecoveryLimits:
+    """The time limits of one run's groups. ``now_ns`` returns the time of the history, and ``healed_ns`` when the last
+    fault was over, in that time.
+
+    A group has the plan's `recover_within`, or the system's longest timer if that is more. The time counts from the
+    last healing or the group's last acknowledgement. After the start of a node, the system's `recover_s` applies, too.
+    """
+
+    def __init__(self, cluster: TestCluster, now_ns: Callable[[], int], healed_ns: Callable[[], int]) -> None:
+        self._cluster = cluster
+        self._now_ns = now_ns
+        self._healed_ns = healed_ns
+        self._acknowledged: Counter[str] = Counter()
+        self._served_ns: dict[str, int] = {}
+        self._first_starts = {node: len(starts) for node, starts in cluster.supervisor.starts.items()}
+        claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
+        self._timers_s = max(claims.recovery_s, claims.election_s, claims.lag_s) + MARGIN_S
+
+    @property
+    def joining_s(self) -> float:
+        """How long the groups may take to get ready once all nodes answer after a restart."""
+        return max(self._timers_s, JOINING_SHARE * self._cluster.system.declaration.recover_s)
+
+    def note_progress(self, progress: Iterable[Progress], *, is_idle: bool) -> None:
+        """Take in the newest report of each worker. A group's silence shows nothing while the load ``is_idle``, or
+        before any send was acknowledged."""
+        counts: Counter[str] = Counter()
+        for worker in progress:
+            for queue, count in worker.acknowledged.items():
+                counts[Queue.parse(queue).group] += count
+        for group in self._cluster.topology.groups:
+            if is_idle or not self._acknowledged or counts[group.name] != self._acknowledged[group.name]:
+                self._served_ns[group.name] = self._now_ns()
+        self._acknowledged = counts
+
+    def waited_s(self, group: str) -> float:
+        """Return the time since the last healing, start of a node, or acknowledgement of the group under load."""
+        return min(self._silent_s(group), self._since_start_s())
+
+    def remaining_s(self, group: str) -> float:
+        """Return how much of the group's time is left; negative if it is over."""
+        cluster = self._cluster
+        by_timers_s = max(cluster.plan.drain.recover_within.s, self._timers_s) - self._silent_s(group)
+        by_start_s = max(cluster.system.declaration.recover_s, self._timers_s) - self._since_start_s()
+        return max(by_timers_s, by_start_s)
+
+    def has_outlasted_timers(self, group: str) -> bool:
+        """Return whether no timer of the system can explain any more that the group does not serve."""
+        return self.waited_s(group) >= self._timers_s
+
+    def is_any_overdue(self) -> bool:
+        """Return whether a group that has the topic has acknowledged nothing in its time."""
+        return any(self.remaining_s(group.name) <= 0 for group in self._cluster.roles.used_groups())
+
+    def _silent_s(self, group: str) -> float:
+        now_ns = self._now_ns()
+        return (now_ns - max(self._served_ns.get(group, now_ns), self._healed_ns())) / 1e9
+
+    def _since_start_s(self) -> float:
+        """Return the time since a node was last started under load; infinite if none was."""
+        cluster = self._cluster
+        starts_ns = [
+            start_ns
+            for node in cluster.topology.nodes
+            for start_ns in cluster.supervisor.starts.get(node, [])[self._first_starts.get(node, 0) :]
+        ]
+        return (cluster.clock.monotonic_ns() - max(starts_ns)) / 1e9 if starts_ns else float("inf")
