@@ -16,8 +16,12 @@ from lab.stored.outcome import RECOVERY, Outcome
 
 def is_distorted(run: CellRun) -> bool:
     """Return whether a node had no CPU for a notable part of an outage, in a run beside others. An outage that
-    lasted until the healing does not count, since no repetition could replace it by a shorter one."""
-    delayed = (fault for fault in observed_in(run.outcome).faults.values() if fault.processor_wait)
+    lasted until the healing does not count, since no repetition could replace it by a shorter one. Nor does one
+    from which the cluster never recovered."""
+    observed = observed_in(run.outcome)
+    if observed.never_recovered:
+        return False
+    delayed = (fault for fault in observed.faults.values() if fault.processor_wait)
     return run.had_company and any(fault.roll or not fault.producers_waited for fault in delayed)
 
 
