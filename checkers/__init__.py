@@ -7,9 +7,10 @@ nothing.
 The names below are the stable interface (see checkers/api.py); each is imported when it is first used.
 
 `history` reads the recording, `facts` derives what several checks need, `checks` has the checks, `judgement` runs them,
-`run_verdict` makes the verdict, `explanation` explains it, and `report` renders it. `node_logs` reads what the servers
-logged. `programs` judges users' own programs, `linearizability` histories of any system, and `audit` compares the logs
-of a producer and a consumer. `text` formats values for all of them.
+`run_verdict` makes the verdict, `explanation` explains it, and `report` renders it. `cluster_state` tells the roles of
+the nodes and the cuts at any instant, and `node_logs` reads what the servers logged. `programs` judges users' own
+programs, `linearizability` histories of any system, and `audit` compares the logs of a producer and a consumer. `text`
+formats values for all of them.
 """
 
 from typing import TYPE_CHECKING, Any, Final

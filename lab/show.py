@@ -4,7 +4,7 @@ import contextlib
 import os
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Protocol, TextIO
 
 import click
@@ -116,12 +116,14 @@ class Live:
 
         self._console.print(f"[dim]{self._now() - self._start:6.1f} s[/dim]  {escape(_continued(text))}")
 
-    def progress(self, text: str) -> None:
-        """Replace the live line."""
+    def progress(self, text: str, table: Sequence[str] = ()) -> None:
+        """Replace the live line, and the lines of the table below it."""
+        from rich.console import Group
         from rich.text import Text
 
         now = f"{self._now() - self._start:6.1f} s  {visible(text)}"
-        self._status.update(Text(now, no_wrap=True, overflow="ellipsis"))
+        lines = [now, *(f"{'':10}{visible(row)}" for row in table)]
+        self._status.update(Group(*(Text(line, no_wrap=True, overflow="ellipsis") for line in lines)))
 
     def close(self) -> None:
         """Remove the live line."""

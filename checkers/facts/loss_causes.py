@@ -12,6 +12,7 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_groups import groups_hit
 from checkers.facts.fault_windows import Window
 from checkers.facts.term_leaders import LOG, Term, acknowledgements, claims, timeline
 from checkers.history.columns import Int
@@ -38,7 +39,8 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
 
     1. The next term replaced the log of the send's term: the fault that overlaps this change of term, or the last one
        before it.
-    2. The first fault that was still active when the send was acknowledged, or had healed just before.
+    2. The first fault that was still active when the send was acknowledged, or had healed just before. A fault that
+       stayed within other groups does not count.
     3. No fault explains the loss.
     """
     if not len(rows):
@@ -51,6 +53,7 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
     faults = [window for window in facts.windows if not window.is_command]  # only an explanation blames a command
     result: list[Cause] = []
     group_windows: dict[str, list[Window]] = {}
+    indirect_windows: dict[str, list[Window]] = {}
     cause_by_epoch: dict[tuple[str, int], Cause | None] = {}
     for row in rows.tolist():
         group, epoch = facts.group_of(int(facts.send_queue[row])), int(facts.send_term[row])
@@ -58,6 +61,9 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
             meta = history.meta.groups.get(group)
             touching = [window for window in faults if window.touches({*(meta.nodes if meta else ()), group})]
             group_windows[group] = [window for window in touching if not window.has_only(Effect.PROMOTES)] or touching
+            indirect_windows[group] = [
+                window for window in facts.cluster_windows if meta is None or group in groups_hit(history.meta, window)
+            ]
         if (group, epoch) not in cause_by_epoch:
             cause_by_epoch[group, epoch] = _cause_by_next_term(group_windows[group], changes.get(group, []), epoch)
         chosen = cause_by_epoch[group, epoch]
@@ -65,7 +71,7 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
             acked = int(time[sends.returned[row]])
             candidates = [
                 window
-                for window in group_windows[group] or facts.cluster_windows
+                for window in group_windows[group] or indirect_windows[group]
                 if window.heal_end + GRACE_NS >= acked and not window.is_command
             ]
             first = min(candidates, key=lambda window: window.inject_begin, default=None)

@@ -7,7 +7,7 @@ at all, which leaves out periodic figures and the coming and going of clients.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from checkers.node_logs.kinds import is_warning
@@ -83,3 +83,23 @@ def _first_of_each_node(lines: Iterable[LoggedKind]) -> Iterator[LoggedKind]:
         if line.is_evidence or (len(of_node) < KINDS_PER_NODE and ordinary < ORDINARY_PER_NODE):
             of_node.append(line)
             yield line
+
+
+def first_unusual_entries(logs: Mapping[str, Sequence[LogEntry]], calm_until: int, end: int) -> list[LogEntry]:
+    """Return for each node the first line of each kind that no node logged before `calm_until`, up to `end`.
+
+    This needs no loss. Only warnings count, and the events of our own nodes, which have no levels.
+    """
+    candidates = [
+        (entry.time, entry.kind, entry)
+        for entries in logs.values()
+        for entry in entries
+        if entry.time is not None and entry.time <= end and (entry.event or is_warning(entry.text))
+    ]
+    calm = {kind for time, kind, _ in candidates if time < calm_until}
+    firsts: dict[str, dict[str, LogEntry]] = {}
+    for _, kind, entry in sorted(candidates, key=lambda candidate: candidate[0]):
+        of_node = firsts.setdefault(entry.node, {})
+        if kind not in calm and len(of_node) < KINDS_PER_NODE:
+            of_node.setdefault(kind, entry)
+    return [entry for of_node in firsts.values() for entry in of_node.values()]

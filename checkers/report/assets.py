@@ -19,7 +19,8 @@ from checkers.text.escaping import template_text
 
 _FOLDER: Final = Path(__file__).parent / "page"
 _VIEWER: Final = ("data", "text", "history/data", "history/lanes", "history/panel", "history/viewer")
-_RUN: Final = (*_VIEWER, "run", "view", "chart", "timeline", "details", "list", "main")
+_CLUSTER: Final = ("cluster/states", "cluster/picture", "cluster/steps", "cluster/lanes")
+_RUN: Final = (*_VIEWER, "run", "view", "chart", "timeline", *_CLUSTER, "details", "list", "main")
 _ZLIB_LEVEL: Final = 6
 
 
@@ -54,22 +55,22 @@ def templates() -> jinja2.Environment:
 def assets() -> Assets:
     """Return the style and the scripts of a run's page."""
     library = f"/*\n{_read('uplot/LICENSE')}*/\n{_read('uplot/uPlot.iife.min.js')}"
-    return _assets(_read("uplot/uPlot.min.css"), (library,), _RUN)
+    return _assets(("uplot/uPlot.min", "report", "history/history", "cluster/cluster"), (library,), _RUN)
 
 
 @cache
 def history_assets() -> Assets:
     """Return the style and the scripts of the page of a history that was checked against a model."""
-    return _assets("", (), (*_VIEWER, "history/main"))
+    return _assets(("report", "history/history"), (), (*_VIEWER, "history/main"))
 
 
-def _assets(library_style: str, libraries: tuple[str, ...], names: tuple[str, ...]) -> Assets:
+def _assets(styles: tuple[str, ...], libraries: tuple[str, ...], names: tuple[str, ...]) -> Assets:
     """Read the files. The scripts of brokerlab are joined into one function, so that they share their names."""
     own = "\n".join(_read(f"{name}.js") for name in names)
     scripts = (*libraries, f'(() => {{\n"use strict";\n{own}}})();\n')
     digests = (base64.b64encode(hashlib.sha256(script.encode()).digest()).decode() for script in scripts)
     return Assets(
-        style=Markup(library_style + _read("report.css") + _read("history/history.css")),
+        style=Markup("".join(_read(f"{name}.css") for name in styles)),
         scripts=tuple(Markup(script) for script in scripts),
         policy=Markup(" ".join(f"'sha256-{digest}'" for digest in digests)),
     )

@@ -22,6 +22,7 @@ from checkers.history.columns import History
 from checkers.history.meta import Meta, StartedSetting
 from checkers.report.assets import assets, pack_data, templates
 from checkers.report.charts import timeline
+from checkers.report.cluster_data import cluster_data
 from checkers.report.first_screen import first_screen
 from checkers.report.history_page.run_queues import queue_section
 from checkers.report.leaders_and_faults import faults, leaders
@@ -31,7 +32,7 @@ from checkers.report.queue_view import queue_views
 from checkers.report.run_description import RunDescription, Start, describe_run
 from checkers.report.series import idle_spans_s, read_series
 from checkers.report.tables import fault_names, tables
-from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, loss_text, recovery_text
+from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, loss_text, own_nodes_text, recovery_text
 from checkers.risk import NO_RISK_CELL
 from checkers.safe_files import replace_file
 from checkers.verdict import Anomaly, Record, Severity, Validity, Verdict
@@ -184,9 +185,9 @@ def _gate_figure_text(value: float) -> str:
     return f"{value:,.0f}" if value == int(value) else f"{value:g}"
 
 
-def _page_data(facts: Facts, folder: Path | None, start: Start | None, claimed_by: str) -> dict[str, Any]:
-    """Return the data for the scripts of the page: all operations, the faults, the leaders, and the nodes' log
-    lines."""
+def _page_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Start | None) -> dict[str, Any]:
+    """Return the data for the scripts of the page: all operations, the faults, the states of the cluster, and the
+    nodes' log lines."""
     span = facts.span
     begin, end = span.load_begin / 1e9, max(span.end / 1e9, 0.001)
     return {
@@ -198,7 +199,8 @@ def _page_data(facts: Facts, folder: Path | None, start: Start | None, claimed_b
         "idle": idle_spans_s(facts.history, span),
         "leaders": leaders(facts),
         "words": msgspec.structs.asdict(facts.history.meta.words),
-        "claimedBy": claimed_by,
+        "claimedBy": verdict.claimed_by,
+        "cluster": cluster_data(verdict, facts, folder, start),
         "log": log_lines(folder, start),
     }
 
@@ -228,7 +230,7 @@ def render_html(verdict: Verdict, history: History, folder: Path | None = None, 
     """
     facts = gather(history, folder)
     description = describe_run(history, folder)
-    data = _page_data(facts, folder, description.start, verdict.claimed_by)
+    data = _page_data(verdict, facts, folder, description.start)
     return (
         templates()
         .get_template("report.html.j2")
@@ -240,7 +242,7 @@ def render_html(verdict: Verdict, history: History, folder: Path | None = None, 
                 description.settings_line if changed is None else changed, SETTINGS_SHOWN, placeholder=" …"
             ),
             date=description.date,
-            system="" if history.meta.system == "python" else history.meta.system,
+            system=own_nodes_text(verdict) or history.meta.system,
             claims=claims_text(verdict),
             summary=first_screen(verdict.summary, folder),
             promised=_promised(verdict),

@@ -1,4 +1,4 @@
-"""Returns the data for the two rows above the charts of the page: the leaders of each group, and the faults."""
+"""Returns the data for two kinds of rows above the charts of the page: the leaders of each group, and the faults."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from checkers.text.escaping import clipped
 
 
 def _seconds(time: int) -> float:
-    return round(time / 1e9, 4)
+    return time / 1e9
 
 
 def faults(facts: Facts) -> list[dict[str, Any]]:
@@ -28,6 +28,7 @@ def faults(facts: Facts) -> list[dict[str, Any]]:
             "to": _seconds(window.heal_end) if window.heal_seen or not window.permanent else None,
             "sure": [_seconds(window.inject_end), _seconds(window.heal_begin)],
             "healed": window.heal_seen,
+            "cuts": bool(window.cut),
             "proven": window.injected.holds and (window.healed.holds or window.permanent),
         }
         for window in facts.windows

@@ -4,7 +4,9 @@ import os
 import random
 from typing import Any, Final
 
+from checkers.cluster_state.state import isolation_texts
 from lab.cluster.processes.machines import Machines
+from lab.run.live_state import cuts_between_living, log_end
 from lab.run.local_infrastructure import LocalInfrastructure
 from lab.run.node_watch import USUAL_LOG_FILES
 from lab.run.observers import name_server_addresses
@@ -57,17 +59,19 @@ async def describe_host(cluster: TestCluster, host: str) -> Answer:
 
 
 async def describe_nodes(cluster: TestCluster) -> Answer:
-    """Return the state and the role of each node, and the system's words for the roles."""
+    """Return the state and the role of each node, how cuts isolate it, and the system's words for the roles."""
     reports = await cluster.roles.reports()
     words = cluster.system.declaration.words
     titles = {Role.MASTER.value: words.leader, Role.SLAVE.value: words.follower}
     if not cluster.system.has_leaders:
         titles = dict.fromkeys(titles, cluster.topology.broker_role)
     clients = cluster.topology.clients
+    living = [name for name, report in reports.items() if name not in clients and report.running]
     answer: Answer = {
         "nodes": [_node_row(cluster, name, report) for name, report in reports.items() if name not in clients],
         "clients": list(clients),
         "own_words": titles,
+        "isolated": isolation_texts(cuts_between_living(cluster), living, clients),
     }
     if cluster.system.abilities.routes is None:  # else the screen agrees with the name servers, which say master
         answer |= {"titles": titles, "term": words.term}
@@ -89,7 +93,6 @@ async def find_node(cluster: TestCluster, word: str) -> Answer:
 
 
 def _node_row(cluster: TestCluster, name: str, report: RoleReport) -> Answer:
-    ends = [view.amount if view.end is None else view.end for view in cluster.roles.last.get(name, {}).values()]
     return {
         "node": name,
         "role": report.kind if report.role is Role.OTHER else report.role.value,
@@ -98,7 +101,7 @@ def _node_row(cluster: TestCluster, name: str, report: RoleReport) -> Answer:
         "epoch": report.epoch,
         "kind": report.kind,
         "groups": {part.group: part.role.value for part in report.parts},
-        "end": None if None in ends or not ends else sum(end or 0 for end in ends),
+        "end": log_end(cluster.roles.last.get(name, {})),
     }
 
 

@@ -9,15 +9,17 @@ import os
 import shutil
 import struct
 import termios
-from collections.abc import Mapping, Sequence
+import time
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from lab.background.control_socket import ask, newest_cluster, running_clusters, wait_for_end
 from lab.background.host_command import run_and_report, run_on_host
-from lab.errors import ExitCode
+from lab.errors import ExitCode, LabError
 from lab.recording.rundir import META
 
+WATCH_EVERY_S: Final = 1.0
 _RUNNING: Final = "running"
 """The value of `NodeState.RUNNING`, whose package takes long to import."""
 
@@ -34,6 +36,23 @@ def send_command(out: Path, command: Mapping[str, Any], *, as_json: bool = False
     if as_json:
         return code, json.dumps(answer)
     return code, answer_text(answer) + (still_running_text(out) if command["do"] == "down" else "")
+
+
+def watched_statuses(out: Path, *, as_json: bool = False) -> Iterator[str]:
+    """Yield the status of the newest running cluster whenever it has changed, until that cluster has ended."""
+    folder, shown = newest_cluster(out), ""
+    while True:
+        try:
+            answer = ask(folder, {"do": "status"})
+        except LabError:
+            if folder.path in {running.path for running in running_clusters(out)}:
+                raise
+            return
+        text = json.dumps(answer) if as_json else answer_text(answer)
+        if text != shown:
+            yield text
+        shown = text
+        time.sleep(WATCH_EVERY_S)
 
 
 def still_running_text(out: Path) -> str:
@@ -98,6 +117,8 @@ def _node_line(node: Mapping[str, Any], status: Mapping[str, Any]) -> str:
         details = f"{status.get('term', 'epoch')} {node['epoch']}, log end {node['end']}"
     elif groups.get(node["role"]) == "master":
         details = "leads its role"
+    if isolation := status.get("isolated", {}).get(node["node"]):
+        details = f"{details}  ({isolation})".lstrip()
     role = role if node["state"] == _RUNNING else f"was {role}"
     width = 14 if titles else 10
     return f"{node['node']:14} {node['state']:10} {role:{width}} {node['address']:20}" + (details and f" {details}")

@@ -1,15 +1,19 @@
 """The commands on a cluster in the background: `up`, `status`, `inject`, `heal`, `promote`, `exec`, `down`, `admin`."""
 
+import contextlib
 import os
 import shlex
+import sys
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any, Final, NoReturn
 
 import click
 
 from lab.commands.console import RUNS, end, enter_namespace, out_option, verbose_option
 from lab.errors import ExitCode
 from lab.plans.system_names import names_text
+
+CLEAR_SCREEN: Final = "\x1b[H\x1b[J"
 
 
 @click.command()
@@ -40,10 +44,21 @@ def up(plan: Path | None, out: Path, with_load: bool, **options: Any) -> None:
 
 @click.command()
 @click.option("--json", "as_json", is_flag=True, help="Print the status as JSON.")
+@click.option("--watch", is_flag=True, help="Show it again after each change, until Ctrl-C or `lab down`.")
 @out_option
-def status(out: Path, as_json: bool) -> None:
+def status(out: Path, as_json: bool, watch: bool) -> None:
     """Show the nodes with their state and role, and the active faults."""
-    _send_command(out, {"do": "status"}, as_json=as_json)
+    if not watch:
+        _send_command(out, {"do": "status"}, as_json=as_json)
+    from lab.commands.background_cluster import watched_statuses
+    from lab.show import can_redraw
+    from nodes.terminal import own_style
+
+    separator = "" if as_json else "\n"
+    with contextlib.suppress(KeyboardInterrupt, BrokenPipeError):
+        for text in watched_statuses(out, as_json=as_json):
+            is_redrawn = can_redraw(sys.stdout) and not as_json
+            click.echo(own_style(CLEAR_SCREEN) + text if is_redrawn else text + separator)
 
 
 @click.command()

@@ -1,4 +1,7 @@
-"""Renders a verdict for the terminal: the result first, then the most important facts, within 80 × 24 characters."""
+"""Renders a verdict for the terminal: the result first, then the most important facts.
+
+All but the table of faults fits into 80 × 24 characters.
+"""
 
 import contextlib
 import os
@@ -22,6 +25,7 @@ from checkers.risk import NO_RISK_CELL
 from checkers.summary import IDLE_CELL, RecoveryState, Summary, idle_suffix, outage_text, time_away
 from checkers.text.escaping import visible, visible_line
 from checkers.text.formatting import many
+from checkers.text.tables import column_widths
 from checkers.verdict import Validity, Verdict
 from lab.recording.rundir import RunDir
 from lab.run.judging import summary_of
@@ -36,7 +40,10 @@ SENTENCE_ROWS: Final = 2
 SENTENCE_END: Final = re.compile(r"(?<=\w\.) ")
 WHY_ROWS: Final = 8
 WHY_LEAST: Final = 4
-FAULTS_LEAST: Final = 3
+FAULTS_SHOWN: Final = 10
+FAULT_ROWS_RESERVED: Final = 3
+"""The reasons leave room for so many faults on the screen."""
+TARGETS_NAMED: Final = 3
 LOGGED_ROWS: Final = 3
 PROMPT: Final = 1
 PROMISE_ROWS: Final = 7  # the longest promise that the settings of a release have
@@ -91,7 +98,7 @@ def check_text(verdict: Verdict, check: str) -> str:
 def render_screen(
     verdict: Verdict, summary: Summary, screen: Screen, *, expected: str = "", complete: bool = False
 ) -> str:
-    """Render the result, its reasons, commands to try, the costliest faults, and where to find more.
+    """Render the result, its reasons, commands to try, the faults, and where to find more.
 
     With `complete`, no sentence is shortened and the table of faults is left out, since the full tables follow.
     """
@@ -111,19 +118,17 @@ def render_screen(
     why = [sentence for sentence in why if sentence not in defects]
     evidence = [*(screen.wrapped(" ".join(defects)) if defects else ()), *_quoted_lines(summary, screen)]
     free = ROWS - PROMPT - sum(screen.rows(part) + 1 for part in (head, evidence, advice, footer) if part) + 1
-    table = min(len(verdict.faults), FAULTS_LEAST) + 2 if verdict.faults else 0
+    table = min(len(verdict.faults), FAULT_ROWS_RESERVED) + 2 if verdict.faults else 0
     causes = min(len({cause.name for cause in summary.causes}), LOSSES_EXPLAINED)
     least = max(WHY_LEAST, causes * SENTENCE_ROWS + 1)  # each cause is shown, whatever else must go
     reasons = list(_reason_lines(why, screen, max(min(WHY_ROWS, free - 1 - table), least)))
-    free -= len(reasons) + 1 if reasons else 0
-    faults = _fault_table(
-        [_fault_row(fault, _faults_with_losses(verdict)) for fault in verdict.faults], screen, free - 1
-    )
+    with_losses = _faults_with_losses(verdict)
+    faults = _fault_table([_fault_row(fault, with_losses) for fault in verdict.faults], screen)
     return "\n\n".join("\n".join(part) for part in (head, reasons, evidence, advice, faults, footer) if part)
 
 
 def _are_logs_quoted(summary: Summary) -> bool:
-    """Log lines take the room of the faults only where they tell more: for a known defect, or without any cause."""
+    """Log lines are quoted only where they tell more: for a known defect, or without any cause."""
     is_unexplained = any(cause.name == UNKNOWN for cause in summary.causes)
     return bool(summary.known_losses) or (is_unexplained and any(line.is_warning for line in summary.logged))
 
@@ -132,7 +137,7 @@ def _quoted_lines(summary: Summary, screen: Screen) -> list[str]:
     """Render the first unusual log lines, each in one row."""
     lines = summary.logged[:LOGGED_ROWS] if _are_logs_quoted(summary) else ()
     texts = [f"  {visible_line(line.render())}" for line in lines]
-    return [text if len(text) <= screen.columns else f"{text[: screen.columns - 1]}…" for text in texts]
+    return [_cut(text, screen.columns) for text in texts]
 
 
 def _logged_text(summary: Summary) -> str | None:
@@ -193,37 +198,47 @@ def _faults_with_losses(verdict: Verdict) -> set[str]:
     return {fault["id"] for fault in verdict.faults if (fault["rpo"] or {}).get("proven", fault["id"] in likely)}
 
 
-def _fault_table(rows: Sequence["_FaultRow"], screen: Screen, free_rows: int) -> list[str]:
-    """Render the table of faults in the order of time. If not all fit, those with the greatest weight remain."""
-    if not rows or free_rows < 3:
+def _fault_table(rows: Sequence["_FaultRow"], screen: Screen) -> list[str]:
+    """Render the faults in the order of time. Of more than FAULTS_SHOWN, those with the greatest weight remain.
+
+    The nodes of a fault follow its title, or stand below it if the line would be too long.
+    """
+    if not rows:
         return []
-    free_rows -= 1
-    shown_rows = list(range(len(rows)))
-    if len(rows) > free_rows:
-        shown_rows = sorted(
-            sorted(shown_rows, key=lambda row_number: rows[row_number].weight, reverse=True)[: free_rows - 1]
-        )
-    cells = [("when", "broken", "downtime", "lost"), *(rows[row_number].cells for row_number in shown_rows)]
-    widths = [max(len(row[column]) for row in cells) for column in range(4)]
-    excess = sum(widths) + 6 - screen.columns
-    widths[1] = max(widths[1] - max(excess, 0), 12)
-    lines = []
-    for row_number, row in enumerate(cells):
-        short = [
-            cell if len(cell) <= width else f"{cell[: width - 1]}…" for cell, width in zip(row, widths, strict=True)
-        ]
-        text = "  ".join(cell.ljust(width) for cell, width in zip(short[:3], widths[:3], strict=True))
-        lost = screen.styled(short[3], fg="red") if row_number else short[3]
-        lines.append(f"{text}  {lost}".rstrip())
+    heaviest = sorted(range(len(rows)), key=lambda number: rows[number].weight, reverse=True)[:FAULTS_SHOWN]
+    shown = [_FaultRow(("when", "broken", "downtime", "lost"), "", ()), *(rows[number] for number in sorted(heaviest))]
+    when_width, _, downtime_width, lost_width = column_widths([row.cells for row in shown])
+    room = max(screen.columns - when_width - downtime_width - lost_width - 6, 12)
+    texts = [_fault_texts(row, room) for row in shown]
+    title_width = max(len(title) for title, _ in texts)
+    lines: list[str] = []
+    for row, (title, below) in zip(shown, texts, strict=True):
+        when, _, downtime, lost = row.cells
+        lost = screen.styled(lost, fg="red") if lines else lost
+        lines.append(f"{when:{when_width}}  {title:{title_width}}  {downtime:{downtime_width}}  {lost}".rstrip())
+        if below:
+            lines.append(_cut(f"{'':{when_width}}  {below}", screen.columns))
     lines[0] = screen.styled(lines[0], dim=True)
-    if len(shown_rows) < len(rows):
-        lines.append(f"{len(rows) - len(shown_rows)} more: lab show")
+    if len(heaviest) < len(rows):
+        lines.append(f"{len(rows) - len(heaviest)} more: lab show")
     return lines
+
+
+def _fault_texts(row: "_FaultRow", room: int) -> tuple[str, str]:
+    """Return a fault with its nodes in `room` columns, and the text for a second line, which is empty if all fits."""
+    title, targets = row.cells[1], f"on {row.targets}" if row.targets else ""
+    whole = f"{title} {targets}".rstrip()
+    return (whole, "") if len(whole) <= room else (_cut(title, room), targets and f"  {targets}")
+
+
+def _cut(text: str, columns: int) -> str:
+    return text if len(text) <= columns else f"{text[: columns - 1]}…"
 
 
 @dataclass(frozen=True, slots=True)
 class _FaultRow:
     cells: tuple[str, str, str, str]
+    targets: str
     weight: tuple[float, ...]
 
 
@@ -237,7 +252,15 @@ def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str]) ->
     lost += ", same loss" if high and fault["rpo"].get("shared_with") else ""
     no_loss = NO_RISK_CELL if "no_risk" in fault else ""
     cells = (period, visible(str(fault["title"])), recovery if proven else "not proven", lost if high else no_loss)
-    return _FaultRow(cells, (high, not proven, seconds, -begin))
+    return _FaultRow(cells, _targets_text(fault), (high, not proven, seconds, -begin))
+
+
+def _targets_text(fault: Mapping[str, Any]) -> str:
+    """Render the nodes that a fault has hit; empty if its title names them all."""
+    targets = [str(target) for target in fault.get("targets", ())]
+    if set(targets) <= set(re.split(r"[^\w.-]+", str(fault["title"]))):
+        return ""
+    return visible_line(", ".join(targets)) if len(targets) <= TARGETS_NAMED else many(len(targets), "node")
 
 
 def _recovery_text(rto: Mapping[str, Any] | None) -> tuple[str, float]:

@@ -11,6 +11,7 @@ from typing import Final
 from lab.errors import SetupError
 from lab.generator.threads import threads_of
 from lab.run.fault_scheduler import FaultScheduler
+from lab.run.live_state import live_table
 from lab.run.observers import Observers, name_server_addresses
 from lab.run.overtime import Overtime
 from lab.run.progress_line import ProgressLine, leaders_of
@@ -21,7 +22,7 @@ from lab.run.send_watch import JournalSends
 from lab.run.store_aging import age_stores
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
-from lab.show import Show, Silent
+from lab.show import Live, Show, Silent
 from lab.workers.idle_producers import WorkerProducers
 from lab.workers.levers import NodesAndWorkers
 from lab.workers.messages import Begin, Guarantees, Joined, JoinGroup, Progress, Ready
@@ -257,4 +258,8 @@ class LoadPhase:
         leaders = leaders_of(cluster.topology.groups, statuses, cluster.supervisor.running_pids())
         faults = () if self.scheduler is None else self.scheduler.open_specs
         line = self._line.render(self.clock.now(), self.pool.progress.values(), leaders, faults)
-        self.show.progress(" · ".join(filter(None, (self.waits.render(), line))))
+        line = " · ".join(filter(None, (self.waits.render(), line)))
+        if isinstance(self.show, Live):
+            self.show.progress(line, live_table(cluster))
+        else:
+            self.show.progress(line)

@@ -12,6 +12,7 @@ from checkers.text.passwords import masked_plan, masked_tables, masked_text
 from lab.errors import NotSurveyedError, SetupError
 from lab.generator.faults import FaultPlan, fault_schedule
 from lab.plan_checks.checked_plan import check_tables, plan_to_show
+from lab.plan_checks.drawn_groups import drawn_group_warnings
 from lab.plan_checks.faults import impossible_faults
 from lab.plan_checks.seed_and_versions import seed_of
 from lab.plans.mistakes import Source
@@ -58,6 +59,8 @@ def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Se
     seed = seed_of(plan)
     resolved = msgspec.structs.replace(plan, seed=seed)
     faults = fault_schedule(resolved, seed)
+    if plan.fault:
+        remarks = [*remarks, *drawn_group_warnings(topology_of(resolved), faults)]
     if as_json:
         fault_rows = [
             {

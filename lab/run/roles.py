@@ -26,6 +26,7 @@ class Roles:
     def __init__(self, cluster: RunningCluster) -> None:
         self._cluster = cluster
         self.last: dict[str, Views] = {}  # the newest answer of each node by group, however old
+        self.has_answered: dict[str, bool] = {}  # whether each node answered its newest question
         self.topic = cluster.plan.load.topic  # the one whose leaders count
         self.progress = ReplicaProgress()
         self.left: list[str] = []  # nodes that were removed from their group and not added again
@@ -90,6 +91,7 @@ class Roles:
         """Return what a node says now about each group of ``topic``, and remember it in ``last``."""
         incarnation = self._cluster.supervisor.incarnation(node)
         views = await self._cluster.system.observe(node, self.topic)
+        self.has_answered[node] = views is not None
         if views is not None:
             self.last[node] = views
             self.progress.note(node, incarnation, views, self._cluster.clock.monotonic())

@@ -130,6 +130,10 @@ class TestCluster:
         brokers = (*self.topology.brokers, *self.topology.spares)
         return {self.address_of(node): node for node in brokers if node in self.supervisor.nodes()}
 
+    def cuts(self) -> frozenset[tuple[str, str]]:
+        """Return the ordered pairs of hosts whose packets the active faults drop."""
+        return self._active_faults.intended()
+
     def world(self, now_ns: Callable[[], int]) -> World:
         """Return what the nemesis acts on; ``now_ns`` is the clock of the history."""
         infrastructure, active_faults = self.infrastructure, self._active_faults

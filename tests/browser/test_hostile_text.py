@@ -27,6 +27,7 @@ def page_file(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("hostile")
     story = Story(
         queue=f"{MARKUP}/broker-a/0", topics={MARKUP: {"broker-a": 1}}, promise=MARKUP, seed=MARKUP, system=CONTROLS,
+        groups={MARKUP: {"nodes": [MARKUP, CONTROLS, "<i>node"]}}, clients=[f"client {MARKUP}"],
         started={"clock_ns": 0, "utc": "2026-01-02T03:04:05", "command": MARKUP},
     )  # fmt: skip
     story.node = MARKUP
@@ -55,6 +56,8 @@ def test_it_is_shown_as_it_was_written(page_file: Path, open_page: Open) -> None
     page = open_page(page_file)
     assert MARKUP in page.locator(".hero-head b").inner_text()
     assert MARKUP in str(page.locator("#timeline .fault").get_attribute("title"))
+    assert page.locator("#drawing .node-name").all_inner_texts() == [MARKUP, SHOWN, "<i>node"]
+    assert MARKUP in page.locator("#timeline .lane").first.text_content()
     for words, heading in ((MARKUP[:20], MARKUP), ("a\x00b", SHOWN), ("<b>long", "characters)")):
         page.locator("#search").fill(words)
         button = page.locator("#rows button").first

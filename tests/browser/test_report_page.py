@@ -170,15 +170,19 @@ def test_the_first_screen_says_what_when_why_and_what_to_change(
     invalid: Path, open_page: Open, lost: Lost, screen: dict[str, int]
 ) -> None:
     page = open_page(invalid, viewport=screen)
-    for part in (".word", "h1", "h1 + p", ".advice", "#legend", "#timeline"):
+    for part in (".word", ".system", "h1", "h1 + p", ".advice", ".node.down .node-state"):
         expect(page.locator(part).first).to_be_in_viewport(ratio=1)
-    expect(page.locator("#rate")).to_be_in_viewport(ratio=0.7)
+    if screen["width"] > 1000:  # a phone has the charts below the cluster
+        for part in ("#drawing", "#legend", "#timeline"):
+            expect(page.locator(part)).to_be_in_viewport(ratio=1)
+        expect(page.locator("#rate")).to_be_in_viewport(ratio=0.7)
+    assert "own nodes, not Apache RocketMQ" in page.locator(".system").inner_text()
     assert f"{lost.count:,} of " in page.locator("h1").inner_text()
     assert "because brokerRole=ASYNC_MASTER" in page.locator("h1 + p").inner_text()
     assert "--set brokerRole=SYNC_MASTER" in page.locator(".advice").inner_text()
     assert page.locator(".word").inner_text() == "INVALID"
     name = page.locator(".strip-name").first
-    name.evaluate("element => element.textContent = 'broker-a'")  # as where there are several groups
+    name.evaluate("element => element.textContent = 'broker-a-10'")
     assert name.evaluate("element => element.scrollWidth <= element.clientWidth"), "its end tells them apart"
     strips = page.locator("#timeline").inner_text()
     assert "broker-a-0" in strips
@@ -219,6 +223,7 @@ def test_each_queue_has_a_verdict_on_linearizability_that_opens_its_history(inva
     page = open_page(invalid, viewport={"width": 400, "height": 800})
     expect(page.locator(".queue .chip")).to_have_text(["lost write"] * 4)
     page.locator(".queue summary").first.press("Enter")
+    expect(page.locator(".queue[open] .reason")).to_contain_text(re.compile(r"broker-a-0 .* offset 77.* broker-a-1 "))
     expect(page.locator(".queue[open] .panel")).to_contain_text("it got offset 77, but the next offset is 180")
     expect(page.locator(".queue[open] .lanes .fault").first).to_be_visible()
     assert page.evaluate("document.documentElement.scrollWidth") == 400

@@ -25,6 +25,7 @@ from checkers.checks.service.consumer_standstill import (
     waiting_scopes,
 )
 from checkers.checks.service.deregistration_time import deregistrations, longest_listing
+from checkers.checks.service.other_groups import without_outages_of_other_groups
 from checkers.facts.client_absences import absences
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
@@ -393,6 +394,7 @@ def check_recovery_time(facts: Facts) -> Record:
     ]
     if _retries_at_any_queue(facts):
         measured = [_while_messages_waited(row, load[1]) for row in measured]
+    measured = without_outages_of_other_groups(facts, measured)
     by_fault = _recoveries_by_fault(measured)
     of_sends = [row for row in measured if not row.scope.startswith(DELIVERY)]
     of_consumers = [row for rows in by_fault.values() for row in rows if row.scope == DELIVERY]

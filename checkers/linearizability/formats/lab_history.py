@@ -287,7 +287,7 @@ class LabOperations(LazyOperations):
             argument=argument,
             result=result,
             key=history.queues[rows.queue[place]],
-            node=history.nodes[node] if node >= 0 else None,
+            node=history.meta.node_at(history.nodes[node]) or history.nodes[node] if node >= 0 else None,
             invoked_line=self._lines[call],
             returned_line=self._lines[event] if ended else None,
             invoked_time=history.time_of(call),

@@ -14,7 +14,7 @@ from checkers.linearizability.operations import Operation, Operations
 from checkers.linearizability.sentences import operation_text
 from checkers.report.history_page import cycles, register_anomalies
 from checkers.report.history_page.finding import Finding, at, call_at, who
-from checkers.report.history_page.labels import comparable, label, shown
+from checkers.report.history_page.labels import SHORT, comparable, label, shortened, shown
 
 WORDS_MAX: Final = 30
 SEARCHED: Final = ("not linearizable", "no-order")
@@ -189,6 +189,24 @@ def _values_taken(op: Operation) -> Sequence[Any]:
 
 
 def _log(anomaly: str, proof: list[Operation], _evidence: Evidence) -> Iterator[Finding]:
+    """Yield the description of an anomaly of a log: first by the nodes that answered, if the history names them."""
+    for finding in _log_by_processes(anomaly, proof):
+        culprit, other = finding.culprit, finding.cited[0]
+        is_of_two_answers = anomaly in ("clash", "disagreement", "stale")
+        if is_of_two_answers and culprit and culprit.node and culprit.result and other.node and other.result:
+            earlier, later = sorted((culprit, other), key=return_time)
+            yield replace(finding, sentence=f"Node {_log_answer(earlier)}, but then {_log_answer(later)}.")
+        yield finding
+
+
+def _log_answer(op: Operation) -> str:
+    """Return which node gave which answer to an append or a read."""
+    offset, value = op.result
+    answer = f"acknowledged {shown(value)}" if op.f == "append" else f"returned {shown(value)}"
+    return f"{shortened(str(op.node), SHORT)} {'had nothing' if value is None else answer} at offset {offset}{at(op)}"
+
+
+def _log_by_processes(anomaly: str, proof: list[Operation]) -> Iterator[Finding]:
     first, last = proof[0], proof[-1]
     offset, value = last.result or last.argument
     first_offset, first_value = first.result or first.argument

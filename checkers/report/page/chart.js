@@ -1,6 +1,6 @@
 // The two charts: messages a second by their fate, and the latency of each response as a dot.
 
-const AXIS_LEFT = 64;
+const AXIS_LEFT = 84; // as --axis in report.css
 const AXIS_RIGHT = 16;
 const TOUCH_PX = 14;
 

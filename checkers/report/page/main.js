@@ -35,14 +35,15 @@ function legend(run, charts) {
   element("legend").replaceChildren(...entries, make("span.filter", make("i.dot.delivered"), delivered));
 }
 
-// Shows what the address names: a part of the run, a message, or a section of the page, which may be folded.
-function follow(run, view, pick) {
+// Shows what the address names: a part of the run, an instant, a message, or a section of the page, which may be folded.
+function follow(run, view, cursor, pick) {
   const place = element(decodeURIComponent(location.hash.slice(1)))?.closest("details");
   if (place) {
     place.open = true;
     place.scrollIntoView();
   }
-  const { from, to, message } = View.read();
+  const { from, to, at, message } = View.read();
+  if (at >= 0) cursor.set(at);
   if (from < to) view.show(from, to);
   if (message === null) return;
   const value = run.names.indexOf(message);
@@ -65,6 +66,9 @@ async function start() {
   element("live").hidden = false;
   element("operations").hidden = false;
   const view = new View(run.begin, run.end);
+  const cluster = new Cluster(run);
+  const cursor = new Cursor(cluster);
+  element("cluster").hidden = !cluster.nodes.length;
   const details = new OperationDetails(run, element("details"));
   const pick = (row) => {
     list.opened = { operation: run.sends.operation[row], row };
@@ -74,7 +78,11 @@ async function start() {
   };
   const charts = new Charts(run, view, { rate: element("rate"), answers: element("answers"), readout: element("readout") }, pick);
   charts.listen();
-  new Timeline(run, view, element("timeline"));
+  new Timeline(run, view, cluster, element("timeline"));
+  new ClusterPicture(cluster, cursor, { time: element("cursor-time"), play: element("play"), drawing: element("drawing") });
+  stepList(cluster, cursor, element("changes"));
+  cursorControls(cluster, cursor, view);
+  cursorLine(cursor, view);
   legend(run, charts);
   const list = new List(run, view, details, {
     search: element("search"), filters: element("filters"), rows: element("rows"), more: element("more"), note: element("found"),
@@ -96,8 +104,8 @@ async function start() {
     element(id).addEventListener("click", act);
   }
   keyboard(view, element("search"));
-  follow(run, view, pick);
-  addEventListener("hashchange", () => follow(run, view, pick));
+  follow(run, view, cursor, pick);
+  addEventListener("hashchange", () => follow(run, view, cursor, pick));
   document.documentElement.dataset.ready = "yes";
 }
 

@@ -1,4 +1,4 @@
-// The timeline above the charts: the leaders of each group, the faults, and when the load was idle.
+// The timeline above the charts: the nodes, the leaders of each partition, the faults, and when the load was idle.
 
 const measure = document.createElement("canvas").getContext("2d");
 const LABEL_PX = 10;
@@ -14,8 +14,8 @@ function leadershipText({ words, claimedBy }, group, span) {
 }
 
 class Timeline {
-  constructor(run, view, element) {
-    Object.assign(this, { run, view, element });
+  constructor(run, view, cluster, element) {
+    Object.assign(this, { run, view, cluster, element });
     this.nodes = [...new Set(run.leaders.flatMap((group) => group.spans.map((span) => span.node)))].sort();
     view.onChange(() => this.draw());
     new ResizeObserver(() => this.draw()).observe(element);
@@ -27,10 +27,13 @@ class Timeline {
     const scale = wide / (this.view.to - this.view.from);
     const x = (time) => Math.min(Math.max((time - this.view.from) * scale, 0), wide);
     const { leaders, words, claimedBy } = this.run;
-    const rows = leaders.map((group) => this.leaders(group, x, leaders.length > 1 ? group.group : words.leader));
+    // The lanes of the nodes already show the leaders, unless nodes are in several groups or were not observed.
+    const groups = this.cluster.isObserved && !this.cluster.sharesNodes ? [] : leaders;
+    const rows = groups.map((group) => this.leaders(group, x, leaders.length > 1 ? group.group : words.leader));
     const whose = leaders.length > 1 ? `the ${words.leader} of each ${words.queue}` : `the ${words.leader}`;
     const caption = claimedBy && rows.length ? make("div.plot-name", `${whose}, as ${claimedBy} claims`) : "";
-    this.element.replaceChildren(caption, ...rows, ...this.faults(x, wide), ...this.idle(x));
+    const lanes = this.cluster.nodes.length ? new NodeLanes(this, this.cluster, x).rows() : [];
+    this.element.replaceChildren(...lanes, caption, ...rows, ...this.faults(x, wide), ...this.idle(x));
     this.element.style.setProperty("--track", `${wide}px`);
   }
 

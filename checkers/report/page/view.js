@@ -68,7 +68,7 @@ class View {
 
   static read() {
     const words = new URLSearchParams(location.hash.slice(1));
-    const [from, to] = [words.get("from"), words.get("to")].map((word) => (word === null ? NaN : Number(word)));
-    return { from, to, message: words.get("message") };
+    const [from, to, at] = [words.get("from"), words.get("to"), words.get("at")].map((word) => (word === null ? NaN : Number(word)));
+    return { from, to, at, message: words.get("message") };
   }
 }

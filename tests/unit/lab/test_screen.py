@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -11,7 +12,7 @@ import pytest
 from click import unstyle
 from click.testing import CliRunner
 
-from checkers.summary import Summary
+from checkers.summary import LoggedKind, Summary
 from checkers.verdict import Validity, Verdict
 from lab.commands.cli import main
 from lab.commands.result_screen import COLUMNS, ROWS, Screen, render_screen
@@ -47,14 +48,16 @@ def summary(valid: Validity, *why: str, advice: tuple[str, ...] = ()) -> Summary
 @pytest.mark.parametrize("faults", [0, 1, 4, 60])
 @pytest.mark.parametrize("sentences", [1, 3, 40])
 @pytest.mark.parametrize("text", ["A short one.", LONG, "x" * 5000])
-def test_whatever_there_is_to_say_fits_one_screen(faults: int, sentences: int, text: str) -> None:
+def test_all_but_the_faults_fits_one_screen(faults: int, sentences: int, text: str) -> None:
     rows = [fault(number, title=text) for number in range(faults)]
     advice = ("lab run plans/cut-destroy-promote.toml --set brokerRole=SYNC_MASTER --set inSyncReplicas=3 --seed 7",)
     found = summary(Validity.INVALID, "5 of 9 acknowledged messages are lost.", *[text] * sentences, advice=advice)
     for screen in (Screen(), Screen(colour=True)):
         shown = render_screen(verdict(Validity.INVALID, *rows), found, screen, expected="valid")
         lines = [unstyle(line) for line in shown.splitlines()]
-        assert screen.rows(lines) < ROWS, "the prompt needs a row, too"
+        table = [line for line in lines if re.match(r"when  |[\d.–]+ s  ", line)]
+        assert len(table[1:]) == min(faults, 10)
+        assert screen.rows(lines) - len(table) - 2 * bool(faults) < ROWS, "the prompt needs a row, too"
         assert lines[0] == "invalid: 5 of 9 acknowledged messages are lost."
         assert all(len(line) <= COLUMNS for line in lines if advice[0] not in line)
         assert f"  {advice[0]}" in lines, "a command is copied whole"
@@ -76,8 +79,24 @@ def test_a_promise_is_told_to_its_end() -> None:
     kept = replace(verdict(Validity.VALID, *rows), promise=promise)
     shown = render_screen(kept, summary(Validity.VALID, "All 9 acknowledged messages are there."), Screen())
     assert promise in " ".join(shown.split())
-    assert "kill leader" in shown
-    assert len(shown.splitlines()) < ROWS
+    assert shown.count("kill leader") == 4
+
+
+def test_five_faults_are_shown_with_their_nodes_beside_quoted_logs() -> None:
+    nodes = [["broker-a-0"], ["broker-a-0", "broker-a-1"], ["n1", "n2", "n3", "n4"], ["leader"], ["x" * 30, "y" * 20]]
+    rows = [fault(number) | {"targets": targets} for number, targets in enumerate(nodes)]
+    logged = tuple(LoggedKind("broker-a-0", f"WARN trouble {number}", 1, is_warning=True) for number in range(3))
+    found = replace(summary(Validity.INVALID, "Lost.", LONG, LONG, LONG), logged=logged, known_losses=("lost-tail",))
+    shown = render_screen(verdict(Validity.INVALID, *rows), found, Screen())
+    assert "WARN trouble 2" in shown
+    assert re.findall(r"kill leader \d.*?(?=  +0\.5)", shown) == [
+        "kill leader 0 on broker-a-0",
+        "kill leader 1 on broker-a-0, broker-a-1",
+        "kill leader 2 on 4 nodes",
+        "kill leader 3",
+        "kill leader 4",
+    ]
+    assert f"on {'x' * 30}, {'y' * 20}\n" in shown
 
 
 def test_a_fault_that_nobody_noticed_is_named() -> None:

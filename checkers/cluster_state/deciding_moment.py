@@ -1,0 +1,61 @@
+"""Chooses the instant of a run that best shows the reason for its verdict."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Final
+
+import numpy as np
+
+from checkers.cluster_state.from_history import ClusterHistory
+from checkers.cluster_state.state import ClusterState
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
+from checkers.summary import worst_recovery
+from checkers.verdict import Severity, Verdict
+
+AFTERMATH_NS: Final = 1_000_000_000
+"""For how long the effect of a fault without a healing is looked for."""
+
+
+def deciding_moment(verdict: Verdict, facts: Facts, cluster: ClusterHistory) -> int:
+    """Return an instant during the faults that caused the loss; or else that of the last acknowledgement of a lost
+    message, or of the first violation; or else one during the fault with the longest outage."""
+    history = facts.history
+    lost = np.concatenate([facts.lost.lost, facts.lost.vanished])
+    lost_times: list[int] = np.sort(history.events.time[history.sends.returned[lost]]).tolist()
+    causes = sorted(verdict.summary.causes, key=lambda cause: -cause.messages)
+    if faults := [window for window in facts.windows if causes and window.id in causes[0].faults]:
+        return _worst_instant(cluster, faults, lost_times, facts.span.end)
+    if lost_times:
+        return lost_times[-1]
+    anomalies = (anomaly for record in verdict.records for anomaly in record.anomalies)
+    violations = [anomaly for anomaly in anomalies if anomaly.severity is Severity.VIOLATION]
+    if violation := next((anomaly for anomaly in violations if anomaly.core or anomaly.ops), None):
+        return history.time_of(max(violation.core or violation.ops))
+    outages = {fault["id"]: (worst_recovery([fault]) or (0.0, None))[0] for fault in verdict.faults}
+    if facts.windows:
+        longest = max(facts.windows, key=lambda window: outages.get(window.id, 0.0))
+        return _worst_instant(cluster, [longest], lost_times, facts.span.end)
+    return (facts.span.load_begin + facts.span.load_end) // 2
+
+
+def _worst_instant(cluster: ClusterHistory, faults: Sequence[Window], lost_times: Sequence[int], run_end: int) -> int:
+    """Return an instant of the most disturbed state during some faults: the last acknowledgement of a lost message in
+    that state, or else its middle."""
+    begin = min(fault.inject_end for fault in faults)
+    end = max(fault.heal_begin if fault.heal_seen else fault.inject_end + AFTERMATH_NS for fault in faults)
+    end = max(begin, min(end, run_end))
+    edges = [begin, *(time for time in cluster.change_times() if begin < time < end), end]
+    before = cluster.at(min(fault.inject_begin for fault in faults) - 1)
+    since, until = max(pairwise(edges), key=lambda span: (_disturbance(cluster.at(span[0]), before), span[1] - span[0]))
+    return max((time for time in lost_times if since <= time < until), default=(since + until) // 2)
+
+
+def _disturbance(state: ClusterState, before: ClusterState) -> tuple[int, int, bool]:
+    """Return a value that is greater the more has gone wrong: rival leaders, then cuts and stops, then a new leader."""
+    stopped = sum(node.condition.is_down and node != before.nodes[name] for name, node in state.nodes.items())
+    earlier_leaders = before.leaders()
+    has_new_leader = any(nodes != earlier_leaders.get(group) for group, nodes in state.leaders().items())
+    return len(state.rivals()), stopped + bool(state.links.cuts), has_new_leader

@@ -1,0 +1,175 @@
+"""Computes the state of a cluster over a whole run from its history, for every system and every release."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from operator import itemgetter
+from typing import TypeAlias, TypeVar
+
+from checkers.cluster_state.node_changes import Answer, node_changes
+from checkers.cluster_state.state import ClusterState, Condition, Cuts, Links, NodeState, Role
+from checkers.facts.client_absences import spares_load
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
+from checkers.facts.observations import SIDE_CHANNEL, Status, as_integer
+from checkers.history.columns import NEVER
+from checkers.history.meta import Meta
+
+Value = TypeVar("Value")
+Changes: TypeAlias = Sequence[tuple[int, Value]]
+"""Values in the order of time, each with the time at which it began."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterHistory:
+    """How a cluster changed during a run, with times in nanoseconds.
+
+    `groups` has the replicas of each group, and `helpers` the other nodes by their role, such as the name servers.
+    `nodes` has the states of all these and of the client hosts. `log_ends` has the reported ends of each replica's log;
+    for a node in several groups their sum.
+    """
+
+    groups: Mapping[str, Sequence[str]]
+    helpers: Mapping[str, Sequence[str]]
+    clients: Sequence[str]
+    nodes: Mapping[str, Changes[NodeState]]
+    links: Changes[Links]
+    log_ends: Mapping[str, Changes[int]]
+
+    @property
+    def servers(self) -> list[str]:
+        """Return all nodes, without the client hosts."""
+        return [node for node in self.nodes if node not in self.clients]
+
+    def change_times(self) -> list[int]:
+        """Return the times at which a node or a link changed, in order. The first is 0."""
+        of_nodes = {time for changes in self.nodes.values() for time, _ in changes}
+        return sorted(of_nodes | {time for time, _ in self.links})
+
+    def at(self, time: int) -> ClusterState:
+        """Return the state at an instant."""
+        nodes = {node: _value_at(changes, time) for node, changes in self.nodes.items()}
+        return ClusterState(nodes, _value_at(self.links, time))
+
+
+def cluster_history(facts: Facts) -> ClusterHistory:
+    """Return what a history shows of its cluster. Roles are what each node said of itself, and only proven faults
+    count. What was not recorded is `Condition.UNKNOWN`, or `Links.has_unknown`."""
+    meta = facts.history.meta
+    statuses = facts.observed.statuses or facts.observed.appointed
+    groups = _groups(meta, statuses)
+    replicas = list(dict.fromkeys(node for nodes in groups.values() for node in nodes))
+    helpers = _helpers(meta, replicas)
+    names = list(dict.fromkeys([*replicas, *(node for nodes in helpers.values() for node in nodes), *meta.clients]))
+    answers, exits = _answers(facts, statuses), _exits(facts)
+    faults = [window for window in facts.windows if not spares_load(facts.history, window)]
+    nodes = {}
+    for node in names:
+        is_added_later = node in replicas and meta.group_of_node(node) is None
+        first = Condition.ABSENT if is_added_later else Condition.UNKNOWN
+        own_faults = [window for window in faults if node in window.targets]
+        nodes[node] = node_changes(first, answers.get(node, ()), exits.get(node, ()), own_faults)
+    return ClusterHistory(
+        groups=groups,
+        helpers=helpers,
+        clients=meta.clients,
+        nodes=nodes,
+        links=list(_link_changes(facts.windows, {name: meta.host_of(name) for name in names})),
+        log_ends=_log_ends(facts, statuses),
+    )
+
+
+def _value_at(changes: Changes[Value], time: int) -> Value:
+    return changes[max(bisect_right(changes, time, key=itemgetter(0)) - 1, 0)][1]
+
+
+def _groups(meta: Meta, statuses: Sequence[Status]) -> dict[str, list[str]]:
+    """Return the replicas of each group: those with which the run began, and those that were started later."""
+    groups = {name: dict.fromkeys((*group.nodes, *group.learners)) for name, group in meta.groups.items()}
+    for status in statuses:
+        if _is_about_group(meta, status):
+            groups.setdefault(status.group, {})[status.node] = None
+    return {name: list(nodes) for name, nodes in groups.items()}
+
+
+def _is_about_group(meta: Meta, status: Status) -> bool:
+    """Tell whether a status is that of a replica. Any other node has the name of its role in place of a group."""
+    return status.group in meta.groups or status.group not in ("", meta.role_of(status.node))
+
+
+def _helpers(meta: Meta, replicas: Sequence[str]) -> dict[str, list[str]]:
+    """Return by role the nodes that are no replicas. Spare brokers that were never started are left out."""
+    roles = meta.roles or {"namesrv": meta.name_servers}
+    return {role: nodes for role, nodes in roles.items() if nodes and set(nodes).isdisjoint(replicas)}
+
+
+def _answers(facts: Facts, statuses: Sequence[Status]) -> dict[str, list[Answer]]:
+    """Return by node the outcomes of the questions that no fault of the network can have disturbed."""
+    meta = facts.history.meta
+    answers: dict[str, list[Answer]] = {}
+    for status in statuses:
+        has_role = status.answered and _is_about_group(meta, status) and meta.elects(status.group) != "leaderless"
+        role = Role(status.group, status.role, status.term) if has_role else None
+        asked = status.asked or status.time
+        answers.setdefault(status.node, []).append(
+            Answer(asked, status.time, status.answered, status.incarnation, role)
+        )
+    with_status = set(answers)
+    for route in facts.observed.routes:
+        if route.source == SIDE_CHANNEL and route.ns not in with_status:
+            asked = route.asked or route.time
+            answers.setdefault(route.ns, []).append(Answer(asked, route.time, route.answered, route.incarnation))
+    return answers
+
+
+def _exits(facts: Facts) -> dict[str, list[int]]:
+    exits: dict[str, list[int]] = {}
+    for event in facts.history.lab("node-exit"):
+        if isinstance(event.value, Mapping):
+            exits.setdefault(str(event.value.get("node")), []).append(event.time)
+    return exits
+
+
+def _link_changes(windows: Sequence[Window], hosts: Mapping[str, str]) -> Iterator[tuple[int, Links]]:
+    """Yield the states of the links between nodes. `hosts` has the host of each node; faults cut hosts apart."""
+    faults = [window for window in windows if window.loses_packets]
+    times = {0, *(time for fault in faults for time in (fault.inject_end, fault.heal_end))}
+    previous = None
+    for time in sorted(times):
+        begun = [fault for fault in faults if fault.inject_end <= time]
+        active = [fault for fault in begun if time < (fault.heal_end if fault.heal_seen else NEVER)]
+        proven = [_cut_pairs(fault) for fault in active if fault.injected.holds and fault.cut is not None]
+        pairs = frozenset[tuple[str, str]]().union(*proven)
+        cuts = frozenset((a, b) for a in hosts for b in hosts if (hosts[a], hosts[b]) in pairs)
+        has_unproven_healing = any(fault.heal_end <= time and not fault.healed.holds for fault in begun)
+        links = Links(cuts, has_unknown=len(proven) < len(active) or has_unproven_healing)
+        if links != previous:
+            yield time, links
+        previous = links
+
+
+def _cut_pairs(fault: Window) -> Cuts:
+    """Return the pairs of hosts that a fault separates. A node without power is shown as down, and not as cut off."""
+    stopped = set(fault.targets if fault.has(Effect.ENDS_PROCESS) else ())
+    return frozenset(pair for pair in fault.cut or () if stopped.isdisjoint(pair))
+
+
+def _log_ends(facts: Facts, statuses: Sequence[Status]) -> dict[str, list[tuple[int, int]]]:
+    """Return by node the ends that it reported. Masters and slaves call theirs `max`."""
+    events = facts.history.lab("status")
+    maxima = {event.index: as_integer(event.value.get("max")) for event in events if isinstance(event.value, Mapping)}
+    by_group: dict[str, dict[str, int]] = {}
+    ends: dict[str, list[tuple[int, int]]] = {}
+    for status in statuses:
+        end = maxima.get(status.index) if status.end is None else status.end
+        if end is None or end < 0:
+            continue
+        of_node = by_group.setdefault(status.node, {})
+        of_node[status.group] = end
+        reported = ends.setdefault(status.node, [])
+        if not reported or reported[-1][1] != sum(of_node.values()):
+            reported.append((status.time, sum(of_node.values())))
+    return ends

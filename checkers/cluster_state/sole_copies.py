@@ -1,0 +1,73 @@
+"""Finds the acknowledged messages that only one node can hold.
+
+A message counts if it was sent and acknowledged while every other replica was down, was cut off from the node, or
+called itself the leader. A replica that only lags is not considered, so the count is a lower bound.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+import numpy as np
+
+from checkers.cluster_state.from_history import ClusterHistory
+from checkers.cluster_state.state import ClusterState
+from checkers.facts.facts import Facts
+from checkers.facts.send_answers import sends_to
+from checkers.history.columns import NEVER, Mask
+
+
+@dataclass(frozen=True, slots=True)
+class SoleCopies:
+    """Messages that no other replica can have copied from `node` before `until`. `acknowledged` has the sorted times of
+    their acknowledgements."""
+
+    node: str
+    acknowledged: Sequence[int]
+    until: int
+
+
+def sole_copies(facts: Facts, cluster: ClusterHistory) -> list[SoleCopies]:
+    """Return each series of such messages. A group of one node has none, since nobody expects a second copy there."""
+    history = facts.history
+    sends, time = history.sends, history.events.time
+    states = [(begin, cluster.at(begin)) for begin in cluster.change_times()]
+    found = []
+    for group, replicas in cluster.groups.items():
+        for node in replicas if len(replicas) > 1 else ():
+            others = [other for other in replicas if other != node]
+            for begin, end, are_others_down in _times_alone(states, group, node, others):
+                rows = facts.promised & sends_to(facts, group) & (time[sends.invoked] >= begin)
+                rows &= time[sends.returned] < end
+                if not are_others_down:
+                    rows &= _answered_by(facts, node)
+                if rows.any():
+                    found.append(SoleCopies(node, np.sort(time[sends.returned[rows]]).tolist(), end))
+    return found
+
+
+def _answered_by(facts: Facts, node: str) -> Mask:
+    history = facts.history
+    numbers = [number for number, name in enumerate(history.nodes) if history.meta.node_at(name) == node]
+    return np.isin(history.sends.node, numbers)
+
+
+def _times_alone(
+    states: Sequence[tuple[int, ClusterState]], group: str, node: str, others: Sequence[str]
+) -> Iterator[tuple[int, int, bool]]:
+    """Yield the begin and the end of each time in which nobody could copy from a node, and whether the other replicas
+    were down throughout. Such a time begins while the node runs, and goes on while it is down."""
+    begin, are_others_down = None, True
+    for time, state in states:
+        is_down = state.nodes[node].condition.is_down
+        running = [other for other in others if not state.nodes[other].condition.is_down]
+        is_alone = all((node, other) in state.links.cuts or group in state.nodes[other].led_groups for other in running)
+        if begin is None and is_alone and not is_down:
+            begin, are_others_down = time, True
+        elif begin is not None and not is_alone and not is_down:
+            yield begin, time, are_others_down
+            begin = None
+        are_others_down = are_others_down and not running
+    if begin is not None:
+        yield begin, int(NEVER), are_others_down

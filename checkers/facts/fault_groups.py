@@ -1,0 +1,23 @@
+"""Tells which groups a fault can have disturbed directly, where groups have no node in common."""
+
+from __future__ import annotations
+
+from checkers.facts.fault_windows import Window
+from checkers.facts.group_outages import has_independent_groups
+from checkers.history.meta import Meta
+
+
+def groups_hit(meta: Meta, fault: Window) -> frozenset[str]:
+    """Return the groups of a fault's targets, and those whose nodes it cuts off from each other, from clients or from
+    name servers. That is every group if a target belongs to none, or if the fault does not say what it hit."""
+    group_by_name = {node: name for name, group in meta.groups.items() for node in (name, *group.nodes)}
+    is_confined = bool(fault.targets) and not fault.is_command and group_by_name.keys() >= set(fault.targets)
+    if not has_independent_groups(meta) or not is_confined or fault.cut is None:
+        return frozenset(meta.groups)
+    hit = {group_by_name[target] for target in fault.targets}
+    group_by_host = {meta.host_of(node): group for node, group in group_by_name.items()}
+    for pair in fault.cut:
+        groups = {group_by_host[host] for host in pair if host in group_by_host}
+        if len(groups) == 1:
+            hit |= groups
+    return frozenset(hit)

@@ -1,0 +1,107 @@
+"""Returns the data from which the page draws the cluster and the lanes of its nodes. Times are seconds."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, Final
+
+from checkers.cluster_state.deciding_moment import deciding_moment
+from checkers.cluster_state.from_history import Changes, ClusterHistory, cluster_history
+from checkers.cluster_state.sole_copies import sole_copies
+from checkers.cluster_state.state import Condition, Links, NodeState, isolation_texts
+from checkers.cluster_state.table import role_and_term
+from checkers.facts.facts import Facts
+from checkers.node_logs.kinds import LINE_CHARS
+from checkers.node_logs.reading import Start, log_files, node_entries
+from checkers.node_logs.unusual import first_unusual_entries
+from checkers.report.run_description import secrets_of_run
+from checkers.text.escaping import clipped
+from checkers.text.passwords import masked_text
+from checkers.verdict import Verdict
+from checkers.words import Words
+
+LOG_ENDS_KEPT: Final = 1000
+"""About how many reports of its log's end the page has for each node."""
+
+
+def cluster_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Start | None) -> dict[str, Any]:
+    """Return the states of the nodes and links over time, and the `moment` at which the page opens.
+
+    Nodes are referred to by their position in `nodes`. `folder` is that of the run, for the nodes' logs.
+    """
+    cluster, words = cluster_history(facts), facts.history.meta.words
+    number = {node: position for position, node in enumerate(cluster.nodes)}
+    alone = sole_copies(facts, cluster)
+    logged = sorted(_unusual_lines(verdict, facts, cluster, folder, start))
+    nodes = [
+        {
+            "name": clipped(node),
+            "states": [_node_state(time, state, words) for time, state in changes],
+            "ends": _thinned(cluster.log_ends.get(node, ())),
+            "alone": [
+                {"acknowledged": [round(time / 1e9, 3) for time in copies.acknowledged], "to": copies.until / 1e9}
+                for copies in alone
+                if copies.node == node
+            ],
+            "logged": [{"from": time, "text": text} for time, name, text in logged if name == node],
+        }
+        for node, changes in cluster.nodes.items()
+    ]
+    return {
+        "nodes": nodes,
+        "groups": [[clipped(name), [number[node] for node in nodes]] for name, nodes in cluster.groups.items()],
+        "helpers": [[_plural(role), [number[node] for node in nodes]] for role, nodes in cluster.helpers.items()],
+        "clients": [number[host] for host in cluster.clients],
+        "links": [_links(time, links, cluster, number) for time, links in cluster.links],
+        "moment": deciding_moment(verdict, facts, cluster) / 1e9,
+    }
+
+
+def _plural(role: str) -> str:
+    return "name servers" if role == "namesrv" else f"{clipped(role)}s"
+
+
+def _node_state(time: int, state: NodeState, words: Words) -> dict[str, Any]:
+    role, term = role_and_term(state, words)
+    return {
+        "from": time / 1e9,
+        "condition": state.condition.value,
+        "isDown": state.condition.is_down and state.condition is not Condition.ABSENT,
+        "role": clipped(role),
+        "term": clipped(term),
+        "leads": [clipped(group) for group in state.led_groups],
+    }
+
+
+def _links(time: int, links: Links, cluster: ClusterHistory, number: dict[str, int]) -> dict[str, Any]:
+    isolation = isolation_texts(links.cuts, cluster.servers, cluster.clients)
+    return {
+        "from": time / 1e9,
+        "cuts": sorted((number[sender], number[receiver]) for sender, receiver in links.cuts),
+        "hasUnknown": links.has_unknown,
+        "isolation": {number[node]: clipped(text) for node, text in isolation.items()},
+    }
+
+
+def _thinned(ends: Changes[int]) -> list[dict[str, float]]:
+    """Return at most about LOG_ENDS_KEPT reports, the last one among them."""
+    step = len(ends) // LOG_ENDS_KEPT + 1
+    return [{"from": round(time / 1e9, 3), "end": end} for time, end in ends[::-1][::step][::-1]]
+
+
+def _unusual_lines(
+    verdict: Verdict, facts: Facts, cluster: ClusterHistory, folder: Path | None, start: Start | None
+) -> Iterator[tuple[float, str, str]]:
+    """Yield the time, the node and the masked text of each unusual line. A node's lines are those that the verdict
+    quotes, if it quotes any."""
+    quoted = [(line.first_s, line.node, line.text) for line in verdict.logged if line.first_s is not None]
+    yield from ((time, node, clipped(text, LINE_CHARS)) for time, node, text in quoted)
+    if folder is None or start is None or not facts.windows:
+        return
+    folders = [path for path in sorted((folder / "nodes").glob("*")) if path.name in cluster.nodes]
+    logs = {path.name: node_entries(path.name, log_files(path), folder, start) for path in folders}
+    secrets = secrets_of_run(folder)
+    for entry in first_unusual_entries(logs, facts.windows[0].disturbs_from, facts.span.load_end):
+        if all(node != entry.node for _, node, _ in quoted):
+            yield (entry.time or 0) / 1e9, entry.node, clipped(masked_text(entry.text, secrets), LINE_CHARS)

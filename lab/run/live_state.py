@@ -1,0 +1,52 @@
+"""The state of a running cluster for the terminal, from the answers that the status polls get anyway."""
+
+from typing import Final
+
+from checkers.cluster_state.state import FOLLOWER, LEADER, ClusterState, Condition, Cuts, Links, NodeState, Role
+from checkers.cluster_state.table import node_table
+from checkers.words import Words
+from lab.run.testcluster import TestCluster
+from lab.systems.interface.contract import Views
+from nemesis import world
+
+_RUNNING: Final = {True: Condition.UP, False: Condition.SILENT, None: Condition.RUNNING}
+"""By whether the node has answered its newest question."""
+_STOPPED: Final = {
+    world.NodeState.PAUSED: Condition.PAUSED,
+    world.NodeState.DEAD: Condition.DOWN,
+    world.NodeState.DESTROYED: Condition.DESTROYED,
+}
+
+
+def live_table(cluster: TestCluster) -> list[str]:
+    """Return the lines of a table with the condition, the role, the log end and the isolation of each node."""
+    started = [node for node in cluster.topology.nodes if cluster.supervisor.state(node) is not world.NodeState.ABSENT]
+    state = ClusterState({node: _node_state(cluster, node) for node in started}, Links(cuts_between_living(cluster)))
+    ends = {node: end for node in started if (end := log_end(cluster.roles.last.get(node, {}))) is not None}
+    words = cluster.system.declaration.words
+    shown_words = Words(leader=words.leader, follower=words.follower, term=words.term, queue=words.queue)
+    return node_table(state, ends, cluster.topology.clients, shown_words)
+
+
+def cuts_between_living(cluster: TestCluster) -> Cuts:
+    """Return the pairs that the active faults cut, without nodes that are dead: a node without power is not cut off."""
+    ended = (world.NodeState.DEAD, world.NodeState.DESTROYED)
+    dead = {node for node in cluster.topology.nodes if cluster.supervisor.state(node) in ended}
+    return frozenset(pair for pair in cluster.cuts() if dead.isdisjoint(pair))
+
+
+def log_end(views: Views) -> int | None:
+    """Return the sum of a node's log ends in all its groups; None unless it has reported each."""
+    ends = [view.amount if view.end is None else view.end for view in views.values()]
+    return None if None in ends or not ends else sum(end or 0 for end in ends)
+
+
+def _node_state(cluster: TestCluster, node: str) -> NodeState:
+    running = _RUNNING[cluster.roles.has_answered.get(node)]
+    groups = {group.name for group in cluster.topology.groups} if cluster.system.has_leaders else set()
+    roles = tuple(
+        Role(group, LEADER if view.leads else FOLLOWER, view.term)
+        for group, view in cluster.roles.last.get(node, {}).items()
+        if group in groups
+    )
+    return NodeState(_STOPPED.get(cluster.supervisor.state(node), running), roles)

@@ -1,0 +1,51 @@
+"""An outage or a loss stands beside a fault that hit its group, and no outage is dropped on the way."""
+
+import numpy as np
+import pytest
+
+from checkers.facts.facts import gather
+from checkers.facts.loss_causes import UNATTRIBUTED, loss_causes
+from checkers.judgement import judge
+from checkers.verdict import Validity
+from tests.unit.checkers.cluster_story import ClusterStory
+
+
+def outage_of_b(isolated, other_kind, other_target, **meta):
+    """Return the verdict on a run in which broker-b refuses sends for 8 s, and a second fault comes meanwhile."""
+    story = ClusterStory(groups=2, **meta).until(4).isolate("cut", isolated)
+    story.serving["broker-b"] = None
+    story.until(7).fault("other", other_kind, targets=[other_target]).until(9)
+    if other_kind != "promote":
+        story.heal("other", other_kind)
+    story.until(12).heal("cut").serving["broker-b"] = "broker-b-0"
+    return judge(story.until(20).finish().events, only=["C14"])
+
+
+def downtimes(verdict):
+    return {fault["id"]: round(fault["rto"]["rto"][1]) for fault in verdict.faults}
+
+
+@pytest.mark.parametrize("kind", ["promote", "kill"])
+def test_the_outage_of_one_group_is_not_that_of_a_fault_in_another(kind):
+    verdict = outage_of_b("broker-b-0", kind, "broker-a-1", bounds={"rto_s": 5})
+    assert downtimes(verdict) == {"cut": 8, "other": 0}
+    assert [anomaly.fault for anomaly in verdict.record("C14").anomalies] == ["cut"]
+
+
+@pytest.mark.parametrize("target", ["broker-b-1", "namesrv-1"])
+def test_a_fault_that_may_have_disturbed_the_group_shares_its_outage(target):
+    assert downtimes(outage_of_b("broker-b-0", "kill", target)) == {"cut": 8, "other": 8}
+
+
+def test_an_outage_of_a_group_that_no_fault_hit_still_exceeds_the_bound():
+    verdict = outage_of_b("broker-a-0", "kill", "broker-a-1", bounds={"rto_s": 5})
+    assert downtimes(verdict) == {"cut": 8, "other": 8}
+    assert verdict.record("C14").valid is Validity.INVALID
+
+
+@pytest.mark.parametrize(
+    ("target", "expected"), [("broker-a-1", "f"), ("namesrv-1", "f"), ("broker-b-1", UNATTRIBUTED)]
+)
+def test_a_loss_is_not_listed_under_the_nearest_fault_of_another_group(target, expected):
+    facts = gather(ClusterStory(groups=2).until(1).fault("f", "kill", targets=[target]).until(2).history())
+    assert [cause.fault for cause in loss_causes(facts, np.array([0]))] == [expected]
