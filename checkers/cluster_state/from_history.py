@@ -113,10 +113,9 @@ def _answers(facts: Facts, statuses: Sequence[Status]) -> dict[str, list[Answer]
     for status in statuses:
         has_role = status.answered and _is_about_group(meta, status) and meta.elects(status.group) != "leaderless"
         role = Role(status.group, status.role, status.term) if has_role else None
-        asked = status.asked or status.time
-        answers.setdefault(status.node, []).append(
-            Answer(asked, status.time, status.answered, status.incarnation, role)
-        )
+        asked, of_node = status.asked or status.time, answers.setdefault(status.node, [])
+        time = of_node[-1].time if of_node and of_node[-1].asked == asked else status.time  # one answer, several groups
+        of_node.append(Answer(asked, time, status.answered, status.incarnation, role))
     with_status = set(answers)
     for route in facts.observed.routes:
         if route.source == SIDE_CHANNEL and route.ns not in with_status:
@@ -161,15 +160,15 @@ def _log_ends(facts: Facts, statuses: Sequence[Status]) -> dict[str, list[tuple[
     """Return by node the ends that it reported. Masters and slaves call theirs `max`."""
     events = facts.history.lab("status")
     maxima = {event.index: as_integer(event.value.get("max")) for event in events if isinstance(event.value, Mapping)}
-    by_group: dict[str, dict[str, int]] = {}
+    last_ends: dict[tuple[str, str], int] = {}  # by node and group
     ends: dict[str, list[tuple[int, int]]] = {}
     for status in statuses:
         end = maxima.get(status.index) if status.end is None else status.end
         if end is None or end < 0:
             continue
-        of_node = by_group.setdefault(status.node, {})
-        of_node[status.group] = end
+        growth = end - last_ends.get((status.node, status.group), 0)
+        last_ends[status.node, status.group] = end
         reported = ends.setdefault(status.node, [])
-        if not reported or reported[-1][1] != sum(of_node.values()):
-            reported.append((status.time, sum(of_node.values())))
+        if growth or not reported:
+            reported.append((status.time, growth + (reported[-1][1] if reported else 0)))
     return ends

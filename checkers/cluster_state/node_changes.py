@@ -9,7 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import pairwise
+from itertools import groupby, pairwise
+from operator import attrgetter
 from typing import Final
 
 from checkers.cluster_state.state import CHANGING, LEADER, Condition, NodeState, Role
@@ -20,6 +21,7 @@ from checkers.history.columns import NEVER
 
 ANSWER_HOLDS_NS: Final = 500_000_000
 """For how long an answer counts if no other follows in time."""
+_TIME: Final = attrgetter("time")
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,12 +64,11 @@ def node_changes(
     changes = [(0, tracker.state())]
     events: list[Answer | _Stop | _Healing | _Gap] = [*answers, *_stops(exits, faults), *_gaps(answers)]
     events += _resignations(answers)
-    for event in sorted(events, key=lambda event: event.time):
-        tracker.apply(event)
-        if changes[-1][0] == event.time:
-            changes.pop()
-        if not changes or tracker.state() != changes[-1][1]:
-            changes.append((event.time, tracker.state()))
+    for time, simultaneous in groupby(sorted(events, key=_TIME), _TIME):
+        for event in simultaneous:
+            tracker.apply(event)
+        if (state := tracker.state()) != changes[-1][1]:
+            changes.append((time, state))
     return changes
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import TypeAlias
 
 import numpy as np
 
@@ -16,6 +17,9 @@ from checkers.cluster_state.state import ClusterState
 from checkers.facts.facts import Facts
 from checkers.facts.send_answers import sends_to
 from checkers.history.columns import NEVER, Mask
+
+_State: TypeAlias = tuple[int, ClusterState, dict[str, list[str]]]
+"""When a state began, the state, and its leaders by group."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +36,7 @@ def sole_copies(facts: Facts, cluster: ClusterHistory) -> list[SoleCopies]:
     """Return each series of such messages. A group of one node has none, since nobody expects a second copy there."""
     history = facts.history
     sends, time = history.sends, history.events.time
-    states = [(begin, cluster.at(begin)) for begin in cluster.change_times()]
+    states = [(begin, state := cluster.at(begin), state.leaders()) for begin in cluster.change_times()]
     found = []
     for group, replicas in cluster.groups.items():
         for node in replicas if len(replicas) > 1 else ():
@@ -54,15 +58,15 @@ def _answered_by(facts: Facts, node: str) -> Mask:
 
 
 def _times_alone(
-    states: Sequence[tuple[int, ClusterState]], group: str, node: str, others: Sequence[str]
+    states: Sequence[_State], group: str, node: str, others: Sequence[str]
 ) -> Iterator[tuple[int, int, bool]]:
     """Yield the begin and the end of each time in which nobody could copy from a node, and whether the other replicas
     were down throughout. Such a time begins while the node runs, and goes on while it is down."""
     begin, are_others_down = None, True
-    for time, state in states:
+    for time, state, leaders in states:
         is_down = state.nodes[node].condition.is_down
         running = [other for other in others if not state.nodes[other].condition.is_down]
-        is_alone = all((node, other) in state.links.cuts or group in state.nodes[other].led_groups for other in running)
+        is_alone = all((node, other) in state.links.cuts or other in leaders.get(group, ()) for other in running)
         if begin is None and is_alone and not is_down:
             begin, are_others_down = time, True
         elif begin is not None and not is_alone and not is_down:
