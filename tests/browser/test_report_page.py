@@ -181,10 +181,10 @@ def test_the_first_screen_says_what_when_why_and_what_to_change(
     assert "because brokerRole=ASYNC_MASTER" in page.locator("h1 + p").inner_text()
     assert "--set brokerRole=SYNC_MASTER" in page.locator(".advice").inner_text()
     assert page.locator(".word").inner_text() == "INVALID"
+    strips = page.locator("#timeline").inner_text()
     name = page.locator(".strip-name").first
     name.evaluate("element => element.textContent = 'broker-a-10'")
     assert name.evaluate("element => element.scrollWidth <= element.clientWidth"), "its end tells them apart"
-    strips = page.locator("#timeline").inner_text()
     assert "broker-a-0" in strips
     assert "destroy" in strips
 
