@@ -18,7 +18,7 @@ MARKED :=
 # writing mypy's cache takes a third of its time, so only `make lint` makes one
 MYPY_CACHE := $(if $(wildcard .mypy_cache),,MYPY_OPTIONS=--cache-dir=/dev/null)
 
-.PHONY: model test-headlines coverage docs pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers libraries forecasts reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
+.PHONY: model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers libraries forecasts reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
@@ -108,6 +108,9 @@ bench-checkers: install ## the linearizability engine beside Porcupine, written 
 
 reference: install ## write the tables of docs/reference from the code
 	$(BIN)/python -m lab.reference
+
+pictures: install ## write the pictures of the manual from real runs (as root, with Chromium); ARGS="cluster report" picks some
+	$(BIN)/python -m benches.pictures $(ARGS)
 
 docs: tools ## the manual as a site with search, in build/docs/index.html
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt 'brokerlab[docs]'

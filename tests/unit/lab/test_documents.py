@@ -104,6 +104,10 @@ def test_the_manuals_table_of_contents_is_complete() -> None:
     assert [chapter.name for chapter in chapters if f"(docs/{chapter.name})" not in readme] == []
 
 
+def test_the_pictures_stay_under_a_megabyte() -> None:
+    assert 0 < sum(path.stat().st_size for path in (ROOT / "docs").glob("*.png")) < 1_000_000
+
+
 def test_there_are_lines_to_try() -> None:
     assert sum(len(list(typed(page.read_text()))) for page in PAGES) > 30
 
