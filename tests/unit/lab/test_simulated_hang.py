@@ -1,10 +1,12 @@
-"""A simulated cluster whose brokers refuse all sends after a fault, until their processes are restarted."""
+"""A simulated cluster whose brokers refuse the sends to one queue after a fault, until they are restarted."""
 
 import pytest
 
 from checkers.facts.facts import gather
 from checkers.history.builder import load_history
+from checkers.reasons import SentenceKind
 from checkers.verdict import Validity
+from lab.run.drain_target import DrainTarget
 from lab.run.fault_scheduler import FaultScheduler
 from nodes.broker.requests.send import RequestError, ResponseCode, SendProcessor
 from tests.simulated import SMALL, simulate
@@ -22,10 +24,10 @@ def brokers_hang_at_healing(monkeypatch):
         started.append(processor)
         start(processor, *parts)
 
-    def send_unless_hung(processor, *request):
-        if processor in hung:
+    def send_unless_hung(processor, connection, command):
+        if processor in hung and command.ext["e"] == "0":
             raise RequestError(ResponseCode.SYSTEM_BUSY, "the broker hangs")
-        return send(processor, *request)
+        return send(processor, connection, command)
 
     async def heal_and_hang(*arguments):
         hung.extend(started)
@@ -49,3 +51,24 @@ def test_the_lab_waits_once_for_a_hung_cluster_and_judges_its_messages_after_a_r
     healed_ns = facts.windows[0].heal_end
     assert 15e9 <= facts.span.load_end - healed_ns < 17e9
     assert facts.span.end - healed_ns < 45e9
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("brokers_hang_at_healing")
+@pytest.mark.parametrize(("is_restarted", "verdict"), [(True, "invalid"), (False, "unknown")])
+def test_a_cure_by_the_restart_proves_the_hang_of_a_system_that_owes_no_progress(
+    is_restarted, verdict, tmp_path, monkeypatch
+):
+    async def restart_nothing(*_):
+        return [], []
+
+    if not is_restarted:
+        monkeypatch.setattr(DrainTarget, "_restart", restart_nothing)
+    fault = {"kind": "pause:slave", "at": "3s", "for": "1s"}
+    load = {**SMALL["load"], "queues": 2}
+    result = simulate({**PLAN, "cluster": {"mode": "master-slave"}, "load": load, "fault": [fault]}, tmp_path)
+    summary = result.verdict.summary
+    assert (summary.verdict, summary.lost) == (verdict, 0)
+    assert summary.sentences_of(SentenceKind.NOT_RECOVERED)
+    assert any(sentence.finding == "never-recovered" for sentence in summary.sentences) is is_restarted
+    assert (result.verdict.record("acknowledged-survive").valid is Validity.VALID) is is_restarted
