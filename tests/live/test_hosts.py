@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster.kernel.netns import inside, own_netns
+from lab.cluster.kernel.netns import TCP_TABLE_BUCKETS, inside, own_netns
 from lab.cluster.networking.hosts import HOSTS_MAX, Hosts
 from lab.cluster.networking.nft import Nft, NftError, NftLever, rules
 from lab.cluster.networking.reachability import GRACE_S, ReachabilityProber
@@ -91,6 +91,17 @@ def test_tcp_is_tuned_in_hosts_only(hosts: Hosts) -> None:
         assert path.read_text().strip() == "1000"
     assert path.read_text() == outside
     assert hosts.congestion_control != "inherited"
+
+
+def test_a_host_has_its_own_tcp_table_with_the_usual_limits(hosts: Hosts) -> None:
+    settings = Path("/proc/sys/net/ipv4")
+    if not (settings / "tcp_ehash_entries").exists():
+        pytest.skip("this kernel has one TCP table for all networks")
+    with hosts.run_inside("node-1"):
+        buckets = int((settings / "tcp_ehash_entries").read_text())
+        waiting = int((settings / "tcp_max_tw_buckets").read_text())
+    assert buckets == TCP_TABLE_BUCKETS
+    assert waiting > TCP_TABLE_BUCKETS // 2  # which the kernel would derive
 
 
 def test_twelve_hosts_are_made_quickly() -> None:

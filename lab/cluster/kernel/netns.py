@@ -12,8 +12,8 @@ import os
 import socket
 import struct
 import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -24,6 +24,12 @@ CLONE_NEWNS = 0x00020000
 CLONE_NEWUSER = 0x10000000
 CLONE_NEWPID = 0x20000000
 CLONE_NEWNET = 0x40000000
+
+IPV4_SETTINGS: Final = Path("/proc/sys/net/ipv4")
+TCP_CHILD_TABLE: Final = "tcp_child_ehash_entries"
+TCP_TABLE_BUCKETS: Final = 2048
+TCP_TABLE_LIMITS: Final = ("tcp_max_tw_buckets", "tcp_max_syn_backlog")
+"""The kernel derives these from the size of the table. Hosts keep the values that the machine's table gives."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -62,15 +68,22 @@ def own_netns() -> int:
 
 
 def new_netns(count: int) -> list[int]:
-    """Return descriptors of ``count`` new, empty network namespaces. Raises NamespaceError."""
+    """Return descriptors of ``count`` new, empty network namespaces. Raises NamespaceError.
+
+    Since Linux 6.1 each has a TCP table of its own, so that listing its connections does not walk the machine's table.
+    """
     fds: list[int] = []
     failures: list[OSError] = []
 
     def make() -> None:
         try:
+            unshare(CLONE_NEWNET)  # the settings of the caller's namespace must not change
+            limits = _tcp_settings(TCP_TABLE_LIMITS)
             for _ in range(count):
+                _set_tcp_settings({TCP_CHILD_TABLE: str(TCP_TABLE_BUCKETS)} if limits else {})
                 unshare(CLONE_NEWNET)
                 fds.append(own_netns())
+                _set_tcp_settings(limits)
         except OSError as error:
             failures.append(error)
 
@@ -83,6 +96,21 @@ def new_netns(count: int) -> list[int]:
             os.close(fd)
         raise failures[0]
     return fds
+
+
+def _tcp_settings(names: Sequence[str]) -> dict[str, str]:
+    """Return these settings of the calling thread's network; none at all if one of them cannot be read."""
+    try:
+        return {name: (IPV4_SETTINGS / name).read_text() for name in names}
+    except OSError:
+        return {}
+
+
+def _set_tcp_settings(settings: Mapping[str, str]) -> None:
+    """Change settings of the calling thread's network, as far as the kernel has them and allows it."""
+    for name, value in settings.items():
+        with suppress(OSError):
+            (IPV4_SETTINGS / name).write_text(value)
 
 
 @contextmanager
