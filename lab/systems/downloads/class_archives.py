@@ -36,9 +36,13 @@ class ClassArchive:
 
     def options(self) -> tuple[str, ...]:
         """Return the options for a JVM whose current folder is that of its node."""
-        if self._file.exists():
-            return (f"-XX:SharedArchiveFile={self._file}",)
+        if reading := self.reading_options():
+            return reading
         return () if self._failure.exists() else (f"-XX:DumpLoadedClassList={self.folder.name}-%p.classes",)
+
+    def reading_options(self) -> tuple[str, ...]:
+        """Return the options for a JVM that uses the archive if it exists. Its class path must begin with the jars."""
+        return (f"-XX:SharedArchiveFile={self._file}",) if self._file.exists() else ()
 
     def make(self, node_folders: Iterable[Path], say: Callable[[str], None]) -> None:
         """Make the archive from the lists of nodes that have ended, and delete those. Nothing is made if another run

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import SetupError
+from lab.systems.downloads.class_archives import ClassArchive
 from lab.systems.servers import server_folder
 from lab.systems.toolchains.java_compilation import compiled
 from lab.systems.toolchains.java_releases import Release, ReleaseMissing
@@ -53,7 +54,8 @@ def java_command(java: Sequence[str], version: str) -> list[str]:
             classes = compiled(release, PROGRAM, product="Kafka")
     except ReleaseMissing as missing:
         raise SetupError(f"Kafka's Java client cannot run: {missing}") from None
-    return [*java, QUIET, "-cp", f"{classes}{os.pathsep}{release.classpath}", PROGRAM.stem]
+    archive = ClassArchive(java[0], jars).reading_options()
+    return [*java, *archive, QUIET, "-cp", f"{release.classpath}{os.pathsep}{classes}", PROGRAM.stem]
 
 
 class JavaProcess:
