@@ -140,6 +140,7 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     dead_letter_setting: str = ""
     independent_groups: int = 1
     """How many groups of replicas take the sends of one topic in each other's place."""
+    repeats_sends: bool = True  # its client libraries send a message again that a failover has interrupted
     leads_with_full_disk: bool = False
     """A leader whose disk is full may stop serving without giving up its role."""
     isolated_leader_keeps_consumers: bool = False

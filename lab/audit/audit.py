@@ -62,6 +62,9 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
     if not alike:
         raise PlanError("\n".join(dict.fromkeys(omission.what for omission in unjudged[:READ_SINGLY])))
     groups = [Group(tuple(topics), judged) for judged, topics in alike.values()]
+    for judged in judge.judge_weak_declarations():
+        findings += judged.findings
+        groups.append(Group((), judged))
     groups.sort(key=lambda group: group.judged.rank)
     omissions = [*dict.fromkeys((*inventory.omissions, *judge.client_omissions, *unjudged))]
     findings = with_footprints(findings, configuration)

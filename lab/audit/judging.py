@@ -10,7 +10,7 @@ import msgspec
 
 from checkers.outlook import Capacity
 from lab.audit.case import Case
-from lab.audit.declared_topics import as_declared, with_other_topics_unjudged
+from lab.audit.declared_topics import as_declared, of_weak_declaration, with_declared_value, with_other_topics_unjudged
 from lab.audit.library_clients import (
     joined,
     of_clients_alone,
@@ -145,6 +145,15 @@ class Judge:
                 judged = joined(judged, self._judge_weakest(completed))
         judged = with_other_topics_unjudged(judged) if declared else judged
         return of_clients_alone(judged) if self._configuration.inventory.has_only_clients else judged
+
+    def judge_weak_declarations(self) -> Iterator[Judged]:
+        """Judge the topics that source code declares with one copy or in memory, and yield those with a finding."""
+        inventory = self._configuration.inventory
+        for value in () if inventory.has_only_clients else inventory.weak_topics:
+            with contextlib.suppress(PlanError):  # the cluster cannot have such a topic
+                subject = with_declared_value(subject_of(self._configuration, self._plan, None, ()), value)
+                if (judged := of_weak_declaration(self._judge_weakest(subject), value)).findings:
+                    yield judged
 
     def _judge_weakest(self, subject: Subject) -> Judged:
         judged = self.judge(subject)

@@ -26,6 +26,7 @@ class LibrarySubject(Subject):
 
     laid_over: Mapping[str, ClientValue] = field(default_factory=dict)
     remedies: Mapping[str, Fix] = field(default_factory=dict)  # how each library spells the safe value
+    unknown: frozenset[str] = frozenset()  # the settings whose values in the code the lab cannot resolve
 
     def value_of_library(self, setting: str) -> ClientValue | None:
         """Return what a library or its code gives a setting, unless advice has replaced that."""
@@ -34,6 +35,8 @@ class LibrarySubject(Subject):
 
     def shown(self, setting: str) -> str:
         value = self.value_of_library(setting)
+        if value is None and self.name_of(setting) in self.unknown and self.given_value(setting) is None:
+            return f"a safe value of {setting.removeprefix('client.')}"
         return value.meaning if value is not None and value.meaning else super().shown(setting)
 
     def is_uncertain(self, setting: str) -> bool:
@@ -85,7 +88,9 @@ def with_libraries(subject: Subject, clients: Sequence[Client]) -> LibrarySubjec
     if load_client := next((library.load_client for library in libraries if library.load_client), ""):
         shape = msgspec.structs.replace(shape, load=msgspec.structs.replace(shape.load, client=load_client))
     members = {member.name: getattr(subject, member.name) for member in fields(Subject)}
-    return replace(LibrarySubject(**members, remedies=remedies), shape=shape)
+    values = (value for client in clients for value in client.values)
+    unknown = frozenset(subject.name_of(value.setting) for value in values if value.evidence is Evidence.UNKNOWN)
+    return replace(LibrarySubject(**members, remedies=remedies, unknown=unknown), shape=shape)
 
 
 def with_library_values(subject: LibrarySubject, clients: Sequence[Client]) -> LibrarySubject:

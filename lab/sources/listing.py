@@ -136,6 +136,11 @@ def mounting_files(source: Path, mounted: Collection[Path]) -> Iterator[TextFile
         inner = folder
 
 
+def names_below(folder: Path) -> list[str]:
+    """Return the `Listing.names` of a folder, without opening a file."""
+    return [name for name, _ in _walk(folder, "")]
+
+
 def _walk(folder: Path, prefix: str) -> Iterator[tuple[str, str]]:
     """Yield the name and the path of each file below a folder, without hidden, former and disabled ones."""
     count = 0

@@ -191,6 +191,8 @@ class UsersCluster:
         add_library_clients(reading)
         if not self.builds:
             reading.inventory.omissions += (omission for own in found.omissions.values() for omission in own)
+            if any(found.omissions.values()) or found.uses:
+                reading.conditions.append("Only `lab try` can judge the application.")
 
     def _open_gaps(self, reading: Reading) -> list[Gap]:
         """Return what a dump lacks, and neither the files beside it nor the options tell."""

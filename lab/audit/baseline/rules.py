@@ -19,7 +19,8 @@ PROMISES_LESS: Final = Rule[None](
 )
 NOT_COMPARED: Final = Rule[None](
     id="not-compared",
-    finds="a cluster, a number of nodes or a binding that only one side tells",
+    finds="a changed line of code that may decide a loss; "
+    "a cluster, a number of nodes or a binding that only one side tells",
     severity=Severity.DOUBT,
     cost="the change may promise less",
     change="review the change yourself, and pass --accept not-compared",

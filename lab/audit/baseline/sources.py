@@ -7,6 +7,7 @@ from pathlib import Path
 
 from lab.audit.accepting import with_accepted
 from lab.audit.baseline.clusters import cluster_differences, compared_omissions, texts_of
+from lab.audit.baseline.code import code_differences
 from lab.audit.baseline.moves import former_source
 from lab.audit.baseline.pairing import Traits, paired, words_in
 from lab.audit.baseline.result import Comparison
@@ -38,7 +39,8 @@ def comparison_of(
             former.add_path(Path(baseline))
         else:
             former.add_revision(Revision(source.resolve(), baseline, Path(scratch)))
-        findings = merged(former.differences(baseline))
+        of_clusters = [*former.differences(baseline)]
+        findings = merged([*of_clusters, *former.code_differences(of_clusters)])
     return Comparison(baseline, tuple(with_accepted(findings, accepted)))
 
 
@@ -51,6 +53,7 @@ class _Baseline:
         self._gone: list[Audit] = []
         self._refusal = ""  # why it cannot be audited
         self._has_no_history = False
+        self._former_source: Path | None = None
 
     def add_path(self, path: Path) -> None:
         """Take the clusters of a former version of the source."""
@@ -93,6 +96,14 @@ class _Baseline:
                 inventory = audit.configuration.inventory
                 topics = [topic for topic in inventory.descriptions if not topic.consumer]
                 yield from (finding for finding in removed_topics(inventory, topics) if finding.is_error)
+
+    def code_differences(self, known: Sequence[Finding]) -> Iterator[Finding]:
+        """Yield the findings about changed lines of code, apart from those at the line of a ``known`` regression."""
+        old, audits = self._former_source, [*self._former.values(), *self._gone]
+        if old is not None and old.is_dir() and self._source.is_dir():
+            named = {finding.where for finding in known if finding.is_error}
+            findings = code_differences(self._source, self._new, old, audits)
+            yield from (finding for finding in findings if finding.where not in named)
 
     def _newly_skipped(self) -> Iterator[Finding]:
         """Yield the new files for development and the new unknown brokers, since a cluster that is gone may have moved
@@ -140,6 +151,7 @@ class _Baseline:
                 is_empty = isinstance(error, NoSingleCluster) and not error.unread
                 refusal = "" if is_empty else " ".join(str(error).split())
             else:
+                self._former_source = self._former_source or path
                 is_chosen = attempt.cluster == choices.cluster and attempt.topic == choices.topic
                 return [*audits] if is_chosen else self._predecessors(audits, replace(attempt, topic=None))
         self._refusal = refusal or self._refusal

@@ -20,12 +20,14 @@ def _severity_of_dropping(_: Hazard, claims: Claims) -> Severity:
 
 def _failures_that_fail_sends(claims: Claims) -> tuple[Failure, ...]:
     """Return the failures in which a send gets a bad result. With replicas, retries outlast the others."""
+    if claims.replicas > 1 and not claims.outlook.repeats_sends:
+        return (Failure.BROKER_DOWN, Failure.LEADER_ALONE, Failure.ALL_DOWN)
     return (Failure.LEADER_ALONE if claims.replicas > 1 else Failure.BROKER_DOWN, Failure.ALL_DOWN)
 
 
 IGNORED_SEND_RESULT = Rule[Case](
     id="ignored-send-result",
-    finds="a discarded future of Kafka, or an unchecked `SendStatus` of RocketMQ",
+    finds="a discarded future of Kafka, an unread confirm of RabbitMQ, or an unchecked `SendStatus` of RocketMQ",
     severity=Severity.LOSS,
     milder="only a warning, since a library or source code shows it",
     cost="when a broker fails, a message may count as sent although it is not stored safely",

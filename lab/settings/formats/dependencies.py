@@ -41,6 +41,11 @@ class Build:
 
 
 def version_in(text: str) -> tuple[int, ...]:
-    """Return the first version in a text such as v1.2.3-rc1 or 2.5.6.RELEASE; empty if it has none."""
-    found = re.search(r"\d{1,9}(?:\.\d{1,9}){0,2}", text)
-    return tuple(map(int, found[0].split("."))) if found else ()
+    """Return the first version in a text such as v1.2.3-rc1 or 2.5.6.RELEASE; empty if it has none. For Confluent's
+    builds of Kafka, such as 6.1.0-ccs, it is the version of Apache Kafka."""
+    found = re.search(r"(\d{1,9}(?:\.\d{1,9}){0,2})(-(?:ccs|ce)\b)?", text)
+    version = tuple(map(int, found[1].split("."))) if found else ()
+    if not (found and found[2] and version[1:] and version[0] >= 5):
+        return version
+    major, minor, *patch = version
+    return (major - 4, minor, *patch) if major >= 7 else (2, minor + 6 * (major - 5), *patch)

@@ -13,5 +13,7 @@ LINE_MAX: Final = 5000
 def without_comments(text: str, name: str) -> str:
     """Return the text of the program with this name, with the same lines. Python's docstrings count as comments."""
     text = "\n".join(line if len(line) <= LINE_MAX else "" for line in text.split("\n"))
-    pattern = _WITH_HASHES if name.endswith((".py", ".rb")) else _WITH_SLASHES
+    pattern = (
+        _WITH_HASHES if name.endswith((".py", ".rb", ".ex", ".exs", ".pl", ".pm", ".cr", ".jl")) else _WITH_SLASHES
+    )
     return pattern.sub(lambda found: found[1] or "\n" * found[0].count("\n"), text)

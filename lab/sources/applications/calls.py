@@ -7,7 +7,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
 
 from lab.settings.formats.text_files import Place
-from lab.sources.applications.source_files import SourceFile, first_place
+from lab.sources.applications.source_files import SourceFile
 from lab.systems.reading.libraries import SourceRule
 from lab.systems.reading.source_queries import GO, JAVA, JAVASCRIPT, PYTHON, TYPESCRIPT
 
@@ -50,13 +50,15 @@ class CallFinder:
             return
         if not re.search(rule.cue.encode(), file.raw) or not re.search(rule.receiver.encode(), file.raw):
             return
-        if first_place(rule.unless_in_file, [file]) or (tree := self._tree(file)) is None:
+        if (tree := self._tree(file)) is None:
             return
         receivers = _variables_of_type(rule.receiver, file) if rule.receiver else ()
         config: Any = {"rule": rule.queries[file.language]}
         for match in tree.find_all(config):
             if not rule.receiver or _is_called_on(match, receivers):
-                yield Place(file.name, file.path, match.range().start.line + 1)
+                cue = re.search(rule.cue, match.text())  # in a call of several lines, it marks the deciding one
+                lines_before = match.text().count("\n", 0, cue.start()) if cue else 0
+                yield Place(file.name, file.path, match.range().start.line + lines_before + 1)
 
     def _parsed(self, file: SourceFile) -> "SgNode | None":
         from ast_grep_py import SgRoot
@@ -69,14 +71,14 @@ class CallFinder:
 
 
 def _variables_of_type(type_name: str, file: SourceFile) -> set[str]:
-    """Return the names that a file in Java declares with a type whose name ends so, or gives a new object of it."""
+    """Return the names that a file declares with a type whose name ends so, or gives a new object of it."""
     names = set()
     for found in re.finditer(rf"(?:{type_name})\b(?:<[^;(){{}}=]{{0,200}}>)?\s*(\w*)", file.code):
-        assigned = re.search(r"(\w+)\s*=\s*new\s+$", file.code[max(0, found.start() - 100) : found.start()])
+        assigned = re.search(r"(\w+)\s*=\s*(?:new\s+|\w+\.)?$", file.code[max(0, found.start() - 100) : found.start()])
         names.add(assigned[1] if assigned else found[1])
     return names - {""}
 
 
 def _is_called_on(call: "SgNode", names: Collection[str]) -> bool:
-    receiver = call.field("object")
-    return receiver is not None and receiver.text().removeprefix("this.") in names
+    receiver = (call.field("function") or call).field("object")
+    return receiver is not None and receiver.text().removeprefix("this.").removeprefix("self.") in names

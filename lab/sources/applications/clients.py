@@ -11,7 +11,7 @@ from lab.systems.interface.versions import version_numbers
 from lab.systems.reading.client_values import ClientValue, Evidence, LibraryUse, default_values
 from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.inventory import Client, Guess
-from lab.systems.reading.libraries import Side
+from lab.systems.reading.libraries import CHECKS_RESULT, Side
 
 
 def add_library_clients(reading: Reading) -> None:
@@ -32,17 +32,32 @@ def add_library_clients(reading: Reading) -> None:
             clients += [_client_in_code(use, side) for side in use.sides if side not in described]
     inventory.clients = clients
     inventory.declared_topic = next(filter(None, (use.declared_topic for use in uses)), None)
+    weak = (value for use in uses for value in use.weak_values if value.setting.startswith("topic."))
+    inventory.weak_topics = [*dict.fromkeys(weak)]
     places = [place for client in clients for value in client.values for place in value.places]
     places += inventory.declared_topic.places if inventory.declared_topic else ()
+    places += (place for value in inventory.weak_topics for place in value.places)
     inventory.paths |= {place.name: place.path for place in places}
     if uses:
         inventory.guesses.pop(Guess.CLIENT, None)
         reading.used |= {use.place.name for use in uses}
         titles = places_text(use.title for use in uses)
         reading.conditions.append(f"Clients have the defaults of {titles}, unless their files or code show others.")
-    values = (value for client in clients if not client.is_assumed for value in client.values)
-    if signs := [str(value.places[0]) for value in values if value.evidence is Evidence.SIGN]:
-        reading.conditions.append(f"The options in {places_text(signs)} are assumed to hold for all their clients.")
+    reading.conditions += _assumptions(
+        [value for client in clients if not client.is_assumed for value in client.values]
+    )
+
+
+def _assumptions(values: Sequence[ClientValue]) -> Iterator[str]:
+    """Yield what the forecast takes for granted about the code that has these values."""
+    signs = [value for value in values if value.evidence is Evidence.SIGN]
+    if options := [str(value.places[0]) for value in signs if value.setting != CHECKS_RESULT]:
+        yield f"The options in {places_text(options)} are assumed to hold for all their clients."
+    if waits := [str(value.places[0]) for value in signs if value.setting == CHECKS_RESULT]:
+        yield f"Producers are assumed to wait for the result of each send, and to check it ({places_text(waits)})."
+    unknown = (value for value in values if value.evidence is Evidence.UNKNOWN)
+    if names := [f"{value.setting.removeprefix('client.')} in {value.places[0]}" for value in unknown]:
+        yield f"The lab cannot resolve {places_text(names)}; the forecast holds only for a safe value."
 
 
 def _use_of(client: Client, uses: Sequence[LibraryUse]) -> LibraryUse | None:
@@ -68,7 +83,7 @@ def _completed(client: Client, use: LibraryUse) -> Client:
         is_assumed = side not in use.shown_sides
     values = {value.setting: value for value in client.values}
     for value in use.values[side]:
-        if value.evidence is not Evidence.DEFAULT or value.setting not in values:
+        if value.evidence not in (Evidence.DEFAULT, Evidence.UNKNOWN) or value.setting not in values:
             values[value.setting] = value
     return replace(_with_values(client, tuple(values.values())), is_assumed=is_assumed)
 

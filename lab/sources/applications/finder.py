@@ -12,6 +12,7 @@ from lab.settings.formats import spring
 from lab.settings.formats.dependencies import Ecosystem
 from lab.settings.formats.text_files import Place
 from lab.sources.applications.calls import PARSED_LANGUAGES, CallFinder, has_parser
+from lab.sources.applications.deployed import deployed_names
 from lab.sources.applications.modules import Application, Module, Unreadable, applications_in
 from lab.sources.applications.source_files import SourceFile, is_in_other_language, source_with
 from lab.sources.applications.unjudged import locked_libraries, unknown_imports, unknown_packages
@@ -95,9 +96,13 @@ class Applications:
         return SystemUses(uses, {use: found.omissions[use] for use in (None, *uses)})
 
     @cached_property
-    def _applications(self) -> tuple[list[Application], Unreadable]:
+    def _names(self) -> list[str]:
         source = self._listing.source
-        return applications_in(source, self._listing.names) if source.is_dir() else ([], {})
+        return deployed_names(source, self._listing.names) if source.is_dir() else []
+
+    @cached_property
+    def _applications(self) -> tuple[list[Application], Unreadable]:
+        return applications_in(self._listing.source, self._names)
 
     def _sources(self, module: Module) -> list[SourceFile]:
         """Return the programs of a module that have a word for any system."""
@@ -138,7 +143,7 @@ class Applications:
         """The programs in languages without known libraries that have a word for any system."""
         words = [word.encode() for word in _common_words()]
         files: list[SourceFile] = []
-        for name in filter(is_in_other_language, self._listing.names if self._listing.source.is_dir() else ()):
+        for name in filter(is_in_other_language, self._names):
             with contextlib.suppress(OSError):
                 files += filter(None, [source_with(words, self._listing.source, name)])
         return files

@@ -16,7 +16,7 @@ from lab.settings.formats.lock_files import LOCK_MAX, ecosystem_of_lock, locked_
 from lab.settings.formats.maven_files import Pom, maven_builds, pom_of
 from lab.settings.formats.package_files import is_package_file, package_build
 from lab.settings.formats.text_files import TextFile, decoded_file, text_file
-from lab.sources.applications.source_files import ecosystem_of_source, is_skipped_folder
+from lab.sources.applications.source_files import ecosystem_of_source
 
 _WITH_WORKSPACES: Final = (Ecosystem.NPM, Ecosystem.PYPI)
 """One of their lock files may serve the modules in all folders below it."""
@@ -40,9 +40,7 @@ Unreadable = dict[TextFile, str]
 
 
 def applications_in(top: Path, names: Sequence[str]) -> tuple[list[Application], Unreadable]:
-    """Return the applications among the files with these names below a folder."""
-    is_skipped = functools.cache(is_skipped_folder)
-    names = [name for name in names if not is_skipped(name.rpartition("/")[0])]
+    """Return the applications among the deployed files with these names below a folder."""
     unreadable: Unreadable = {}
     modules: dict[tuple[Ecosystem, str], Module] = {}
     for build in _builds(top, names, unreadable):

@@ -5,7 +5,7 @@ import functools
 import os
 import re
 import stat
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -34,11 +34,6 @@ LANGUAGES: Final = {
 OTHER_LANGUAGES: Final = {"cs": "C#", "rs": "Rust", "php": "PHP", "ex": "Elixir"}
 """Likewise, those whose libraries the lab does not know."""
 
-_SKIPPED_FOLDER: Final = re.compile(
-    r"(?i)(?:^|/)(?:\.[^/]*|_?vendor(?:ed)?|third[-_]?party|bower_components|venv|target|build|dist|out|coverage"
-    r"|_*generated[\w-]*|gen|(?:\w+[-_])?tests?|__\w+__|test(?:data|ing|utils?|fixtures)|fixtures|mocks?|specs?|e2e"
-    r"|src/(?:it|\w+test)|(?<!com/)(?<!org/)(?:_?examples?|samples?)|docs?|bench(?:marks?)?)(?:/|$)"
-)
 _SKIPPED_FILE: Final = re.compile(
     r"test_.*|tests?\.py|conftest\.py|mock_.*|.*(?:_test|_spec|_mock|_gen|_pb2|_pb2_grpc|[a-z\d](?:Tests?|IT|Spec))\.\w+"
     r"|.*[.-](?:test|spec|min|bundle|pb|gen|generated|d)\.\w+"
@@ -79,10 +74,9 @@ class SourceFile:
         return without_comments(self.text, self.name)
 
 
-def is_skipped_folder(folder: str) -> bool:
-    """Return whether a folder holds code that is not the application's own, or is not deployed. Below src/main, the
-    names of folders are those of packages."""
-    return _SKIPPED_FOLDER.search(f"{folder}/".partition("src/main/")[0]) is not None
+def is_skipped_file(name: str) -> bool:
+    """Return whether the last part of a path is the name of a test or of generated code."""
+    return _SKIPPED_FILE.fullmatch(name.rpartition("/")[2]) is not None
 
 
 def ecosystem_of_source(base: str) -> Ecosystem | None:
@@ -92,10 +86,8 @@ def ecosystem_of_source(base: str) -> Ecosystem | None:
 
 
 def is_in_other_language(name: str) -> bool:
-    """Return whether a path is that of deployed code in one of the `OTHER_LANGUAGES`."""
-    folder, _, base = name.rpartition("/")
-    is_known = base.rpartition(".")[2] in OTHER_LANGUAGES
-    return is_known and not _SKIPPED_FILE.fullmatch(base) and not is_skipped_folder(folder)
+    """Return whether a path is that of a program in one of the `OTHER_LANGUAGES`, and of no test."""
+    return name.rpartition(".")[2] in OTHER_LANGUAGES and not is_skipped_file(name)
 
 
 def source_with(words: Iterable[bytes], top: Path, name: str) -> SourceFile | None:
@@ -115,11 +107,18 @@ def source_with(words: Iterable[bytes], top: Path, name: str) -> SourceFile | No
 
 def first_place(pattern: str, files: Iterable[SourceFile]) -> Place | None:
     """Return the first line of the code of these files that has a pattern."""
+    return next(all_places(pattern, files), None)
+
+
+def all_places(pattern: str, files: Iterable[SourceFile], *, at_end: bool = False) -> Iterator[Place]:
+    """Yield each line in which a pattern begins in the code of these files, or with ``at_end`` in which it ends."""
     compiled, words = re.compile(pattern), required_words(pattern)
     for file in () if pattern == NOTHING else files:
-        if any(word in file.lowered for word in words) and (found := compiled.search(file.code)):
-            return Place(file.name, file.path, file.code.count("\n", 0, found.start()) + 1)
-    return None
+        line, counted = 1, 0
+        for found in compiled.finditer(file.code) if any(word in file.lowered for word in words) else ():
+            position = found.end() if at_end else found.start()
+            line, counted = line + file.code.count("\n", counted, position), position
+            yield Place(file.name, file.path, line)
 
 
 @functools.cache

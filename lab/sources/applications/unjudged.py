@@ -31,7 +31,7 @@ def unknown_packages(modules: Application, clients: str, libraries: Sequence[Lib
     """Yield the packages in the build files whose names have the pattern ``clients``, and that are no known library."""
     for build in (build for module in modules for build in module.builds):
         for package, _, place, _ in build.dependencies:
-            if _is_client(package, clients) and not _library_named(package, libraries):
+            if is_client(package, clients) and not _library_named(package, libraries):
                 yield _omission(place, f"the lab does not know the defaults of {_shown(package)}")
 
 
@@ -45,8 +45,8 @@ def locked_libraries(
     }
     for package, _, place, _ in modules[0].locked:
         library = _library_named(package, libraries)
-        is_client = not (library.is_general or library.fits) if library else _is_client(package, clients)
-        if is_client and package not in declared and not any(re.fullmatch(pattern, package) for pattern in used):
+        may_send = not (library.is_general or library.fits) if library else is_client(package, clients)
+        if may_send and package not in declared and not any(re.fullmatch(pattern, package) for pattern in used):
             yield _omission(
                 place, f"the use of {_shown(package)} is not judged, since no build file or import shows it"
             )
@@ -67,7 +67,7 @@ def unknown_imports(files: Iterable[SourceFile], clients: str, words: Sequence[s
 
 def _client_import(text: str, file: SourceFile, clients: str) -> re.Match[str] | None:
     imports = _IMPORT.finditer(text, 0, IMPORTS_WITHIN)
-    return next((found for found in imports if _is_client(_package_of(found[1], file.language), clients)), None)
+    return next((found for found in imports if is_client(_package_of(found[1], file.language), clients)), None)
 
 
 @functools.lru_cache(maxsize=4096)
@@ -83,7 +83,8 @@ def _package_of(imported: str, language: str) -> str:
 
 
 @functools.lru_cache(maxsize=4096)
-def _is_client(package: str, clients: str) -> bool:
+def is_client(package: str, clients: str) -> bool:
+    """Return whether the name of a package has the pattern ``clients``, and is not that of a companion."""
     name = package.lower()
     return re.search(clients, name) is not None and _NO_CLIENT.search(name) is None
 

@@ -1,7 +1,7 @@
 """Finds the libraries of one application, and the values that their defaults and its code give the lab's settings."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -10,7 +10,7 @@ from lab.settings.formats.text_files import Place
 from lab.sources.applications.calls import CallFinder
 from lab.sources.applications.modules import Application
 from lab.sources.applications.own_clients import places_with_default
-from lab.sources.applications.source_files import SourceFile, first_place
+from lab.sources.applications.source_files import SourceFile, all_places, first_place
 from lab.systems.reading.client_values import ClientValue, Evidence, LibraryUse
 from lab.systems.reading.libraries import Library, Option, Side, SourceRule, Version, version_by
 from lab.systems.reading.signs import Declaration
@@ -39,16 +39,17 @@ class ApplicationCode:
         bases = {library.base for library in places}
         for library, place in places.items():
             if library not in bases and self._fits(library) and (use := self._use_of(library, place)):
-                yield replace(use, declared_topic=self._declared_topic(declarations))
+                weak = tuple(self._declared_topics(one for one in declarations if one.is_weak))
+                topic = next(self._declared_topics(one for one in declarations if not one.is_weak), None)
+                yield replace(use, declared_topic=topic, weak_values=use.weak_values + weak)
 
     def _fits(self, library: Library) -> bool:
         return library.fits is None or library.fits(self._has)
 
-    def _declared_topic(self, declarations: Sequence[Declaration]) -> ClientValue | None:
-        for pattern, setting, value in declarations:
-            if place := first_place(pattern, self._files):
-                return ClientValue(setting, value, Evidence.SIGN, (place,))
-        return None
+    def _declared_topics(self, declarations: Iterable[Declaration]) -> Iterator[ClientValue]:
+        for pattern, setting, value, is_weak in declarations:
+            if places := tuple(all_places(pattern, self._files, at_end=is_weak)):
+                yield ClientValue(setting, value, Evidence.CALL if is_weak else Evidence.SIGN, places)
 
     def files_with(self, library: Library) -> list[SourceFile]:
         """Return the source files that use a library or its base."""
@@ -110,19 +111,28 @@ class ApplicationCode:
         for setting, (option, default) in options.items():
             if value := self._value_of(library, option, default, release.title, place):
                 values[option.side][setting] = value
-        for side, of_call in self._calls_in(files, library, release.title):
+        weak = [value for option, _ in options.values() for value in self._weak_signs(option, release.title)]
+        for side, of_call in reversed([*self._calls_in(files, library, release.title)]):  # the first counts
             usual_fix = options[of_call.setting][0].fix if of_call.setting in options else ""
-            values[side][of_call.setting] = replace(of_call, fix=of_call.fix or usual_fix)
+            values[side][of_call.setting] = value = replace(of_call, fix=of_call.fix or usual_fix)
+            weak += [value] if value.evidence is Evidence.CALL else []
             shown |= {side}
-        folders = tuple(module.folder for module in self._modules)
-        by_side = {side: tuple(its.values()) for side, its in values.items()}
-        return LibraryUse(library, release.title, place, folders, shown, by_side)
+        return LibraryUse(
+            library,
+            release.title,
+            place,
+            folders=tuple(module.folder for module in self._modules),
+            shown_sides=shown,
+            values={side: tuple(its.values()) for side, its in values.items()},
+            version=release.version,
+            weak_values=tuple(weak),
+        )
 
     def _value_of(
         self, library: Library, option: Option, default: str | None, title: str, place: Place
     ) -> ClientValue | None:
-        """Return the value of a sign, unless the code has none or also makes a client that keeps the default."""
-        sign = self._sign_of(option, title)
+        """Return what the code gives an option, unless that is nothing, or another client keeps the default."""
+        sign = next(self._weak_signs(option, title), None) or self._unknown(option) or self._sign_of(option, title)
         if default is None:
             return sign
         makers = places_with_default(library, option, self.files_with(library), self._files)
@@ -135,31 +145,38 @@ class ApplicationCode:
         fix = of_base[0].fix if of_base and option.own_clients == of_base[0].own_clients else option.fix
         return replace(value, places=makers, fix=fix, is_of_own_client=True)
 
+    def _weak_signs(self, option: Option, title: str) -> Iterator[ClientValue]:
+        """Yield each unsafe value that the code has a sign of, the weakest first."""
+        for text in option.weakest:
+            patterns = (pattern for pattern, value in option.signs.items() if value == text)
+            if places := tuple(place for pattern in patterns for place in all_places(pattern, self._files)):
+                meaning = option.meaning if text == option.default else ""
+                yield ClientValue(option.setting, text, Evidence.SIGN, places, title, option.fix, meaning)
+
+    def _unknown(self, option: Option) -> ClientValue | None:
+        """Return a value without a text if a line sets an option, and has no sign of its value."""
+        places = [*all_places(option.set_by, self._files)]
+        resolved = {place for pattern in option.signs if places for place in all_places(pattern, self._files)}
+        unknown = tuple(place for place in places if place not in resolved)
+        return ClientValue(option.setting, "", Evidence.UNKNOWN, unknown) if unknown else None
+
     def _sign_of(self, option: Option, title: str) -> ClientValue | None:
-        """Return the value of the first sign, or of a weaker one in a file that has none of those before it."""
-        found: dict[str, Place] = {}
-        files = self._files
+        """Return the value of the first sign that the code has."""
         for pattern, text in option.signs.items():
-            if sign := first_place(pattern, files):
-                found.setdefault(text or "", sign)
-                if not option.weakest:
-                    break
-                files = [file for file in files if not first_place(pattern, [file])]
-        for text in (text for text in (*option.weakest, *found) if text in found):
-            return ClientValue(option.setting, text, Evidence.SIGN, (found[text],), title, option.fix)
+            if place := first_place(pattern, self._files):
+                return ClientValue(option.setting, text or "", Evidence.SIGN, (place,), title, option.fix)
         return None
 
     def _calls_in(
         self, files: Sequence[SourceFile], library: Library, title: str
     ) -> Iterator[tuple[Side, ClientValue]]:
-        """Yield one value for each setting that rules find. Where they find several values, the first rule counts."""
+        """Yield each value that rules find, with all its places, in the order of the rules."""
         rules = [rule for member in library.with_bases for rule in member.rules]
         places = self._calls.places(rules, files) if self._calls else {}
         places = {rule.name: self._unexcused(rule, places.get(rule.name, []), files) for rule in rules}
         matching = [rule for rule in rules if places[rule.name]]
-        for setting in dict.fromkeys(rule.setting for rule in matching):
-            first, *_ = of_setting = [rule for rule in matching if rule.setting == setting]
-            alike = [rule for rule in of_setting if rule.value == first.value]
+        for setting, text in dict.fromkeys((rule.setting, rule.value) for rule in matching):
+            first, *_ = alike = [rule for rule in matching if (rule.setting, rule.value) == (setting, text)]
             lines = tuple(place for rule in alike for place in places[rule.name])
             evidence = Evidence.DEFAULT if first.shows_default else Evidence.CALL
             meaning = " or ".join(dict.fromkeys(rule.meaning for rule in alike if rule.meaning))

@@ -13,6 +13,7 @@ _START, _EARLY_STORE = "auto.offset.reset", "enable.auto.offset.store"
 _UNLIMITED: Final = "2147483647"
 _IS: Final = r"""["'\]]*\s*(?:[,:=]|=>|\bto\b)\s*["']?"""
 """What stands between a key and its value, in a map or in a call."""
+_ACKS_KEY: Final = r"\backs(?:_config)?|RequiredAcks"
 _ALL: Final = rf"(?i)\backs(?:_config)?{_IS}(?:all|-1)\b"
 _EARLIEST: Final = rf"(?i)auto[._]offset[._]reset(?:_config)?{_IS}[\w.]*(?:earliest|smallest|beginning)"
 _IDEMPOTENT: Final = rf"(?i)enable[._]idempotence(?:_config)?{_IS}true"
@@ -35,14 +36,21 @@ def _own(made_by: str, key: str, unsafe: str) -> tuple[OwnClient, ...]:
     return (OwnClient(made_by, rf"(?i)(?:{key})\b(?!\W*+[\w.]*(?:{unsafe})\b)|{_SHARED}"),)
 
 
+def _set_by(key: str, default: str = NOTHING) -> str:
+    """Return the pattern of code that gives a key a value, other than the literal of its ``default``."""
+    return rf"(?i)(?:{key}){_IS}(?![\w.]*(?:{default})\b)[\w$-]"
+
+
 def _acks(default: str | Since | None, fix: str, made_by: str = NOTHING, sign: str = _ALL) -> Option:
-    own = _own(made_by, r"\backs(?:_config)?|RequiredAcks", "[01]|WaitForLocal|NoResponse")
-    return Option(Side.PRODUCER, _ACKS, default, fix, signs={sign: "all"}, own_clients=own)
+    own = _own(made_by, _ACKS_KEY, "[01]|WaitForLocal|NoResponse")
+    set_by = _set_by(_ACKS_KEY, "WaitForLocal")
+    return Option(Side.PRODUCER, _ACKS, default, fix, signs={sign: "all"}, own_clients=own, set_by=set_by)
 
 
 def _idempotence(default: str | Since | None, fix: str, made_by: str = NOTHING, sign: str = _IDEMPOTENT) -> Option:
     own = _own(made_by, r"idempoten(?:t|ce)(?:_config)?", "false")
-    return Option(Side.PRODUCER, _IDEMPOTENCE, default, fix, signs={sign: "true"}, own_clients=own)
+    set_by = _set_by(r"enable[._]idempotence(?:_config)?|\bidempotent", "false")
+    return Option(Side.PRODUCER, _IDEMPOTENCE, default, fix, signs={sign: "true"}, own_clients=own, set_by=set_by)
 
 
 def _retries(default: str | Since, made_by: str, sign_of_none: str) -> Option:
@@ -51,8 +59,9 @@ def _retries(default: str | Since, made_by: str, sign_of_none: str) -> Option:
 
 
 def _start(default: str, fix: str, made_by: str = NOTHING, sign: str = _EARLIEST) -> Option:
-    own = _own(made_by, r"offset[._]reset(?:_config)?|Offsets\.Initial|fromBeginning", "latest|OffsetNewest|false")
-    return Option(Side.CONSUMER, _START, default, fix, signs={sign: "earliest"}, own_clients=own)
+    key, at_end = r"offset[._]reset(?:_config)?|Offsets\.Initial|fromBeginning", "latest|OffsetNewest|false"
+    own, set_by = _own(made_by, key, at_end), _set_by(key, at_end)
+    return Option(Side.CONSUMER, _START, default, fix, signs={sign: "earliest"}, own_clients=own, set_by=set_by)
 
 
 def _commits_late(fix: str = "") -> Option:
@@ -177,6 +186,7 @@ KAFKA_GO: Final = Library(
             "RequiredAcks: kafka.RequireAll",
             signs={r"\bRequireAll\b|RequiredAcks\s*[:=]\s*-1|\bkafka\.NewWriter\(": "all", r"\bRequireOne\b": "1"},
             weakest=("1",),
+            set_by=_set_by("RequiredAcks"),
             own_clients=(OwnClient(r"\bkafka\.Writer\{|\bnew\(kafka\.Writer\)", "RequiredAcks"),),
         ),
         Option(Side.PRODUCER, _IDEMPOTENCE, "false", "kafka-go has no idempotence, so let consumers drop duplicates"),
@@ -202,6 +212,7 @@ KAFKA_GO: Final = Library(
         rules.KAFKA_GO_REQUIRE_NONE,
         rules.KAFKA_GO_NO_ACKS,
         rules.KAFKA_GO_REQUIRE_ONE,
+        rules.KAFKA_GO_ASYNC,
         rules.KAFKA_GO_READ_MESSAGE,
     ),
     source="kafka-go, writer.go and reader.go",
@@ -223,6 +234,7 @@ FRANZ_GO: Final = Library(
             "kgo.RequiredAcks(kgo.AllISRAcks())",
             signs={r"kgo\.AllISRAcks\(": "all", r"kgo\.NoAck\(": "0", r"kgo\.LeaderAck\(": "1"},
             weakest=("0", "1"),
+            set_by=r"kgo\.RequiredAcks\(",
         ),
         Option(
             Side.PRODUCER,
@@ -247,7 +259,7 @@ KAFKAJS: Final = Library(
     produces=r"\.producer\(",
     consumes=r"\.consumer\(",
     options=(
-        Option(Side.PRODUCER, _ACKS, "all", "acks: -1 in each send"),
+        Option(Side.PRODUCER, _ACKS, "all", "acks: -1 in each send", set_by=r"\backs\s*(?::(?!\s*-1)|[,}])"),
         _idempotence(
             "false", "kafka.producer({ idempotent: true })", r"\.producer\(\s*[){]", r"\bidempotent\s*:\s*true"
         ),
@@ -281,13 +293,21 @@ KAFKA_PYTHON: Final = Library(
         _start("latest", 'KafkaConsumer(auto_offset_reset="earliest")', r"\bKafkaConsumer\("),
         _commits_late(),
     ),
-    rules=(rules.PYTHON_ACKS_0, rules.PYTHON_ACKS_1),
+    rules=(rules.PYTHON_ACKS_0, rules.PYTHON_ACKS_1, rules.PYTHON_SEND_IGNORED),
     source="kafka-python, producer/kafka.py and consumer/group.py",
     load_client=JAVA,
 )
 
 _OF_LIBRDKAFKA: Final = (
-    Option(Side.PRODUCER, _ACKS, "all", "acks=all", signs={rf"\backs{_IS}0\b": "0", rf"\backs{_IS}1\b": "1"}),
+    Option(
+        Side.PRODUCER,
+        _ACKS,
+        "all",
+        "acks=all",
+        signs={rf"\backs{_IS}0\b": "0", rf"\backs{_IS}1\b": "1"},
+        weakest=("0", "1"),
+        set_by=_set_by(_ACKS_KEY, "all|-1"),
+    ),
     _idempotence("false", "enable.idempotence=true", _LITERAL_MAP),
     _retries(_UNLIMITED, _LITERAL_MAP, rf"\bretries{_IS}0\b"),
     _start("latest", "auto.offset.reset=earliest", _LITERAL_MAP),

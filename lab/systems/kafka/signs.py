@@ -16,7 +16,7 @@ from lab.systems.reading.mentions import (
     resources,
     start_options,
 )
-from lab.systems.reading.signs import Signs
+from lab.systems.reading.signs import DecidingWords, Declaration, Signs
 
 _CLIENT_KEYS: Final = (
     r"(?<!commit[._]required[._])acks|(?:(?<=producer[._])|(?<=\s))retries|enable[._-]?(?:idempotence|auto[._-]?commit)"
@@ -57,7 +57,24 @@ _MENTIONS: Final = (
     ),
 )
 
+_ONE_REPLICA: Final = (
+    r"(?i)\.replicas\(1\)|(?<![\w.])replication_?factor\W{1,4}1\b"
+    r"|\bNewTopic\([^,;]{1,200},[^,;]{1,100},\s*(?:\(short\)\s*)?1\s*\)"
+)
+_DECIDING_WORDS: Final = DecidingWords(
+    own=r"(?:required_?)?acks|(?:enable_?)?idempotence|enable[._-]?auto[._-]?(?:commit|offset)|offset[._-]?reset"
+    r"|replication[._-]?factor|min[._-]?in_?sync|from_?beginning|kafka_?template\.send|rd_kafka_produce\w*",
+    common=r"idempotent|retries|retry\.max|max_?attempts|auto_?commit\w*|async(?=\W{0,2}\s*[:=(]\s*!?[\w.]+\W*$)|completion"
+    r"|(?:no|leader|all_?isr)_?ack|ack_?mode|wait_for_(?:all|local)|no_response|require_(?:all|one|none)|replicas"
+    r"|offsets\.initial|start_?offset|transactional[._]?id|max[._]?poll|delivery[._]?(?:timeout|reports?)|retention"
+    r"|return\.(?:errors|successes)|new_?topic|(?:kafka|a?sync)_?producer(?=[(<])|producer(?=\()|kafka\.writer(?=\{)",
+    calls=r"send|(?:try_)?produce|deliver|write_messages|flush|commit|store_offsets?|(?:read|fetch|mark)_message"
+    r"|acknowledge|input",
+    libraries=("sarama", "kgo", "brod"),
+)
 SIGNS: Final = Signs(
+    deciding_words=_DECIDING_WORDS,
+    declarations=(Declaration(_ONE_REPLICA, "topic.replicas", "1", is_weak=True),),
     title="Kafka",
     words=("kafka", "msk"),
     servers=r"(?:cp-|strimzi-)?kafka(?:-(?:kraft|cluster|native|broker|ha|v?\d+))?|cp-(?:server|helm-charts)",

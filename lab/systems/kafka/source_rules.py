@@ -1,10 +1,12 @@
 """The source code that makes a client of Kafka unsafe. Only literal values count."""
 
+from collections.abc import Mapping
 from typing import Final
 
 from lab.systems.reading.libraries import CHECKS_RESULT, Side, SourceRule
 from lab.systems.reading.source_queries import (
     DISCARDED,
+    DISCARDED_IN_JAVA,
     GO,
     JAVA,
     PYTHON,
@@ -42,21 +44,16 @@ def _java_acks(value: str) -> SourceRule:
 def _sarama_acks(name: str, value: str, constant: str) -> SourceRule:
     sides = [part("left", r"\.RequiredAcks$"), part("right", rf"^(\w+\.{constant}|{value})$")]
     query = {"kind": "assignment_statement", "all": sides}
-    return _go_acks(name, value, query, "WaitForAll")
+    return SourceRule(name, Side.PRODUCER, "acks", value, {GO: query}, cue="RequiredAcks")
 
 
 def _kafka_go_acks(name: str, value: str, constant: str) -> SourceRule:
+    literal = rf"kafka\.{constant}" if value == "0" else rf"(kafka\.{constant}|{value})"  # 0 in a WriterConfig is all
     forms = [
-        node("assignment_statement", rf"\.RequiredAcks\s*=\s*kafka\.{constant}$"),
-        node("keyed_element", rf"^RequiredAcks\s*:\s*kafka\.{constant}$"),
+        node("assignment_statement", rf"\.RequiredAcks\s*=\s*{literal}$"),
+        node("keyed_element", rf"^RequiredAcks\s*:\s*{literal}$"),
     ]
-    return _go_acks(name, value, {"any": forms}, "RequireAll")
-
-
-def _go_acks(name: str, value: str, query: Query, safe_constant: str) -> SourceRule:
-    """A file that also has the safe constant may choose by a setting. Another file may be another service."""
-    safe = rf"\b{safe_constant}\b"
-    return SourceRule(name, Side.PRODUCER, "acks", value, {GO: query}, cue="RequiredAcks", unless_in_file=safe)
+    return SourceRule(name, Side.PRODUCER, "acks", value, {GO: {"any": forms}}, cue="RequiredAcks")
 
 
 def _kafkajs_acks(value: str) -> SourceRule:
@@ -69,8 +66,7 @@ def _python_acks(value: str) -> SourceRule:
     return SourceRule(f"kafka-python-acks-{value}", Side.PRODUCER, "acks", value, {PYTHON: query}, cue=r"\backs\b")
 
 
-def _ignored_send(name: str, query: Query, receiver: str, fix: str, unless: str) -> SourceRule:
-    queries = {JAVA: query}
+def _ignored_send(name: str, queries: Mapping[str, Query], receiver: str, fix: str, unless: str) -> SourceRule:
     return SourceRule(
         name,
         Side.PRODUCER,
@@ -96,7 +92,7 @@ KAFKA_GO_REQUIRE_ONE: Final = _kafka_go_acks("kafka-go-require-one", "1", "Requi
 
 JAVA_SEND_IGNORED: Final = _ignored_send(
     "java-send-ignored",
-    java_call("^send$", {"not": argument(2, ".")}, DISCARDED),
+    {JAVA: java_call("^send$", {"not": argument(2, ".")}, DISCARDED_IN_JAVA)},
     r"KafkaProducer|Producer(?=<)(?<!\wProducer)",
     "send(record).get(), or a callback that handles a failure",
     r"\bcommitTransaction\(",
@@ -104,10 +100,31 @@ JAVA_SEND_IGNORED: Final = _ignored_send(
 
 SPRING_SEND_IGNORED: Final = _ignored_send(
     "spring-kafka-send-ignored",
-    java_call("^send(Default)?$", DISCARDED),
+    {JAVA: java_call("^send(Default)?$", DISCARDED_IN_JAVA)},
     "KafkaTemplate|KafkaOperations",
     "send(…).get(), or whenComplete with code that handles a failure",
     r"ProducerListener|executeInTransaction|KafkaTransactionManager|TransactionIdPrefix",
+)
+
+PYTHON_SEND_IGNORED: Final = _ignored_send(
+    "kafka-python-send-ignored",
+    {PYTHON: python_call(r"\.send$", DISCARDED)},
+    r"\bKafkaProducer",
+    "send(…).get(), or add_errback with code that handles a failure",
+    r"\bcommit_transaction\(",
+)
+
+KAFKA_GO_ASYNC: Final = SourceRule(
+    "kafka-go-async",
+    Side.PRODUCER,
+    CHECKS_RESULT,
+    "false",
+    {GO: {"any": [node("keyed_element", r"^Async\s*:\s*true$"), node("assignment_statement", r"\.Async\s*=\s*true$")]}},
+    cue="Async",
+    fix="Async: false, or a Completion that handles a failure",
+    unless=r"\bCompletion\s*[:=]",
+    own_client=r"\bkafka\.Writer(?:Config)?\{",
+    meaning="with Async, WriteMessages returns no error",
 )
 
 KAFKA_GO_NO_ACKS: Final = SourceRule(
@@ -137,7 +154,6 @@ KAFKA_GO_READ_MESSAGE: Final = SourceRule(
     "true",
     {GO: call(r"\.ReadMessage$", argument(1, "(?i)ctx|context"))},
     cue="ReadMessage",
-    unless_in_file=r"\.FetchMessage\b",
     meaning="ReadMessage commits before it returns",
 )
 

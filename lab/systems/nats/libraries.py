@@ -30,8 +30,6 @@ CORE_PUBLISH: Final = SourceRule(
         }
     },
     cue=r"\.Publish",
-    unless=_THROUGH_JETSTREAM,
-    own_client=_CONNECTS,
     meaning=_CORE,
 )
 NO_ACKNOWLEDGEMENT: Final = SourceRule(
@@ -66,7 +64,7 @@ NATS_GO: Final = Library(
             AWAITS_ACK,
             "false",
             "JetStream's Publish, and check its error",
-            signs={_THROUGH_JETSTREAM: None},
+            signs={_THROUGH_JETSTREAM: None, r"\.JetStream(?:Context)?\b|\bjetstream\.New\(": None},
             own_clients=(OwnClient(_CONNECTS, "(?i)jetstream"),),
             meaning=_CORE,
         ),

@@ -13,7 +13,7 @@ from lab.systems.reading.mentions import (
     resources,
     start_options,
 )
-from lab.systems.reading.signs import Declaration, Signs
+from lab.systems.reading.signs import DecidingWords, Declaration, Signs
 
 _TOOL: Final = r"(?<![\w.-])nats(?![\w.:/-])"
 _SUBJECT: Final = r"""(?<![\w-])(?:stream|str|s|consumer|con|c|kv|object|obj)["',\s-]+"""
@@ -33,7 +33,14 @@ _MENTIONS: Final = (
     ),
 )
 
-_REPLICAS: Final = r"\bStreamConfig\{(?:[^{}]|\{[^{}]{0,600}\}){0,600}?\bReplicas:\s*COUNT\b"
+_IN_STREAM: Final = r"\bStreamConfig\{(?:[^{}]|\{[^{}]{0,600}\}){0,600}?\b"
+_DECIDING_WORDS: Final = DecidingWords(
+    own=r"ack_?(?:policy|wait|none|all|explicit)|deliver_?(?:policy|new|last|all)|max_?deliver|num_?replicas"
+    r"|memory_?storage|(?:manual|auto|no)_?ack",
+    common=r"jet_?stream(?:_context)?(?=\()|jetstream\.new|replicas|storage(?=\W{0,2}\s*[:=(])|retention|discard"
+    r"|durable|max_?(?:age|msgs|bytes)|msg_?id",
+    calls=r"publish|ack|double_ack|flush|(?:queue_|pull_)?subscribe",
+)
 SIGNS: Final = Signs(
     title="NATS",
     words=("nats", "jetstream"),
@@ -49,5 +56,12 @@ SIGNS: Final = Signs(
     copies=r"topic\.num_replicas",
     sound_servers={"nats.conf": "jetstream { sync_interval: always }"},
     releases=("2.9.25", "2.10.27", "2.11.17", "2.12.1", "2.14.11", "2.15.4"),
-    declarations=tuple(Declaration(_REPLICAS.replace("COUNT", count), "topic.num_replicas", count) for count in "35"),
+    declarations=(
+        Declaration(_IN_STREAM + r"Storage:\s*\w+\.MemoryStorage\b", "topic.storage", "memory", is_weak=True),
+        *(
+            Declaration(rf"{_IN_STREAM}Replicas:\s*{count}\b", "topic.num_replicas", count, count == "1")
+            for count in "135"
+        ),
+    ),
+    deciding_words=_DECIDING_WORDS,
 )

@@ -6,7 +6,7 @@ from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.rabbitmq import source_rules as rules
 from lab.systems.rabbitmq.source_rules import AUTO_ACK, CONFIRMS
 from lab.systems.reading import celery_brokers as celery
-from lab.systems.reading.libraries import ATTEMPTS, Library, Option, OwnClient, Side
+from lab.systems.reading.libraries import ATTEMPTS, CHECKS_RESULT, Library, Option, OwnClient, Side
 from lab.systems.reading.mentions import NOTHING
 
 
@@ -18,14 +18,21 @@ def _transient(fix: str, made_by: str, sign: str) -> Option:
     """``made_by`` finds a message whose properties stand in the same file."""
     unread = r"(?i)(?:delivery_?mode|persistent)\b(?!\W*+[\w.]*(?:1|false|transient|not_persistent)\b)|\.\.\.\w|\*\*\w"
     own = (OwnClient(made_by, unread),)
-    return Option(Side.PRODUCER, "client.delivery_mode", "1", fix, signs={sign: None}, own_clients=own)
+    set_by = r"(?i)(?:delivery_?mode|\bpersistent)\s*[:=(]\s*(?![\w.]*(?:1|false|transient|not_persistent)\b)\w"
+    return Option(Side.PRODUCER, "client.delivery_mode", "1", fix, signs={sign: None}, own_clients=own, set_by=set_by)
+
+
+def _reads_confirms(fix: str, sign: str) -> Option:
+    return Option(Side.PRODUCER, CHECKS_RESULT, None, fix, signs={sign: None})
 
 
 def _acknowledges_late(fix: str) -> Option:
-    return Option(Side.CONSUMER, AUTO_ACK, None, fix)
+    set_by = r"(?i)\b(?:auto|no)_?ack(?:\s*[:=]\s*(?!false\b)\w|\s*[,)}])"
+    return Option(Side.CONSUMER, AUTO_ACK, None, fix, set_by=set_by)
 
 
 _PERSISTENT_IN_PYTHON: Final = r"(?i)delivery_mode\W{1,6}(?:2|[\w.]*(?<!not_)persistent)"
+_WAIT_IN_SPRING: Final = "send with a CorrelationData and wait for its future"
 _PIKA_MESSAGE: Final = r"\bBasicProperties\(|\.basic_publish\((?![\s\S]{0,400}prop)"
 
 AMQP_CLIENT: Final = Library(
@@ -44,9 +51,10 @@ AMQP_CLIENT: Final = Library(
             r"\.basicPublish\([^;]{0,300},\s*null\s*,",
             r"\bPERSISTENT|[dD]eliveryMode\(2",
         ),
+        _reads_confirms("waitForConfirmsOrDie after the sends", rules.READS_IN_JAVA),
         _acknowledges_late("autoAck false, and basicAck after the handling"),
     ),
-    rules=(rules.JAVA_AUTO_ACK,),
+    rules=(rules.JAVA_AUTO_ACK, rules.JAVA_UNREAD_CONFIRMS),
     source="amqp-client, ChannelN.java",
 )
 
@@ -62,13 +70,14 @@ SPRING_AMQP: Final = Library(
             Side.PRODUCER,
             CONFIRMS,
             "false",
-            "spring.rabbitmq.publisher-confirm-type=correlated",
+            f"spring.rabbitmq.publisher-confirm-type=correlated, and {_WAIT_IN_SPRING}",
             signs={r"setPublisherConfirm(?:s\(true|Type\((?![\w.]*NONE))|setChannelTransacted\(true": "true"},
         ),
+        _reads_confirms(_WAIT_IN_SPRING, rules.READS_IN_JAVA),
         _acknowledges_late("acknowledge-mode=auto, which acknowledges after the listener"),
         Option(Side.CONSUMER, ATTEMPTS, None, signs={r"(?i)dead[-_]?letter[-_]?exchange|MessageRecoverer": None}),
     ),
-    rules=(rules.SPRING_NO_ACKNOWLEDGEMENT,),
+    rules=(rules.SPRING_NO_ACKNOWLEDGEMENT, rules.SPRING_UNREAD_CONFIRMS),
     source="Spring Boot, RabbitProperties.java",
 )
 
@@ -91,9 +100,10 @@ AMQP091_GO: Final = Library(
     options=(
         _no_confirms("channel.Confirm(false), and wait for each confirmation", r"\.Channel\(\)", rules.CONFIRMS_IN_GO),
         _transient("DeliveryMode: amqp.Persistent", r"\.Publishing\{", r"DeliveryMode\s*[:=]\s*(?:2|\w+\.Persistent)"),
+        _reads_confirms("PublishWithDeferredConfirm, and Wait for its result", rules.READS_IN_GO),
         _acknowledges_late("autoAck false, and delivery.Ack after the handling"),
     ),
-    rules=(rules.GO_AUTO_ACK, rules.GO_NO_CONFIRMS),
+    rules=(rules.GO_AUTO_ACK, rules.GO_NO_CONFIRMS, rules.GO_UNREAD_CONFIRMS),
     source="amqp091-go, channel.go and types.go",
 )
 
@@ -122,7 +132,13 @@ AIO_PIKA: Final = Library(
     consumes=r"\.(?:consume|iterator)\(",
     options=(
         Option(
-            Side.PRODUCER, CONFIRMS, "true", "publisher_confirms=True", signs={r"publisher_confirms=False": "false"}
+            Side.PRODUCER,
+            CONFIRMS,
+            "true",
+            "publisher_confirms=True",
+            signs={r"publisher_confirms=False": "false"},
+            weakest=("false",),
+            set_by=r"publisher_confirms=(?!True)",
         ),
         _transient("Message(…, delivery_mode=DeliveryMode.PERSISTENT)", r"\bMessage\(", _PERSISTENT_IN_PYTHON),
         _acknowledges_late("no_ack=False, and acknowledge after the handling"),
@@ -150,7 +166,9 @@ CELERY: Final = Library(
             AUTO_ACK,
             "true",
             celery.TO_ACK_LATE,
-            signs={celery.ACKS_LATE: None},
+            signs={celery.ACKS_LATE: None, celery.NOT_LATE: "true"},
+            weakest=("true",),
+            set_by=celery.SETS_ACKS_LATE,
             own_clients=celery.EARLY_TASKS,
             meaning=celery.ACKS_EARLY,
         ),
@@ -173,9 +191,10 @@ AMQPLIB: Final = Library(
             r"\.createChannel\(|\.createConfirmChannel\(",
             r"\b(?:persistent|deliveryMode)\s*:\s*(?:true|2)",
         ),
+        _reads_confirms("await waitForConfirms() after the sends", rules.READS_IN_AMQPLIB),
         _acknowledges_late("noAck: false, and channel.ack after the handling"),
     ),
-    rules=(rules.AMQPLIB_AUTO_ACK,),
+    rules=(rules.AMQPLIB_AUTO_ACK, rules.AMQPLIB_UNREAD_CONFIRMS),
     source="amqplib, lib/api_args.js",
 )
 

@@ -68,6 +68,7 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
         capacity=Capacity(_amount(values, "topic.x-max-length"), _amount(values, "topic.x-max-length-bytes")),
         dead_letters=_dead_letters(values) if promise.consuming_removes else None,
         dead_letter_setting=DEAD_LETTER_EXCHANGE,
+        repeats_sends=False,
         leads_with_full_disk=True,
         acknowledges_at_delivery=values.has("client.auto_ack", "true"),
         port_needs_peers=nodes > 1,
@@ -161,7 +162,9 @@ def _of_queue_and_clients(values: Resolved) -> Iterator[Hazard]:
 
 def _of_handling(values: Resolved) -> Iterator[Hazard]:
     """The timeout of a delivery also runs while it waits behind the other prefetched ones."""
-    yield from library_hazards(values, keeps_failed=_dead_letters(values) not in (None, DeadLetters.DROPPED))
+    keeps_failed = _dead_letters(values) not in (None, DeadLetters.DROPPED)
+    results_if = "once confirms are on" if values.has("client.confirms", "false") else ""
+    yield from library_hazards(values, keeps_failed=keeps_failed, results_if=results_if)
     timeout_ms = whole_number(values, "consumer_timeout", USUAL_TIMEOUT_MS)
     prefetched = whole_number(values, "client.prefetch_count") if values.is_given("client.prefetch_count") else 1
     seconds = timeout_ms / 1000 / (prefetched or 1)

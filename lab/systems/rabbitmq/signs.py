@@ -16,7 +16,7 @@ from lab.systems.reading.mentions import (
     resources,
     start_options,
 )
-from lab.systems.reading.signs import Declaration, Signs
+from lab.systems.reading.signs import DecidingWords, Declaration, Signs
 
 _CLIENT_KEYS: Final = r"publisher[._-]?confirm(?:s|[._-]?type)|acknowledge[._-]?mode|auto[._-]?ack|delivery[._-]?mode"
 _REMOVALS: Final = (
@@ -55,6 +55,15 @@ _MENTIONS: Final = (
 )
 
 _QUORUM_QUEUE: Final = r"queue[-_]type\W{1,40}quorum\b|\bQueueTypeQuorum\b|\.quorum\(\)"
+_DECIDING_WORDS: Final = DecidingWords(
+    own=rf"{_CLIENT_KEYS}|no_?ack|acks_late|basic_?(?:publish|consume|get|ack)|confirm_?(?:delivery|select|channel|publish)"
+    r"|wait_?for_?confirms|send_?to_?queue|queue_?declare|assert_?queue|queue[_-]?type|publisher_?confirm\w*"
+    r"|x-(?:message-ttl|max-length|overflow|expires|quorum|delivery-limit|dead-letter)|rabbit_?template\.\w*send",
+    common=r"persistent|transient|(?:non_?)?durable|auto_?delete|mandatory|confirms?|(?:manual_?)?ack(?:_?mode)?|requeue"
+    r"|tx_?(?:select|commit)|transacted|quorum|notify_publish|correlation_data|get_future|create_channel|new queue",
+    calls=r"publish|(?:convert_and_)?send|consume|n?ack|reject|declare_queue",
+    libraries=("amqp", "bunny", "lapin"),
+)
 SIGNS: Final = Signs(
     title="RabbitMQ",
     words=("rabbitmq", "rabbit"),
@@ -80,5 +89,11 @@ SIGNS: Final = Signs(
     releases=("3.10.8", "3.12.13", "3.13.7", "4.1.3", "4.2.5"),
     current="4.2.5",
     clients_are_rivals=False,
-    declarations=(Declaration(_QUORUM_QUEUE, "topic.x-queue-type", "quorum"),),
+    declarations=(
+        Declaration(
+            r"queue[-_]type\W{1,40}classic\b|\bQueueTypeClassic\b", "topic.x-queue-type", "classic", is_weak=True
+        ),
+        Declaration(_QUORUM_QUEUE, "topic.x-queue-type", "quorum"),
+    ),
+    deciding_words=_DECIDING_WORDS,
 )

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Final
 
-from lab.systems.reading.libraries import Side, SourceRule
+from lab.systems.reading.libraries import CHECKS_RESULT, Side, SourceRule
 from lab.systems.reading.source_queries import (
     GO,
     JAVA,
@@ -23,6 +23,9 @@ CONFIRMS, AUTO_ACK = "client.confirms", "client.auto_ack"
 CONFIRMS_IN_GO: Final = r"\.Confirm\(\s*(?:true|false|[\w.]*[wW]ait)|\.Tx\(\)"
 CONFIRMS_IN_PIKA: Final = r"confirm_delivery|tx_select"
 CONFIRMS_IN_AMQPLIB: Final = r"createConfirmChannel|amqp-connection-manager"  # the latter confirms by default
+READS_IN_JAVA: Final = r"waitForConfirms|ConfirmListener|ConfirmCallback|\.getFuture\(|txCommit|ChannelTransacted\(true"
+READS_IN_GO: Final = r"\.Notify(?:Publish|Confirm)\(|DeferredConfirm|\.TxCommit\("
+READS_IN_AMQPLIB: Final = r"waitForConfirms|amqp-connection-manager"
 _NO_REPLY_QUEUE: Final[Query] = {"not": {"regex": r"amq\.rabbitmq\.reply-to"}}
 """RabbitMQ's direct replies work only with automatic acknowledgement."""
 
@@ -45,15 +48,34 @@ def _no_confirms(name: str, queries: Mapping[str, Query], unless: str) -> Source
     )
 
 
+def _unread_confirms(name: str, queries: Mapping[str, Query], unless: str, receiver: str = "") -> SourceRule:
+    return SourceRule(
+        name,
+        Side.PRODUCER,
+        CHECKS_RESULT,
+        "false",
+        queries,
+        cue="[pP]ublish|[sS]end",
+        receiver=receiver,
+        unless=unless,
+        meaning="no code reads the confirms",
+    )
+
+
 GO_AUTO_ACK: Final = _auto_ack(
     "amqp-go-auto-ack",
     r"\.Consume",
     {GO: {"any": [call(r"\.Consume$", argument(3, "^true$")), call(r"\.ConsumeWithContext$", argument(4, "^true$"))]}},
 )
+_BY_KEYWORD: Final = python_call(r"\.((basic_)?(consume|get)|iterator)$", keyword(r"^(auto|no)_ack\s*=\s*True$"))
+_BY_POSITION: Final = (
+    python_call(r"\.basic_consume$", argument(3, "^True$")),
+    python_call(r"\.basic_get$", argument(2, "^True$")),
+)
 PYTHON_AUTO_ACK: Final = _auto_ack(
     "python-auto-ack",
-    "auto_ack|no_ack",
-    {PYTHON: python_call(r"\.((basic_)?(consume|get)|iterator)$", keyword(r"^(auto|no)_ack\s*=\s*True$"))},
+    r"auto_ack|no_ack|basic_(?:consume|get)\([^=]{0,300}True",
+    {PYTHON: {"any": [_BY_KEYWORD, *_BY_POSITION]}},
 )
 AMQPLIB_AUTO_ACK: Final = _auto_ack(
     "amqplib-auto-ack", "noAck", in_scripts(call(r"\.(consume|get)$", containing(node("pair", r"^noAck\s*:\s*true$"))))
@@ -74,7 +96,23 @@ SPRING_NO_ACKNOWLEDGEMENT: Final = _auto_ack(
     },
 )
 
-GO_NO_CONFIRMS: Final = _no_confirms(
-    "amqp-go-no-confirms", {GO: call(r"\.Publish(WithContext)?$", argument(5, "."))}, CONFIRMS_IN_GO
+_GO_PUBLISH: Final = {GO: call(r"\.Publish(WithContext)?$", argument(5, "."))}
+_WITHOUT_CALLBACK: Final = (
+    call(r"\.publish$", argument(3, "."), {"not": argument(5, ".")}),
+    call(r"\.sendToQueue$", {"not": argument(4, ".")}),
 )
+GO_UNREAD_CONFIRMS: Final = _unread_confirms("amqp-go-unread-confirms", _GO_PUBLISH, READS_IN_GO)
+JAVA_UNREAD_CONFIRMS: Final = _unread_confirms(
+    "java-unread-confirms", {JAVA: java_call("^basicPublish$")}, READS_IN_JAVA
+)
+SPRING_UNREAD_CONFIRMS: Final = _unread_confirms(
+    "spring-amqp-unread-confirms",
+    {JAVA: java_call("^(convertAndSend|send)$")},
+    READS_IN_JAVA,
+    "(?:Rabbit|Amqp)(?:Messaging)?Template",
+)
+AMQPLIB_UNREAD_CONFIRMS: Final = _unread_confirms(
+    "amqplib-unread-confirms", in_scripts({"any": [*_WITHOUT_CALLBACK]}), READS_IN_AMQPLIB
+)
+GO_NO_CONFIRMS: Final = _no_confirms("amqp-go-no-confirms", _GO_PUBLISH, CONFIRMS_IN_GO)
 PIKA_NO_CONFIRMS: Final = _no_confirms("pika-no-confirms", {PYTHON: python_call(r"\.basic_publish$")}, CONFIRMS_IN_PIKA)

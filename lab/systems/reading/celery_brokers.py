@@ -9,6 +9,8 @@ CELERY_CUES: Final = ("from celery", "import celery")
 CELERY_PRODUCES: Final = r"\bCelery\(|\.(?:delay|apply_async|send_task)\("
 CELERY_CONSUMES: Final = r"\bCelery\(|@(?:\w+\.task|shared_task)\b"
 ACKS_LATE: Final = r"(?i)acks_late\W{1,6}True"
+NOT_LATE: Final = r"(?i)acks_late\W{1,6}False"
+SETS_ACKS_LATE: Final = r"(?i)acks_late\W{0,2}\s*[:=]"
 TO_ACK_LATE: Final = "task_acks_late=True"
 ACKS_EARLY: Final = "task_acks_late=False"
 OWN_APP: Final = r"\bCelery\("

@@ -14,6 +14,7 @@ class Evidence(Enum):
 
     DEFAULT = auto()  # it is that of the library, which the code may change
     SIGN = auto()  # the source code has a word for it somewhere
+    UNKNOWN = auto()  # the source code gives it a value that the lab cannot resolve, so the default does not hold
     CALL = auto()  # a `SourceRule` has found it
     FILE = auto()  # a file of settings has it, although no client of the lab can be given it
 
@@ -50,6 +51,8 @@ class LibraryUse:
     shown_sides: frozenset[Side]  # empty if the source code does not tell
     values: Mapping[Side, tuple[ClientValue, ...]]
     declared_topic: ClientValue | None = None  # the setting with which the application creates a replicated topic
+    version: Version = ()  # empty if no file tells it
+    weak_values: tuple[ClientValue, ...] = ()  # all unsafe literals of its code, each with all its places
 
     @property
     def sides(self) -> list[Side]:

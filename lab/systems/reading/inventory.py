@@ -163,6 +163,7 @@ class Inventory:
     clients: Sequence[Client] = ()  # only an audit has them
     libraries: Sequence[LibraryUse] = ()  # those of the cluster's applications
     declared_topic: ClientValue | None = None  # as of one of these; only an audit has it
+    weak_topics: Sequence[ClientValue] = ()  # likewise: the settings with which their code declares weak topics
     read_lines: set[tuple[str, int]] = field(default_factory=set)  # by file; no mention names these
     has_only_clients: bool = False  # no file describes the cluster, so its servers are assumed
     guesses: dict[Guess, str] = field(default_factory=dict)

@@ -63,7 +63,8 @@ class Option:
     signs: Mapping[str, str | None] = field(default_factory=dict)
     """By a pattern of source code, the value that an application with such code is assumed to have in place of the
     default. The first that a file has counts for it. A sign is no proof, so results list its value as assumed."""
-    weakest: tuple[str, ...] = ()  # values of signs that count before those of other files, the weakest first
+    weakest: tuple[str, ...] = ()  # the unsafe values of signs, the weakest first; they count before all others
+    set_by: str = NOTHING  # source code that gives it a value; that is unknown in a line without a sign or a rule
     own_clients: tuple[OwnClient, ...] = ()  # each keeps the default unless its own file has a sign
     meaning: str = ""  # stands for the default in sentences, if the lab's setting only resembles it
 
@@ -85,8 +86,7 @@ class SourceRule:
     cue: str  # a pattern that each file with such code has; other files are not parsed
     receiver: str = ""  # for a call in Java: a pattern for the type with which its file declares the object
     fix: str = ""  # if that of the setting's `Option` does not fit
-    unless: str = NOTHING  # a pattern of source code, with which the whole application may be safe after all
-    unless_in_file: str = NOTHING  # one that excuses only the code of its own file
+    unless: str = NOTHING  # a pattern of source code, which gives the call another meaning
     own_client: str = NOTHING  # a file with this pattern is excused only by an `unless` of its own
     meaning: str = ""  # as of an `Option`
     shows_default: bool = False  # the code only leaves the library's default in force

@@ -17,11 +17,22 @@ class Member(NamedTuple):
 
 
 class Declaration(NamedTuple):
-    """Source code with which an application creates a replicated topic."""
+    """Source code with which an application creates a topic."""
 
     pattern: str  # for code without comments, in its own case
     setting: str  # of the topic
     value: str
+    is_weak: bool = False  # it keeps one copy, or only in memory; otherwise it asks for replicas
+
+
+class DecidingWords(NamedTuple):
+    """The words by which a baseline knows the lines of a program that may decide a loss. The patterns are for lower
+    case, with an underscore between the words of a name such as autoAck."""
+
+    own: str = NOTHING  # options and calls that count in any program
+    common: str = NOTHING  # words that count only in a program that names the system or one of its libraries
+    calls: str = NOTHING  # how the names of methods begin; they count likewise, and on an object such as `producer`
+    libraries: tuple[str, ...] = ()  # plain texts that name a client, beside the cues of the known libraries
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,6 +58,7 @@ class Signs:
     """Returns what the reader itself makes of the commands in these files, beside these files of topics."""
     clients: str = NOTHING  # found in the name of each package that sends or receives, whether the lab knows it or not
     declarations: tuple[Declaration, ...] = ()  # the first that is found counts
+    deciding_words: DecidingWords = DecidingWords()  # noqa: RUF009
     archive: str = NOTHING  # the name of a release's archive, folder or image; its group is the version
     managed: Mapping[str, str] = field(default_factory=dict)  # by service, its resources in Terraform or CloudFormation
     managed_note: str = ""  # a sentence about dumps of such services

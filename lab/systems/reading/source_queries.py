@@ -9,6 +9,14 @@ GO, JAVA, PYTHON = "go", "java", "python"
 JAVASCRIPT, TYPESCRIPT = "javascript", "typescript"
 DISCARDED: Final[Query] = {"inside": {"kind": "expression_statement"}}
 """A call whose result nothing takes."""
+_IN_FOR_EACH: Final[Query] = {
+    "kind": "argument_list",
+    "inside": {"has": {"field": "name", "regex": "^(forEach|ifPresent)"}},
+}
+DISCARDED_IN_JAVA: Final[Query] = {
+    "any": [DISCARDED, {"inside": {"kind": "lambda_expression", "inside": _IN_FOR_EACH}}]
+}
+"""The same, or the whole body of a lambda whose result nothing takes."""
 
 
 def node(kind: str, regex: str) -> Query:

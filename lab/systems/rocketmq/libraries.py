@@ -4,7 +4,7 @@ from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.reading.libraries import ATTEMPTS, CHECKS_RESULT, RESENDS, Library, Option, OwnClient, Side, SourceRule
-from lab.systems.reading.source_queries import DISCARDED, GO, JAVA, argument, call, java_call, node
+from lab.systems.reading.source_queries import DISCARDED_IN_JAVA, GO, JAVA, argument, call, java_call, node
 
 START: Final = "client.consumeFromWhere"
 CONSUME_TIMEOUT: Final = "client.consumeTimeout"  # in minutes
@@ -23,7 +23,7 @@ STATUS_IGNORED: Final = SourceRule(
     Side.PRODUCER,
     CHECKS_RESULT,
     "false",
-    {JAVA: java_call("^(syncSend(Orderly)?|convertAndSend|send)$", _NO_CALLBACK, DISCARDED)},
+    {JAVA: java_call("^(syncSend(Orderly)?|convertAndSend|send)$", _NO_CALLBACK, DISCARDED_IN_JAVA)},
     cue=r"[sS]end\w*\(",
     receiver="RocketMQTemplate|DefaultMQProducer|TransactionMQProducer",
     meaning=_DISCARDS,
@@ -106,6 +106,7 @@ ROCKETMQ_CLIENT: Final = Library(
             f"consumer.setConsumeFromWhere({FIRST})",
             signs={FIRST: FIRST},
             own_clients=(_NEW_CONSUMER,),
+            set_by=r"setConsumeFromWhere\((?![\w.]*CONSUME_FROM)",
         ),
     ),
     rules=(STATUS_IGNORED, SENDS_ONE_WAY, STARTS_AT_END, BROADCASTING, SHORT_TIMEOUT),
@@ -125,7 +126,7 @@ ROCKETMQ_SPRING: Final = Library(
             CHECKS_RESULT,
             "false",
             "syncSend, and count a message as sent only if getSendStatus() is SEND_OK",
-            signs={r"\bSEND_OK\b|\.(?:a?syncSend|sendMessageInTransaction)\w*\(": None},
+            signs={r"\bSEND_OK\b|\.(?:a?syncSend|sendMessageInTransaction)\w*\(|\bnew RocketMQTemplate\(": None},
             meaning="send and convertAndSend discard the SendStatus",
         ),
         Option(

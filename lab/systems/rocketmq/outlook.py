@@ -45,7 +45,7 @@ def outlook_of(plan: Plan, values: Resolved, claims: Claims) -> Outlook:
         to_keep_serving=availability.to_keep_serving(plan, values, claims),
         alternatives=availability.alternatives(plan, values),
         limit=availability.limit(plan, values, claims),
-        hazards=tuple(_hazards(values)),
+        hazards=tuple(_hazards(plan, values)),
         independent_groups=len(plan.cluster.nodes),
         leads_with_full_disk=plan.cluster.system == ROCKETMQ,
         rests_on=tuple(filter(values.applies, ("brokerRole", "flushDiskType", "enableElectUncleanMaster"))),
@@ -63,8 +63,11 @@ def _quorums(plan: Plan, claims: Claims) -> Iterator[Quorum]:
     yield Quorum(Purpose.FAILOVER, noun, name_servers, needed, remedy=remedy, role=NAMESRV)
 
 
-def _hazards(values: Resolved) -> Iterator[Hazard]:
-    yield from library_hazards(values)
+def _hazards(plan: Plan, values: Resolved) -> Iterator[Hazard]:
+    """A master that waits for neither its disk nor a slave answers SEND_OK, or the send throws."""
+    waits = values.has("brokerRole", "SYNC_MASTER") or values.has("flushDiskType", "SYNC_FLUSH")
+    has_statuses = waits or plan.cluster.mode in (DLEDGER, CONTROLLER)
+    yield from library_hazards(values, results_if="" if has_statuses else "with SYNC_MASTER or SYNC_FLUSH")
     if values.has(ONE_WAY, "true"):
         yield Hazard(HazardKind.NO_ACKNOWLEDGEMENT, ONE_WAY, Remedy({ONE_WAY: "false"}))
     if values.get(START, FIRST) != FIRST:

@@ -14,7 +14,7 @@ from lab.systems.reading.mentions import (
     indirect_command,
     removal,
 )
-from lab.systems.reading.signs import Member, Signs
+from lab.systems.reading.signs import DecidingWords, Member, Signs
 
 
 def _member(text: str) -> Member | None:
@@ -73,7 +73,14 @@ _MENTIONS: Final = (
     ),
 )
 
+_DECIDING_WORDS: Final = DecidingWords(
+    own=r"send_?(?:one_?way|status|ok)|a?sync_?send|consume_?(?:from|timeout|success)|retry_?(?:times_?when|another)"
+    r"|reconsume|message_?model|wait_?store_?msg",
+    common=r"broadcasting|with_retry|auto_?commit|max_?attempts|invisible_?duration",
+    calls=r"(?:convert_and_)?send|ack|commit",
+)
 SIGNS: Final = Signs(
+    deciding_words=_DECIDING_WORDS,
     title="RocketMQ",
     words=("rocketmq",),
     servers=r"rocketmq(?:-(?:broker|cluster|[\d.]+))?",

@@ -11,7 +11,7 @@ from lab.systems.reading.mentions import (
     removal,
     start_options,
 )
-from lab.systems.reading.signs import Signs
+from lab.systems.reading.signs import DecidingWords, Signs
 
 _DECIDING: Final = (
     r"appendonly|appendfsync|no-appendfsync|save\b|maxmemory|min-(?:replicas|slaves)|(?:replica|slave)(?:of|-priority)"
@@ -28,7 +28,15 @@ _MENTIONS: Final = (
     removal(rf"-cli\b{GAP}(?:{_REMOVALS}|\s(?:del|unlink)\b)"),
 )
 
+_DECIDING_WORDS: Final = DecidingWords(
+    own=r"x_?(?:add|ack|read_?group|trim|auto_?claim)|b_?[lr]_?pop|b?_?l_?move|b?_?r_?pop_?l_?push|wait_?aof|no_?ack"
+    r"|acks_late|(?:super|reliable)_fetch|auto_?resend",
+    common=r"max_?len|[lr]_?(?:push|pop)|stream_(?:add|acknowledge|read_group)|fire_and_forget|wait(?=[\"'])"
+    r"|visibility_timeout|reject_on_worker_lost",
+    calls=r"wait(?!_group|\(\))|publish",
+)
 SIGNS: Final = Signs(
+    deciding_words=_DECIDING_WORDS,
     title="Valkey or Redis",
     may_be_cache=True,
     words=("redis", "valkey", "elasticache"),

@@ -7,7 +7,7 @@ from lab.findings.omission import Omitted
 from lab.sources.applications import finder
 from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, pom, written
 from tests.unit.lab.audit.test_libraries import DUPLICATES, EARLY, IGNORED, NONE, PROPERTIES, SKIPS, SPRING_KAFKA, WEAK
-from tests.unit.lab.audit.test_source_rules import AMQP_GO, FRAMES, KAFKA, KAFKA_GO, NATS, ROCKETMQ, SARAMA
+from tests.unit.lab.audit.test_source_rules import AMQP_GO, FRAMES, KAFKA, KAFKA_GO, ROCKETMQ, SARAMA
 
 CELERY = ("py", "celery")
 CASES = {  # the finding, the language with the import, code that makes a client, its safe option, and a use of it
@@ -38,7 +38,6 @@ CASES = {  # the finding, the language with the import, code that makes a client
     "Celery's task": (EARLY, CELERY, "@shared_task(%s)\ndef f(): pass", "acks_late=True", "f.delay()"),
     "Celery's app": (EARLY, CELERY, "app = Celery(%s)\n@app.task\ndef f(): pass", "task_acks_late=True",
                      "@app.task\ndef f(): pass"),
-    "nats.go": (NONE, NATS, "nc, _ := nats.Connect(u); %s; nc.Publish(s, d)", "js.Publish(s, d)", "nc.Publish(s, d)"),
     "rocketmq-client": (SKIPS, ROCKETMQ, "var c = new DefaultMQPushConsumer(g); %s",
                         "c.setConsumeFromWhere(CONSUME_FROM_FIRST_OFFSET);", "DefaultMQPushConsumer c = shared();"),
 }  # fmt: skip

@@ -9,8 +9,9 @@ import random
 import pytest
 
 from tests.examples import THOROUGH
-from tests.unit.lab.audit.changes import FAULTY, HARMFUL, HARMLESS, compared, example
+from tests.unit.lab.audit.changes import FAULTY, HARMFUL, HARMLESS, compared, example, replaced
 from tests.unit.lab.audit.clusters import SYSTEMS
+from tests.unit.lab.audit.programs import FORMS, HARMLESS_EDITS, PROGRAMS, with_program
 
 KINDS = ("folder", "revision")
 MOMENTS = ("with", "after")
@@ -76,6 +77,29 @@ def test_no_change_passes(case, tmp_path):
     system, kind, harmless = case
     project = unrelated(system)[harmless](example(system))
     assert compared(tmp_path, project, project, kind)[0] == 0
+
+
+def program_cases(*choices):
+    """Return each program with all combinations of the choices, or in an ordinary run with two."""
+    combinations = [*itertools.product(*choices)]
+    drawn_for = {name: combinations if THOROUGH else random.Random(name).sample(combinations, 2) for name in PROGRAMS}
+    return [(name, *rest) for name in PROGRAMS for rest in drawn_for[name]]
+
+
+@pytest.mark.parametrize("case", program_cases(FORMS), ids=" ".join)
+def test_a_weakened_client_never_passes(case, tmp_path):
+    program, form = PROGRAMS[case[0]], case[1]
+    old, new = (with_program(program, form, value) for value in (program.safe, program.weak))
+    code, _ = compared(tmp_path, old, new, random.Random(str(case)).choice(KINDS))
+    assert code == (1 if program.has_rule and form == "literal" else 3)
+
+
+@pytest.mark.parametrize("case", program_cases(HARMLESS_EDITS), ids=" ".join)
+def test_a_harmless_edit_of_a_program_passes(case, tmp_path):
+    program, chance = PROGRAMS[case[0]], random.Random(str(case))
+    old = with_program(program, chance.choice(FORMS), program.safe)
+    new = replaced(f"shop/{program.name}", *HARMLESS_EDITS[case[1]])(old)
+    assert compared(tmp_path, old, new, chance.choice(KINDS))[0] == 0
 
 
 def is_of_addition(finding) -> bool:

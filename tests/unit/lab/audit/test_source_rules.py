@@ -46,6 +46,25 @@ CASES = {  # the system, the finding, the language with the import, the code, it
         "kafka", NONE, KAFKA_GO, "w := kafka.NewWriter(c); w.RequiredAcks = kafka.Require%s", "None", "All",
     ),
     "kafka-go-require-one": ("kafka", WEAK, KAFKA_GO, "w := kafka.Writer{RequiredAcks: kafka.Require%s}", "One", "All"),
+    "kafka-go-async": ("kafka", IGNORED, KAFKA_GO, "w := kafka.Writer{RequiredAcks: -1, Async: %s}", "true", "false"),
+    "kafka-python-send-ignored": (
+        "kafka", IGNORED, ("py", "kafka"), "p = kafka.KafkaProducer(); p.send(t)%s", "", ".get()",
+    ),
+    "amqp-go-unread-confirms": (
+        "rabbitmq", IGNORED, AMQP_GO, 'ch.Confirm(false); %s ch.Publish("", q, false, false, amqp.Publishing{})', "",
+        "ch.NotifyPublish(c);",
+    ),
+    "java-unread-confirms": (
+        "rabbitmq", IGNORED, ("java", "com.rabbitmq.client.*"), "c.confirmSelect(); c.basicPublish(e, k, p, b); %s", "",
+        "c.waitForConfirmsOrDie();",
+    ),
+    "spring-amqp-unread-confirms": (
+        "rabbitmq", IGNORED, ("java", "org.springframework.amqp.core.*"),
+        "RabbitTemplate t; f.setPublisherConfirms(true); t.send(m); %s", "", "t.setConfirmCallback(c);",
+    ),
+    "amqplib-unread-confirms": (
+        "rabbitmq", IGNORED, ("js", "amqplib"), "c.createConfirmChannel().sendToQueue(q, b, o%s)", "", ", done",
+    ),
     "kafka-go-read-message": ("kafka", EARLY, KAFKA_GO, "kafka.NewReader(c).%sMessage(ctx)", "Read", "Fetch"),
     "franz-go-greedy-commit": (
         "kafka", EARLY, ("go", "github.com/twmb/franz-go/pkg/kgo"), "n(kgo.ConsumerGroup(g), kgo.%s())",
@@ -137,13 +156,19 @@ def test_a_send_of_another_type_or_in_a_comment_is_no_finding(tmp_path):
 
 
 @pytest.mark.parametrize(
-    "name", ["sarama-no-response", "kafka-go-require-none", "kafka-go-require-one", "kafka-go-read-message"]
+    "name",
+    [
+        "sarama-no-response",
+        "kafka-go-require-none",
+        "kafka-go-require-one",
+        "kafka-go-read-message",
+        "nats-core-publish",
+    ],
 )
-@pytest.mark.parametrize("is_in_same_file", [False, True])
-def test_only_a_safe_option_in_the_same_file_excuses_an_unsafe_one(name, is_in_same_file, tmp_path):
+def test_a_safe_call_does_not_excuse_an_unsafe_one(name, tmp_path):
     (unsafe,), (safe,) = program(name).values(), program(name, is_safe=True).values()
-    files = {"shop/a/a.go": safe, "shop/b/b.go": unsafe + safe.splitlines()[2] * is_in_same_file}
-    assert (CASES[name][1] in of_clients(audit_of(written(tmp_path, files)))) is not is_in_same_file
+    files = {"shop/a/a.go": safe, "shop/b/b.go": unsafe + safe.splitlines()[2]}
+    assert CASES[name][1] in of_clients(audit_of(written(tmp_path, files)))
 
 
 @pytest.mark.parametrize(
@@ -158,6 +183,20 @@ def test_only_a_safe_option_in_the_same_file_excuses_an_unsafe_one(name, is_in_s
 def test_acks_are_found_in_a_literal_map(code, is_found, tmp_path):
     folder = written(tmp_path, {"A.java": FRAMES["java"].format(KAFKA[1], f"new KafkaProducer(p); {code}")})
     assert (NONE in of_clients(audit_of(folder))) is is_found
+
+
+@pytest.mark.parametrize(
+    ("kind", "language", "code"),
+    [
+        (WEAK, KAFKA_GO, "kafka.NewWriter(kafka.WriterConfig{RequiredAcks: 1})"),
+        (EARLY, ("py", "pika"), "c.basic_consume(q, f, True)"),
+        (IGNORED, KAFKA, "var p = new KafkaProducer<>(c); all.forEach(r -> p.send(r));"),
+        (EARLY, ("py", "celery"), "Celery(task_acks_late=True)\n@app.task(acks_late=False)\ndef f(): pass"),
+    ],
+)
+def test_other_forms_of_an_unsafe_literal_are_found(kind, language, code, tmp_path):
+    files = {f"a.{language[0]}": FRAMES[language[0]].format(language[1], code)}
+    assert kind in of_clients(audit_of(written(tmp_path, files)))
 
 
 def test_a_method_of_the_application_is_not_taken_for_confirms(tmp_path):
@@ -202,7 +241,7 @@ def test_code_that_is_not_parsed_is_named_and_keeps_the_exit_code(lack, tmp_path
     assert [(omission.kind, omission.place.name) for omission in audit.omissions] == [(Omitted.SOURCE, "shop/a.go")]
     assert audit.exit_code is ExitCode.VALID
     assert "client.auto_ack=false" in audit.assumed_values
-    assert audited(folder, "--baseline", beside_cluster(tmp_path / "old", "rabbitmq", {}))[0] == 0
+    assert audited(folder, "--baseline", beside_cluster(tmp_path / "old", "rabbitmq", {}))[0] == 3
 
 
 def test_a_safe_option_in_the_code_remains_an_assumption(tmp_path):
