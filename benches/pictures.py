@@ -109,7 +109,7 @@ def _application_report(browser: Browser) -> bytes:
     test = ROOT / "examples/order-service/tests/test_orders.py::test_orders_survive_the_loss_of_the_masters_disk"
     options = ("--brokerlab-set", "brokerRole=ASYNC_MASTER", "--brokerlab-out", str(RUNS / "application/runs"))
     command = (sys.executable, "-m", "pytest", str(test), *options)
-    return _first_screen(browser, _page_of("application", "runs/**/report.html", command), 1200, 650)
+    return _first_screen(browser, _page_of("application", "runs/**/report.html", command), 1200, 800)
 
 
 PICTURES: Final[dict[str, Callable[[Browser], bytes]]] = {

@@ -62,7 +62,7 @@ def node_changes(
     `first`. `answers` are in the order of time, and `faults` are those that have the node as a target."""
     tracker = _Tracker(first)
     changes = [(0, tracker.state())]
-    events: list[Answer | _Stop | _Healing | _Gap] = [*answers, *_stops(exits, faults), *_gaps(answers)]
+    events: list[Answer | _Stop | _Healing | _Gap] = [*answers, *_stops(exits, faults), *_gaps(answers, exits)]
     events += _resignations(answers)
     for time, simultaneous in groupby(sorted(events, key=_TIME), _TIME):
         for event in simultaneous:
@@ -98,8 +98,9 @@ def _stops(exits: Sequence[int], faults: Sequence[Window]) -> Iterator[_Stop | _
     yield from (_Stop(time, Condition.DOWN) for time in unexplained)
 
 
-def _gaps(answers: Sequence[Answer]) -> Iterator[_Gap]:
-    for time, following in pairwise([*(answer.time for answer in answers), int(NEVER)]):
+def _gaps(answers: Sequence[Answer], exits: Sequence[int]) -> Iterator[_Gap]:
+    """Yield when the lab stopped observing the node. A node that has exited may have been started again since."""
+    for time, following in pairwise(sorted([*(answer.time for answer in answers), *exits, int(NEVER)])):
         if following - time > MAX_STATUS_GAP_NS:
             yield _Gap(time + ANSWER_HOLDS_NS)
 
@@ -139,6 +140,7 @@ class _Tracker:
         elif isinstance(event, _Healing):
             self._stops.pop(event.fault, None)
         elif isinstance(event, _Gap):
+            self._stops.pop("", None)
             self._observed = Condition.UNKNOWN
         elif event.asked >= self._stopped_at:
             self._take(event)

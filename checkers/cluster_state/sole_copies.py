@@ -13,7 +13,7 @@ from typing import TypeAlias
 import numpy as np
 
 from checkers.cluster_state.from_history import ClusterHistory
-from checkers.cluster_state.state import ClusterState
+from checkers.cluster_state.state import ClusterState, Condition
 from checkers.facts.facts import Facts
 from checkers.facts.send_answers import sends_to
 from checkers.history.columns import NEVER, Mask
@@ -61,17 +61,19 @@ def _times_alone(
     states: Sequence[_State], group: str, node: str, others: Sequence[str]
 ) -> Iterator[tuple[int, int, bool]]:
     """Yield the begin and the end of each time in which nobody could copy from a node, and whether the other replicas
-    were down throughout. Such a time begins while the node runs, and goes on while it is down."""
-    begin, are_others_down = None, True
+    were down throughout. Such a time begins while the node runs, and goes on while it is down. It ends with a
+    new start, since the node may have lost the messages."""
+    begin, are_others_down, was_ended = None, True, False
     for time, state, leaders in states:
         is_down = state.nodes[node].condition.is_down
         running = [other for other in others if not state.nodes[other].condition.is_down]
         is_alone = all((node, other) in state.links.cuts or other in leaders.get(group, ()) for other in running)
-        if begin is None and is_alone and not is_down:
-            begin, are_others_down = time, True
-        elif begin is not None and not is_alone and not is_down:
+        if begin is not None and not is_down and (was_ended or not is_alone):
             yield begin, time, are_others_down
             begin = None
+        if begin is None and is_alone and not is_down:
+            begin, are_others_down = time, True
+        was_ended = is_down and state.nodes[node].condition is not Condition.PAUSED
         are_others_down = are_others_down and not running
     if begin is not None:
         yield begin, int(NEVER), are_others_down

@@ -59,7 +59,7 @@ def cluster_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Sta
 
 
 def _plural(role: str) -> str:
-    return "name servers" if role == "namesrv" else f"{clipped(role)}s"
+    return {"namesrv": "name servers", "proxy": "proxies"}.get(role, f"{clipped(role)}s")
 
 
 def _node_state(time: int, state: NodeState, words: Words) -> dict[str, Any]:

@@ -100,6 +100,21 @@ def test_a_proven_fault_stops_a_node_until_it_answers(kind, verified, expected):
     assert states == [expected, Condition.SILENT, Condition.UP]
 
 
+def test_a_node_that_has_exited_and_is_never_asked_becomes_unknown():
+    story = ClusterStory()
+    del story.roles[A1]
+    story.until(2).add("lab", "info", "node-exit", {"node": A1})
+    assert conditions(cluster_of(story.until(4)), A1) == [Condition.UNKNOWN, Condition.DOWN, Condition.UNKNOWN]
+
+
+def test_a_node_that_starts_again_is_not_said_to_hold_its_earlier_messages():
+    story = ClusterStory().until(1.1).isolate("cut", A0).until(2.1).fault("f", "power", targets=[A0])
+    story.roles[A0] = story.serving["broker-a"] = None
+    facts = gather(story.until(3.1).heal("f", "power").until(5).history())
+    (alone,) = sole_copies(facts, cluster_history(facts))
+    assert (len(alone.acknowledged), round(alone.until / S)) == (4, 3)
+
+
 def test_a_cut_has_a_direction_and_an_unproven_one_is_unknown():
     story = ClusterStory().until(1).cut("out", [(A0, A1)]).until(3).heal("out")
     cluster = cluster_of(story.until(5).cut("doubt", [(A0, A1)], verified=False).until(7))

@@ -124,7 +124,7 @@ class ClusterPicture {
     const isRival = this.rivals.some(([, nodes]) => nodes.includes(node));
     const isolation = !state.isDown && this.links.isolation[node.number];
     const alone = this.cluster.heldAlone(node, this.time);
-    const verb = state.condition === "destroyed" ? "held" : "holds";
+    const verb = ["destroyed", "no power"].includes(state.condition) ? "held" : "holds";
     return make(
       `div.node.${stateClass(state)}${isRival ? ".rival" : ""}`,
       { "data-node": visible(node.name) },

@@ -25,7 +25,7 @@ function stepsOf({ run, nodes }) {
 function stepLines({ changes }) {
   const names = new Map();
   for (const { node, text } of changes.filter(({ node }) => node)) names.set(text, [...(names.get(text) ?? []), node.name]);
-  const listed = (nodes) => (nodes.length > NAMES_IN_STEP ? `${nodes.length} nodes` : nodes.join(", "));
+  const listed = (nodes) => (nodes.length > NAMES_IN_STEP ? `${nodes.length} nodes` : nodes.sort().join(", "));
   const faults = changes.filter(({ node }) => !node).map(({ text }) => make("b", text));
   return [...faults, ...[...names].map(([text, nodes]) => make("span", `${listed(nodes)}: ${text}`))];
 }
