@@ -43,6 +43,7 @@ from lab.systems.valkey.connections import (
     topic_status,
 )
 from lab.systems.valkey.download import SERVER
+from lab.systems.valkey.handover import begin_failover, fail_over_to
 from lab.systems.valkey.lists import SORTED_SET, MovingWorker, PoppingWorker, jobs_of, schedules_of, why_incomplete
 from lab.systems.valkey.manual_failover import masters_in, write_role
 from lab.systems.valkey.modes import MODES, WITHOUT_SENTINELS
@@ -56,7 +57,6 @@ from lab.systems.valkey.settings import BLMOVE, BRPOP, DECLARED, RECEIVE, uses_l
 
 __all__ = ["Client", "Consumer", "System"]
 
-PAUSE_MS = 30_000
 SMALL_AOF_BYTES = 1 << 20
 
 
@@ -197,17 +197,14 @@ class System:
         return why_unsupported(version, next_version)
 
     def step_down(self, node: Node, topic: str) -> None:
-        """Have a Sentinel promote a replica that has everything. Before Valkey 9 it does not stop the master's writes
-        for that, so they are paused here."""
         link, master_name = self.sentinel_link(node)
         with link, server_of(node) as server:
-            try:
-                link.execute_command("SENTINEL", "FAILOVER", master_name, "COORDINATED")
-            except redis.ResponseError as error:
-                if "wrong number of arguments" not in str(error).lower():
-                    raise
-                server.client_pause(PAUSE_MS, all=False)
-                link.execute_command("SENTINEL", "FAILOVER", master_name)
+            begin_failover(link, master_name, server)
+
+    def hand_over(self, leader: Node, node: Node, topic: str) -> None:
+        link, master_name = self.sentinel_link(leader)
+        with link, server_of(leader) as master, server_of(node) as replica:
+            fail_over_to(link, master_name, master, replica, (node.address, PORT))
 
     def sentinel_link(self, node: Node) -> tuple[Any, str]:
         """Return a client of a Sentinel that does not end with this node, and its name for the master."""
@@ -256,6 +253,7 @@ class WithoutSentinels(System):
 
     election_s = None
     step_down = None  # type: ignore[assignment]
+    hand_over = None  # type: ignore[assignment]
 
     def promote(self, node: Node, topic: str) -> None:
         masters = [*masters_in(node.folder), node.address]

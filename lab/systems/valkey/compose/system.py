@@ -30,6 +30,7 @@ class ValkeyInContainers(shipped.System):
     """The system that `ValkeyDriver.system` returns."""
 
     message_files = "**/*.aof"
+    hand_over = None  # type: ignore[assignment]  # Sentinels may know the containers by other addresses
 
     def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
         super().__init__()
