@@ -16,6 +16,7 @@ from checkers.facts.drain import Doubt, Drain, judge_drain, promises, queue_scop
 from checkers.facts.fault_windows import Phases, Window, phases, windows
 from checkers.facts.hangs import OperatorRestart, facts_with_restart, history_before
 from checkers.facts.idle_time import IdleTime, idle_time
+from checkers.facts.late_beginnings import has_only_uncopied_beginnings
 from checkers.facts.node_answers import NodeAnswers
 from checkers.facts.observations import Observed, observe
 from checkers.facts.queue_logs import QueueLogs, queue_logs
@@ -214,6 +215,21 @@ def _with_explained_trimming(drain: Drain, queue: Int, removed: Mask, unexplaine
     return replace(drain, decided=decided, doubts=doubts)
 
 
+def _without_doubt_of_uncopied(history: History, drain: Drain, observed: Observed) -> Drain:
+    """Return the drain without the doubt that the nodes reported trimming (rule D10), for the queues of groups in which
+    no limit has removed anything: a log begins late there because its node never copied the rest."""
+    decided, doubts = drain.decided.copy(), dict(drain.doubts)
+    doubted = [number for number in doubts if DrainRule.RETAINED in drain.broken_rules(number)]
+    groups = {number: split_queue(history.queues[number])[1] for number in doubted}
+    uncopied = {group for group in set(groups.values()) if has_only_uncopied_beginnings(observed.of_group(group))}
+    for number in (number for number in doubted if groups[number] in uncopied):
+        doubts[number] = tuple(doubt for doubt in doubts[number] if doubt.rule != DrainRule.RETAINED)
+        if not doubts[number]:
+            decided[number] = True
+            del doubts[number]
+    return replace(drain, decided=decided, doubts=doubts)
+
+
 def _with_doubts_of_limits(history: History, drain: Drain, retention: Retention, queue: Int, undecided: Int) -> Drain:
     """Return the drain with rule D10 broken for each queue in which a limit leaves some of these sends undecided."""
     decided, doubts, values = drain.decided.copy(), dict(drain.doubts), history.sends.value
@@ -293,6 +309,8 @@ def _gathered(history: History, dumps: Path | None) -> Facts:
         drain = judge_drain(history, faults, load_end, retention.perhaps_gone)
     removed = retention.removed[sends.value]
     drain = _with_explained_trimming(drain, queue, removed, promised & ~logs.drained[sends.value] & ~removed)
+    observed = observe(history)
+    drain = _without_doubt_of_uncopied(history, drain, observed)
     lost = _losses(history, drain, logs, replicas, retention, queue, promised, handed_over)
     return Facts(
         history=history,
@@ -306,6 +324,6 @@ def _gathered(history: History, dumps: Path | None) -> Facts:
         send_queue=queue,
         send_term=_send_terms(history, replicas),
         lost=lost,
-        observed=observe(history),
+        observed=observed,
         retention=retention,
     )

@@ -52,6 +52,7 @@ class Status:
     queues: Mapping[str, tuple[int, int]] = field(default_factory=dict)
     ready: bool = False
     used: int | None = None
+    log_bounds: tuple[int, int] | None = None  # where its log begins and ends; masters and slaves report only this
 
     @property
     def leads(self) -> bool:
@@ -174,6 +175,11 @@ def _queue_ranges(value: Any) -> dict[str, tuple[int, int]]:
     return ranges
 
 
+def _log_bounds(value: Mapping[str, Any]) -> tuple[int, int] | None:
+    begin, end = as_integer(value.get("begin", value.get("min"))), as_integer(value.get("end", value.get("max")))
+    return None if begin is None or end is None else (begin, end)
+
+
 def _status(history: History, event: Event) -> Status | None:
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("node"), str):
@@ -205,6 +211,7 @@ def _status(history: History, event: Event) -> Status | None:
         commit=as_integer(value.get("commit")),
         queues=_queue_ranges(value.get("queues")),
         ready=bool(ready),
+        log_bounds=_log_bounds(value),
     )  # fmt: skip
 
 
