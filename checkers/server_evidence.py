@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -22,11 +22,14 @@ from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_o
 from checkers.report.run_description import secrets_of_run, start_of
 from checkers.summary import LoggedKind
 from checkers.text.escaping import clipped, printable
+from checkers.text.formatting import between
 from checkers.text.passwords import masked_text
 from checkers.verdict import Validity, Verdict
 
 _ABOUT_LOSSES: Final = (SentenceKind.RESULT, SentenceKind.LOSS, SentenceKind.SHARED_CAUSE, SentenceKind.TOPIC_GONE)
 _RUN_FOLDER: Final = re.compile(r"(?<![\w/])/[^\s=,]*/nodes/")
+
+_Matches = Sequence[tuple[LossTrace, Sequence[Recognized]]]
 
 
 def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, recognize: Recognizer | None) -> Verdict:
@@ -43,9 +46,9 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         crash = Sentence(SentenceKind.CRASH, f"the servers' logs could not be evaluated: {crash_text(error)}")
         return _with_sentences(verdict, (*verdict.sentences, crash))
     sentences = verdict.sentences
-    if defects and all(matched for trace, matched in matches if trace.cause == UNKNOWN):
-        sentences = tuple(map(_without_doubt, sentences))
-    named = [Sentence(SentenceKind.KNOWN_DEFECT, text) for defect in defects for text in defect.sentences]
+    for times in _settled_doubts(matches):
+        sentences = tuple(_without_doubt(sentence, times) for sentence in sentences)
+    named = [Sentence(SentenceKind.KNOWN_DEFECT, text) for text in _naming_texts(matches)]
     place = _end_of_loss_story(sentences)
     verdict = _with_sentences(verdict, (*sentences[:place], *named, *sentences[place:]))
     return replace(verdict, logged=tuple(lines), known_losses=tuple(dict.fromkeys(defect.id for defect in defects)))
@@ -76,9 +79,26 @@ def _quoted_lines(
     return [replace(line, text=_shown_text(line.text, secrets)) for line in lines]
 
 
-def _without_doubt(sentence: Sentence) -> Sentence:
-    """The history alone proved no cause, but the logs have."""
-    text, standalone = (each.replace(NO_KNOWN_CAUSE, "") for each in (sentence.text, sentence.standalone))
+def _naming_texts(matches: _Matches) -> Iterator[str]:
+    """Yield the sentences of each defect, and how many messages it explains if those are not all."""
+    total = sum(trace.messages for trace, _ in matches)
+    for defect in {defect.id: defect for _, matched in matches for defect in matched}.values():
+        explained = sum(trace.messages for trace, matched in matches if any(one.id == defect.id for one in matched))
+        first, *others = defect.sentences
+        yield f"{first} It explains {explained:,} of the {total:,} messages." if 0 < explained < total else first
+        yield from others
+
+
+def _settled_doubts(matches: _Matches) -> set[str]:
+    """Return the times of sending, as sentences give them, of the losses for which the history alone proved no cause,
+    but the logs have. Times that a loss without a defect shares are left out."""
+    unknown = [(between(trace.first_sent, trace.last_ack), found) for trace, found in matches if trace.cause == UNKNOWN]
+    return {times for times, found in unknown if found} - {times for times, found in unknown if not found}
+
+
+def _without_doubt(sentence: Sentence, times: str) -> Sentence:
+    doubt = f"sent {times}{NO_KNOWN_CAUSE}"
+    text, standalone = (each.replace(doubt, f"sent {times}") for each in (sentence.text, sentence.standalone))
     return replace(sentence, text=text, standalone=standalone)
 
 

@@ -22,6 +22,7 @@ from checkers.node_logs.traces import (
     NEVER_HANDLED,
     NOT_INDEXED,
     UNREACHABLE,
+    LogBounds,
     LossTrace,
     StoredCopy,
     TracedFault,
@@ -138,16 +139,26 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         cause=loss.cause,
         first_sent=first_sent,
         last_ack=last_ack,
+        messages=len(loss.rows),
         acknowledgers=frozenset(filter(None, (node_of(facts, number) for number in named))),
         claims=meta.claims,
         is_topic_gone=loss.is_topic_gone,
         faults=tuple(map(_traced, of_group)),
         copies=copies,
         logs={node: read_logs(node) for node in members},
+        bounds=_bounds(facts, loss.group),
         nodes=tuple(affected or (members if loss.outcome == LOST else ())),
         begin=min([first_sent, *(fault.inject_begin for fault in related)]) - BEFORE_NS,
         end=facts.span.end if with_wrong_index else min(end, facts.span.end),  # an index stays wrong
     )
+
+
+def _bounds(facts: Facts, group: str) -> Mapping[str, list[LogBounds]]:
+    bounds: dict[str, list[LogBounds]] = {}
+    for status in facts.observed.of_group(group):
+        if status.log_bounds is not None:
+            bounds.setdefault(status.node, []).append(LogBounds(status.asked, *status.log_bounds, status.leads))
+    return bounds
 
 
 def _related_faults(faults: Sequence[Window], blamed: Sequence[Window], first_sent: int, last_ack: int) -> list[Window]:

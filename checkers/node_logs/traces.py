@@ -38,6 +38,16 @@ class TracedFault:
     end: int
 
 
+@dataclass(frozen=True, slots=True)
+class LogBounds:
+    """Where a node said that its log begins and ends, and whether it led. `time` is when it was asked."""
+
+    time: int
+    begin: int
+    end: int
+    leads: bool = False
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LossTrace:
     """Acknowledged messages of one group with the same `outcome` and `cause`. Times are those of the history."""
@@ -46,12 +56,14 @@ class LossTrace:
     cause: str
     first_sent: int
     last_ack: int
+    messages: int = 0
     acknowledgers: frozenset[str] = frozenset()  # empty if answers name no node
     claims: Claims = field(default_factory=Claims)
     is_topic_gone: bool = False
     faults: tuple[TracedFault, ...] = ()  # of the whole run
     copies: Mapping[str, Sequence[StoredCopy]] = field(default_factory=dict)  # by node; without nodes that have none
     logs: Mapping[str, Sequence[LogEntry]] = field(default_factory=dict)  # of each node of the group, for the whole run
+    bounds: Mapping[str, Sequence[LogBounds]] = field(default_factory=dict)  # likewise, in the order of time
     nodes: tuple[str, ...] = ()  # the affected ones, whose lines from `begin` to `end` are quoted
     begin: int = 0
     end: int = 0

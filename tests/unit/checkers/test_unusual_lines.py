@@ -6,14 +6,17 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from checkers import server_evidence
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
+from checkers.facts.facts import gather
 from checkers.judgement import judge
 from checkers.node_logs.kinds import is_warning
-from checkers.node_logs.traces import Recognized
+from checkers.node_logs.traces import LossTrace, Recognized
 from checkers.node_logs.unusual import KINDS_PER_NODE
-from checkers.reasons import SentenceKind
+from checkers.reasons import Sentence, SentenceKind
 from checkers.report.html import render_html
 from checkers.report.terminal import render_text
+from checkers.text.formatting import between
 from lab.commands.result_screen import ROWS, Screen, render_screen
 from lab.stored.outcome import decode_outcome
 from tests.unit.checkers.raft import A, RaftStory
@@ -123,6 +126,21 @@ def test_a_recognized_defect_is_named_and_its_lines_come_first_on_one_screen(tmp
     screen = render_screen(verdict, summary, Screen()).splitlines()
     assert screen[screen.index("It is lost-tail.") + 1] == f"  {MASTER} at 60 s, 1 × INFO the proof"
     assert len(screen) < ROWS
+
+
+def test_a_defect_settles_only_the_loss_that_it_matches(monkeypatch):
+    explained = LossTrace(outcome="lost", cause="unknown", first_sent=10**9, last_ack=2 * 10**9, messages=3)
+    other = replace(explained, first_sent=5 * 10**9, last_ack=6 * 10**9, messages=4)
+    monkeypatch.setattr(server_evidence, "loss_traces", lambda *_: [explained, other])
+    told = [f"Some were sent {between(one.first_sent, one.last_ack)}{NO_KNOWN_CAUSE}." for one in (explained, other)]
+    verdict = replace(judge(losing()), sentences=tuple(Sentence(SentenceKind.LOSS, text) for text in told))
+
+    def recognize(trace):
+        return [Recognized("lost-tail", ("It is lost-tail.",))] if trace is explained else []
+
+    verdict = server_evidence.with_server_evidence(verdict, gather(losing()), None, recognize)
+    assert [NO_KNOWN_CAUSE in text for text in verdict.told[:2]] == [False, True]
+    assert verdict.told[2] == "It is lost-tail. It explains 3 of the 7 messages."
 
 
 def test_a_crash_of_the_recognition_leaves_the_result(tmp_path):

@@ -9,7 +9,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from checkers.facts.fault_effects import Effect
+from checkers.explanation.loss_explanations import UNKNOWN
+from checkers.facts.fault_effects import TAKES_STORE, Effect
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, UNREACHABLE, LossTrace, StoredCopy
 from checkers.node_logs.unusual import RESOLUTION_NS
@@ -49,11 +50,12 @@ def skipped_queue_write(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 def faulted_mapped_write(trace: LossTrace) -> Sequence[LogEntry] | None:
     """A node's writes to mapped files faulted while its disk failed. Either it lacks messages that it acknowledged
-    meanwhile, or the error ended one of its requests, and its group never served again."""
+    meanwhile, for no other reason, or the error ended one of its requests, and its group never served again."""
     if trace.outcome == UNREACHABLE:
         nodes, pattern = list(trace.nodes), _FAULTED_REQUEST
-    elif trace.outcome == LOST:
-        nodes, pattern = sorted(trace.acknowledgers - trace.copies.keys()), _FAULTED_WRITE
+    elif trace.outcome == LOST and trace.cause == UNKNOWN:
+        lacking = sorted(trace.acknowledgers - trace.copies.keys())
+        nodes, pattern = [node for node in lacking if not _has_lost_store(trace, node)], _FAULTED_WRITE
     else:
         return None
     for node in nodes:
@@ -90,6 +92,12 @@ def indexed_uncommitted(trace: LossTrace) -> Sequence[LogEntry] | None:
                 if is_of_recovered_log and kept < recovery.queues_end and is_followed:
                     return truncation, *recovery.lines
     return None
+
+
+def _has_lost_store(trace: LossTrace, node: str) -> bool:
+    """Return whether a fault took a node's store after the first send, so that its log shows nothing by lacking it."""
+    later = (fault for fault in trace.faults if node in fault.targets and fault.begin >= trace.first_sent)
+    return any(not fault.effects.isdisjoint(TAKES_STORE) for fault in later)
 
 
 def _unindexed(trace: LossTrace) -> Iterator[tuple[str, list[StoredCopy]]]:
