@@ -10,7 +10,7 @@ import java.util.List;
 import java.util.concurrent.Callable;
 import java.util.stream.Stream;
 
-/** What all three programs need: a temporary folder, output with times, waiting, cleaning up, and the exit code. */
+/** What all programs need: a temporary folder, output with times, waiting, cleaning up, and the exit code. */
 final class Experiment {
     private static final int KEPT = 0;
     private static final int LOST = 1;

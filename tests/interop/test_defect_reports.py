@@ -22,6 +22,7 @@ pytestmark = [pytest.mark.interop, pytest.mark.thorough]
         ("LoneMaster", "5.3.3", [], KEPT, "acknowledged nothing without its slave"),
         ("UncommittedEntries", "5.5.1", [], LOST, "of 120 acknowledged (successor-"),
         ("UncommittedEntries", "5.5.1", ["--workaround"], KEPT, "misses 0 of 120 acknowledged"),
+        ("SlaveAhead", "5.5.1", [], LOST, "misses 20 of 40 acknowledged"),
         ("FullDisk", "5.5.1", [], LOST, "of 1064 acknowledged (while-full-0000"),
     ],
 )
