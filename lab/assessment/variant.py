@@ -50,7 +50,8 @@ OWN_CLUSTER: Final = {"slower_polls": 3}  # downtimes come from the clients' his
 CONSUMERS: Final = {"consumers": 2, "handling": "1ms"}
 BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart", "returns": EMPTY}
 """An operator gives the promoted node the settings of the old leader. That one comes back with an empty store, since
-the end of its log may differ from the new leader's, and Apache's slaves never repair that."""
+the end of its log may differ from the new leader's, and Apache's slaves never repair that. An empty slave
+gets only the newest file of the log, which is all that a young store has."""
 
 _KINDS: Final = {Scope.SERVER: ChangeKind.SERVER, Scope.TOPIC: ChangeKind.TOPIC, Scope.CLIENT: ChangeKind.APPLICATION}
 

@@ -59,6 +59,27 @@ def known_defect(subject: Subject) -> Iterator[Match]:
 
 
 @Rule[Subject](
+    id="unsafe-operation",
+    finds="a usual step of operators that a known defect makes unsafe, in spite of these settings",
+    severity=BREAKS_PROMISE,
+    cost="acknowledged messages can be lost in spite of these settings",
+    change="follow the procedure that avoids the defect",
+    counted=Counted.NEVER,
+)
+def unsafe_operation(subject: Subject) -> Iterator[Match]:
+    losses = [exposure.loss for exposure in open_defects(subject).values() if exposure.breaks_promise]
+    for operation in dict.fromkeys(loss.operation for loss in losses if loss.operation):
+        alike = [loss for loss in losses if loss.operation == operation]
+        yield Match(
+            operation,
+            "the version",
+            change=alike[0].procedure,
+            command=f"lab run {alike[0].run}",
+            source="; ".join(loss.source for loss in alike),
+        )
+
+
+@Rule[Subject](
     id="deprecated-mode",
     finds="a mode that the vendor has deprecated",
     severity=Severity.FACT,
@@ -76,7 +97,7 @@ def deprecated_mode(subject: Subject) -> Iterator[Match]:
     yield replace(at_setting(subject, f"the vendor has deprecated the mode {mode.name}"), change=change)
 
 
-RULES: Final = (known_defect, deprecated_mode)
+RULES: Final = (known_defect, unsafe_operation, deprecated_mode)
 
 
 def version_findings(subjects: Sequence[Subject]) -> list[Finding]:
@@ -89,7 +110,7 @@ def version_findings(subjects: Sequence[Subject]) -> list[Finding]:
     for finding in (finding for subject in subjects for finding in known_defect.findings(subject)):
         if finding.kind not in defects or finding.severity < defects[finding.kind].severity:
             defects[finding.kind] = finding
-    return [*defects.values(), *deprecated_mode.findings(subjects[0])]
+    return [*defects.values(), *unsafe_operation.findings(subjects[0]), *deprecated_mode.findings(subjects[0])]
 
 
 def is_broken_promise(finding: Finding) -> bool:

@@ -81,7 +81,8 @@ DISKS = ("folder", "ext4", "xfs")
 PROMOTE_BYS = ("call", "restart", SWITCH)
 AS_IT_WAS = "as-it-was"
 EMPTY = "empty"
-RETURNS = ("as-slave", AS_IT_WAS, EMPTY)
+COPIED = "copied"
+RETURNS = ("as-slave", AS_IT_WAS, EMPTY, COPIED)
 SAME = "same"
 MASTER_ROLES = ("ASYNC_MASTER", "SYNC_MASTER")
 
@@ -259,7 +260,8 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         str,
         key_doc(
             "mode master-slave: how a former master returns after another one was promoted: as-slave; empty, "
-            "as a slave without its store; or as-it-was, with its old configuration file",
+            "as a slave without its store; copied, as a slave with a copy of the promoted slave's store, which needs "
+            "promote_by = restart; or as-it-was, with its old configuration file",
             AS_IT_WAS,
             words=RETURNS,
         ),

@@ -81,6 +81,17 @@ def test_the_regression_of_controllers_is_named_only_where_it_is(version: str, c
     assert named == (("controller-unapproved-shrink",) if code else ())
 
 
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("plan", "code"), [("returning-slave-ahead", 1), ("emptied-slave-lacks-files", 1), ("failover-by-hand", 0)]
+)
+def test_a_former_master_returns_safely_only_with_a_copied_store(plan: str, code: int, tmp_path: Path) -> None:
+    release_or_skip("5.5.1", "server")
+    judged = lab(tmp_path, "run", f"rocketmq/{plan}")
+    assert judged.code == code, str(judged)
+    assert read_outcome(judged.run / "verdict.json").known_losses == ((plan,) if code else ())
+
+
 def test_4_9_has_no_controllers_and_our_nodes_have_none(tmp_path: Path) -> None:
     """Each refusal names what there is instead."""
     release_or_skip("4.9.7", "server")

@@ -80,6 +80,8 @@ class KnownLoss:
     evidence: Callable[[LossTrace], Sequence[LogEntry] | None] | None = None
     """Returns None unless a loss shows this defect, and else the log lines that do, if any. Without it, no verdict
     names the defect."""
+    operation: str = ""  # a clause about the usual step of operators that causes it, of which the audit warns
+    least_replicas: int = 1  # smaller groups cannot have the loss
 
     def __post_init__(self) -> None:
         if not self.id:

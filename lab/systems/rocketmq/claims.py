@@ -22,7 +22,8 @@ REBALANCE_S: Final = 30.0
 """A broker looks for silent clients every 10 s, and consumers share their queues anew every 20 s."""
 EMPTIED: Final = (
     "The lab emptied the old master's store before it returned as a slave, since the end of its log may differ from "
-    "the new master's."
+    "the new master's. That is safe only while the commit log has one file, so copy the store in production "
+    '(docs/rocketmq.md, "Failover and failback by hand").'
 )
 
 

@@ -82,7 +82,8 @@ class RocketMQ:
             log_patterns=nodes.log_patterns,
             log_files=nodes.log_files,
         )
-        self._promotion, logs = SlavePromotion(plan, topology, nodes), ReplicaLogs(nodes)
+        self._promotion = SlavePromotion(plan, topology, nodes, lambda node: self.store_of(node))
+        logs = ReplicaLogs(nodes)
         is_appointed = plan.cluster.mode == MASTER_SLAVE
         topics = Topics(topology, hosts, nodes)
         self.abilities = Abilities(

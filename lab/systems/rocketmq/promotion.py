@@ -1,14 +1,18 @@
 """How an operator changes the roles of masters and slaves: by admin calls, or by editing their files and restarting
 them."""
 
-from collections.abc import Callable, Collection
+import asyncio
+import shutil
+from collections.abc import Callable, Collection, Mapping
+from pathlib import Path
 from typing import Final
 
-from lab.plans.plan import AS_IT_WAS, EMPTY, SAME, SWITCH, Plan
+from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, SAME, SWITCH, Plan
 from lab.plans.topology import Topology
 from lab.systems.interface.contract import RunningCluster
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
 from lab.systems.rocketmq.setting_values import values_of
+from lab.systems.rocketmq.store_copies import copy_store
 from nemesis.world import LeverError, NodeState
 
 TERMINATE_S: Final = 5.0
@@ -17,12 +21,14 @@ TERMINATE_S: Final = 5.0
 class SlavePromotion:
     """Implements `lab.systems.interface.contract.Promotion`."""
 
-    def __init__(self, plan: Plan, topology: Topology, nodes: System) -> None:
+    def __init__(self, plan: Plan, topology: Topology, nodes: System, store_of: Callable[[str], Path]) -> None:
         self._plan = plan
         self._topology = topology
         self._nodes = nodes
+        self._store_of = store_of
         self.old_files: dict[str, Assigned] = {}
         """Dead masters that were replaced, but whose configuration files still make them masters when they return."""
+        self._copies: dict[str, Path] = {}  # by former master: the copy of its successor's store that it has yet to get
 
     async def promote(self, cluster: RunningCluster, node: str, changed: Callable[[], None]) -> str:
         """Make a slave its group's master in the way that the plan says. Raises LeverError."""
@@ -34,6 +40,7 @@ class SlavePromotion:
         master_role = values_of(plan)["brokerRole"]
         new_role = Assigned(master_role if plan.cluster.promote_as == SAME else plan.cluster.promote_as, 0)
         switched, emptied = "", []
+        to_copy_for: dict[str, int] = {}
         if plan.cluster.promote_by == SWITCH:
             if not isinstance(system, SwitchCalls):
                 raise LeverError("these nodes switch no masters; set cluster.promote_by = restart")
@@ -49,11 +56,14 @@ class SlavePromotion:
                     supervisor.declare(system.prepare(other))
                 if plan.cluster.returns == EMPTY and supervisor.state(other) is NodeState.DEAD:
                     emptied.append(await supervisor.delete_store(other))
+                if plan.cluster.returns == COPIED and supervisor.state(other) is not NodeState.DESTROYED:
+                    to_copy_for[other] = supervisor.incarnation(other)
         system.assign(node, new_role)
         self.old_files.pop(node, None)
+        self._copies.pop(node, None)
         changed()  # before the role changes, so that no answer is recorded as stronger than it is
         supervisor.declare(system.prepare(node))
-        return "; ".join([switched or await self._apply_role(cluster, node, new_role), *emptied])
+        return "; ".join([switched or await self._apply_role(cluster, node, new_role, to_copy_for), *emptied])
 
     async def demote_replaced(self, cluster: RunningCluster, leaders: Collection[str]) -> list[str]:
         """Make slaves of masters that were replaced while they were running, which ends the promotion procedure."""
@@ -64,7 +74,7 @@ class SlavePromotion:
                 self.old_files.pop(node, None)
                 cluster.supervisor.declare(self._nodes.prepare(node))
                 try:
-                    done.append(await self._apply_role(cluster, node, assigned))
+                    done.append(await self._apply_role(cluster, node, assigned, {}))
                 except LeverError as error:
                     done.append(str(error))
         return done
@@ -73,13 +83,48 @@ class SlavePromotion:
         """Return whether the node's configuration makes it a master."""
         return self._nodes.assigned(node).master
 
-    async def _apply_role(self, cluster: RunningCluster, node: str, role: Assigned) -> str:
-        """Make a running broker take the role that its configuration already has. Raises LeverError."""
+    async def _apply_role(
+        self, cluster: RunningCluster, node: str, role: Assigned, to_copy_for: Mapping[str, int]
+    ) -> str:
+        """Make a running broker take the role that its configuration already has. While it is stopped, its store is
+        copied for the former masters in `to_copy_for`, which has the incarnations in which they were replaced.
+        Raises LeverError."""
         returns_empty = self._plan.cluster.returns == EMPTY and not role.master
         if self._plan.cluster.promote_by != "restart" and not returns_empty:
             return await self._nodes.change_role(node, role)
         stopped = await cluster.supervisor.terminate(node, TERMINATE_S)
         if returns_empty:
             stopped += f"; {await cluster.supervisor.delete_store(node)}"
+        if node in self._copies:
+            stopped += f"; {await self._replace_store(cluster, node)}"
+        for former_master, incarnation in to_copy_for.items():
+            stopped += f"; {await self._copy_for(cluster, node, former_master, incarnation)}"
         started = await cluster.supervisor.start(node)
         return f"{stopped}; set brokerId={role.broker_id} and brokerRole={role.role} in its configuration; {started}"
+
+    async def _copy_for(self, cluster: RunningCluster, node: str, former_master: str, incarnation: int) -> str:
+        """Copy the store of a stopped node. A former master gets the copy at once if it is dead, and else when it is
+        demoted. Raises LeverError."""
+        copy = cluster.supervisor.spec(former_master).folder / "store-copy"
+        shutil.rmtree(copy, ignore_errors=True)
+        try:
+            await asyncio.to_thread(copy_store, self._store_of(node), copy)
+        except OSError as error:
+            raise LeverError(f"the store of {node} could not be copied: {error}") from None
+        self._copies[former_master] = copy
+        if cluster.supervisor.state(former_master) is NodeState.DEAD:
+            return f"copied its store; {await self._replace_store(cluster, former_master)}"
+        if cluster.supervisor.incarnation(former_master) != incarnation:
+            raise LeverError(f"{former_master} returned before the store of {node} was copied; keep it down for longer")
+        return f"copied its store for {former_master}"
+
+    async def _replace_store(self, cluster: RunningCluster, node: str) -> str:
+        """Give a dead node the copy that was made for it. Raises LeverError."""
+        copy = self._copies.pop(node)
+        deleted = await cluster.supervisor.delete_store(node)
+        try:
+            copy_store(copy, self._store_of(node))  # in no thread, so that no healing starts the node meanwhile
+            shutil.rmtree(copy)
+        except OSError as error:
+            raise LeverError(f"{node} did not get the copy of the store: {error}") from None
+        return f"{deleted}, and gave {node} the copy"

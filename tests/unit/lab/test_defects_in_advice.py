@@ -71,9 +71,10 @@ def test_the_hint_at_another_mode_names_its_defects(assessed):
 def test_a_comparison_names_what_a_move_adds_and_not_what_both_have(assessed):
     pair, controllers = assessed("master-slave"), assessed("controller")
     assert {loss.mode for loss in added_by_move(controllers, pair)} == {"controller"}
-    assert added_by_move(pair, controllers) == []
+    of_pairs = ["returning-slave-ahead", "emptied-slave-lacks-files"]
+    assert [loss.id for loss in added_by_move(pair, controllers)] == of_pairs
     assert all("A move to “controller” adds" in text and SHRINK in text for text in forms(pair, controllers))
-    assert not any("A move to" in text for text in forms(controllers, pair))
+    assert all("A move to “master-slave” adds" in text and of_pairs[0] in text for text in forms(controllers, pair))
 
 
 @pytest.mark.parametrize(("version", "added"), [("5.3.0", ["full-disk"]), ("5.3.3", [])])

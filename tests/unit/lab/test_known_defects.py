@@ -8,7 +8,7 @@ from checkers.claims import Claims
 from checkers.facts.fault_effects import Effect
 from checkers.history.meta import Meta
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import LOST, NEVER_HANDLED, UNREACHABLE, LossTrace, StoredCopy, TracedFault
+from checkers.node_logs.traces import LOST, NEVER_HANDLED, UNREACHABLE, LogBounds, LossTrace, StoredCopy, TracedFault
 from lab.stored.known_defects import recognizer_for
 
 S = 10**9
@@ -117,6 +117,8 @@ FULL = (fault({Effect.FAILS_DISK}, "a", 10, 40),)
         (loss(faults=(fault({Effect.FAILS_DISK}, "a", 25, 40),), logs=logs(a=[FAULTED])), []),
         (loss(faults=FULL, copies=copy_at(4000), logs=logs(a=[FAULTED])), []),
         (loss(faults=FULL, logs=logs(a=[FAULTED.replace("21", "5")])), []),  # of an earlier fault
+        (loss("disks-gone", faults=FULL, logs=logs(a=[FAULTED])), []),
+        (loss(faults=(*FULL, fault({Effect.LOSES_STORE}, "a", 50, 50)), logs=logs(a=[FAULTED])), []),
     ],
 )
 def test_the_defects_of_a_full_disk(trace, defects):
@@ -196,3 +198,38 @@ def test_a_named_defect_comes_with_versions_tracker_remedy_and_lines():
     (defect,) = recognizer_for(Meta(system="rocketmq 5.5.1", mode="controller"))(SHRUNK)
     assert all(part in " ".join(defect.sentences) for part in ("from 5.4.0", "#9897", "version 5.3.4"))
     assert [line.node for line in defect.lines] == ["a", "b"]
+
+
+def bounds(*reports, leads=True):
+    """Each report has a second, and the beginning and the end of the log."""
+    return [LogBounds(second * S, begin, end, leads) for second, begin, end in reports]
+
+
+REPORTED = "19 INFO slave[/10.0.0.2:52974] request offset 9000"
+AHEAD = loss(claims=Claims(replicas=2, copies=2), logs=logs(a=[REPORTED]), bounds={"a": bounds((21, 0, 2000))})
+SENT_LAST_FILE = "30 INFO master transfer data from 4096 to slave[/10.0.0.2:52974], and slave request 0"
+EMPTIED = loss(logs=logs(a=[SENT_LAST_FILE]), bounds={"a": bounds((19, 0, 100)), "b": bounds((50, 4096, 6000))})
+
+
+@pytest.mark.parametrize(
+    ("trace", "defects"),
+    [
+        (AHEAD, ["returning-slave-ahead"]),
+        (replace(AHEAD, logs=logs(a=[REPORTED.replace("9000", "2000")])), []),  # as after every reconnection
+        (replace(AHEAD, logs=logs(a=[REPORTED.replace("19", "25")])), []),  # after the acknowledgements
+        (replace(AHEAD, logs=logs(a=[REPORTED.replace("19", "5"), REPORTED.replace("9000", "0")])), []),
+        (replace(AHEAD, bounds={"a": bounds((18, 0, 2000), (21, 0, 9500))}), []),
+        (replace(AHEAD, bounds={}), []),
+        (replace(AHEAD, claims=Claims(replicas=2)), []),  # one copy was enough anyway
+        (replace(AHEAD, cause="disks-gone"), []),
+        (EMPTIED, ["emptied-slave-lacks-files"]),
+        (replace(EMPTIED, logs=logs(a=[SENT_LAST_FILE.replace("from 4096", "from 0")])), []),
+        (replace(EMPTIED, logs=logs(a=[SENT_LAST_FILE.replace("request 0", "request 4096")])), []),
+        (replace(EMPTIED, last_ack=40 * S), []),
+        (replace(EMPTIED, bounds={**EMPTIED.bounds, "a": bounds((19, 0, 5000))}), []),  # they lie in the copied file
+        (replace(EMPTIED, bounds={**EMPTIED.bounds, "b": bounds((50, 4096, 6000), leads=False)}), []),
+        (replace(EMPTIED, cause="taken-over"), []),
+    ],
+)
+def test_the_defects_of_a_returning_master(trace, defects):
+    assert named(trace, mode="master-slave") == defects

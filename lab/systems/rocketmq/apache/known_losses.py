@@ -4,12 +4,16 @@ from typing import Final
 
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Promise, Versions
-from lab.systems.rocketmq.apache import controller_defects, store_defects
+from lab.systems.rocketmq.apache import controller_defects, slave_defects, store_defects
 
 _UNREPORTED: Final = "no public report known"
 _AFTER_FULL_DISK: Final = (
     "Give the store a volume of its own, and alert well below 90%; after a full disk, rebuild the consume queues and "
     "reconcile with the producers. `putConsumeQueueDataByFileChannel=false` loses more on ext4."
+)
+_RETURN_OF_MASTER: Final = "a former master may return with its store, or empty"
+_COPY_STORE: Final = (
+    'give a returning master a copy of the promoted slave\'s store (docs/rocketmq.md, "Failover and failback by hand")'
 )
 KNOWN_LOSSES: Final = (
     KnownLoss(
@@ -59,8 +63,39 @@ KNOWN_LOSSES: Final = (
         "returning-master --system rocketmq --version 4.9.7 --set brokerRole=ASYNC_MASTER --time-limit 60s",
         seen_in=("4.9.7",),
         affects=BY_DESIGN,
-        procedure="make it a slave with an empty store first",
+        procedure="make it a slave first, with a copy of the promoted slave's store",
         mode="master-slave",
+    ),
+    KnownLoss(
+        "After a former master has returned as a slave with its store, the new master acknowledges alone, even with "
+        "`SYNC_MASTER`.",
+        "rocketmq/returning-slave-ahead",
+        seen_in=("4.9.7", "5.5.1"),
+        affects=UNBOUNDED,
+        operation=_RETURN_OF_MASTER,
+        procedure=_COPY_STORE,
+        mode="master-slave",
+        least_replicas=2,
+        source="#3015, which 4.9.3 fixed only in part",
+        mechanism="The slave reports a position beyond the end of the master's log, and the master takes that for a "
+        "confirmation of all sends below it.",
+        breaks=Promise.COPIED,
+        evidence=slave_defects.slave_ahead,
+    ),
+    KnownLoss(
+        "A slave that starts with an empty store never gets the older messages, and the next failover loses them, even "
+        "with `SYNC_MASTER`.",
+        "rocketmq/emptied-slave-lacks-files",
+        seen_in=("4.9.7", "5.5.1"),
+        affects=UNBOUNDED,
+        operation=_RETURN_OF_MASTER,
+        procedure=_COPY_STORE,
+        mode="master-slave",
+        least_replicas=2,
+        source="#3661, #9580",
+        mechanism="A master sends an empty slave only the newest file of its commit log.",
+        breaks=Promise.COPIED,
+        evidence=slave_defects.older_files_not_copied,
     ),
     KnownLoss(
         "With controllers, a master that loses its slaves' connections acknowledges and delivers messages alone, and a "

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from lab.errors import PlanError
-from lab.plans.plan import CONTROLLER, DLEDGER, ROCKETMQ, Plan
+from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, ROCKETMQ, Plan
 from lab.plans.topology import groups_of_faults
 from lab.systems.product import NEEDS_OWN_NODES
 from nemesis.catalogue import ELECTED_KINDS, FaultSpec, effects_of
@@ -26,6 +26,11 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
     by_call = spec.effects.has(Need.PROMOTION) and plan.cluster.promote_by != "restart"
     if by_call and plan.cluster.system == ROCKETMQ:
         raise PlanError('Apache\'s brokers change their role by a restart only: set cluster.promote_by = "restart"')
+    if spec.effects.has(Need.PROMOTION) and plan.cluster.returns == COPIED and (by_call or plan.simulated):
+        raise PlanError(
+            f'cluster.returns = "{COPIED}" copies the files of a stopped slave: it needs cluster.promote_by = '
+            '"restart", and a run that is not simulated'
+        )
     master_keys = sorted(set(plan.master) - {"brokerRole"})
     if by_call and master_keys:
         raise PlanError(

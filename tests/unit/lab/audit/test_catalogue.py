@@ -105,6 +105,7 @@ OF_PAIR = {
     "manual-failover": "",
     "disk-cleanup": "",
     "known-defect": "",
+    "unsafe-operation": "",
 }
 OF_GROUP = {
     "no-dledger-group": "-*.enableDLegerCommitLog",

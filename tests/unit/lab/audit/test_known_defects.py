@@ -53,6 +53,12 @@ def test_a_defect_is_a_warning_only_with_the_promise(tmp_path, system, version, 
     assert levels == ["warning", "note"]
 
 
+@pytest.mark.parametrize(("edits", "levels"), [([], ["warning"]), ([("*", "=SYNC_MASTER", "=ASYNC_MASTER")], [])])
+def test_the_return_of_a_master_is_one_warning_where_two_copies_are_promised(tmp_path, edits, levels):
+    audit = audit_of_folder(edited(tmp_path / "conf", "rocketmq", *edits), "4.9.7")
+    assert [finding.level for finding in audit.findings if finding.kind == "unsafe-operation"] == levels
+
+
 def test_a_broken_promise_keeps_the_exit_code_and_withholds_the_all_clear():
     unsound, sound = audit_of_folder(EXAMPLES / "nats"), audit_of_folder(EXAMPLES / "rabbitmq")
     assert (unsound.exit_code, broken(unsound), broken(sound)) == (0, {"nats-bit-flip"}, set())
