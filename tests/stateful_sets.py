@@ -11,7 +11,11 @@ server_name: $POD_NAME
 RABBITMQ_CONF = "cluster_formation.peer_discovery_backend = k8s\ndefault_queue_type = quorum\n"
 SERVERS = {
     "nats": ({"image": "nats:2.12.1", "args": ["-c", "/etc/nats/nats.conf"]}, NATS_CONF, "/data"),
-    "rabbitmq": ({"image": "rabbitmq:4.2.5"}, RABBITMQ_CONF, "/var/lib/rabbitmq"),
+    "rabbitmq": (
+        {"env": [{"name": "RABBITMQ_ERLANG_COOKIE", "value": "$(COOKIE)"}], "image": "rabbitmq:4.2.5"},
+        RABBITMQ_CONF,
+        "/var/lib/rabbitmq",
+    ),
 }
 
 

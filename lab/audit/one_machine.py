@@ -8,7 +8,7 @@ from checkers.outlook import Purpose
 from lab.audit.rules.replication import single_copy
 from lab.audit.rules.service import QUORUM_RULES
 from lab.findings.finding import ONE_HOST_CAUSE, Finding, Footprint
-from lab.settings.deployment import Spread
+from lab.settings.deployment import BROKER, Spread
 from lab.systems.reading.configuration import Configuration
 from lab.systems.reading.unwrapping import Form
 
@@ -24,7 +24,7 @@ def with_footprints(findings: Iterable[Finding], configuration: Configuration) -
 
     def marked(finding: Finding) -> Finding:
         if _FRAGILE_FAILOVER in finding.ids and not finding.fixes:  # no setting cures it
-            brief = f"Also, {finding.problem}"
+            brief = "a fragile failover"
             return replace(finding, is_general=True, footprint=footprint, cause=ONE_HOST_CAUSE, brief=brief)
         if finding.cause == ONE_HOST_CAUSE or (footprint is Footprint.ONE_NODE and single_copy.id in finding.ids):
             return replace(finding, is_general=True, footprint=footprint)
@@ -37,5 +37,5 @@ def _is_on_one_machine(configuration: Configuration) -> bool:
     """Return whether all nodes share a host only because Compose has no other. A pinned host is the owner's choice."""
     sets = configuration.deployment.nodes
     are_together = all(nodes.hosts and nodes.hosts.value is Spread.TOGETHER and not nodes.pinned_to for nodes in sets)
-    hosts = {host for groups in configuration.inventory.hosts.values() for group in groups for host in group if host}
+    hosts = {host for group in configuration.inventory.hosts.get(BROKER, ()) for host in group if host}
     return configuration.form is Form.COMPOSE and bool(sets) and are_together and len(hosts) <= 1

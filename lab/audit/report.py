@@ -16,7 +16,7 @@ from lab.audit.screen.folded_errors import folded_error_lines
 from lab.audit.screen.forecast_text import all_outcome_lines, harmful_outcome_lines, is_harmful
 from lab.audit.screen.source_lines import SourceLines
 from lab.audit.screen.wrapping import wrapped
-from lab.findings.finding import Basis, Finding, Severity
+from lab.findings.finding import Basis, Finding, Footprint, Severity
 from lab.findings.forecast import SERVICE_TEXT
 from lab.settings.formats.text_files import places_text
 from lab.systems.reading.inventory import TopicId
@@ -35,12 +35,12 @@ def audits_text(
     text = audit_markdown(worst, shows_all=shows_all) if as_markdown else audit_text(worst, source, shows_all=shows_all)
     if len(audits.clusters) == 1:
         return text
-    heading = f"There are {many(len(audits.clusters), 'cluster')}; the one above gives the exit code:"
+    heading = f"There are {many(len(audits.clusters), 'cluster')}; the first is shown above, and gives the exit code:"
     if as_markdown:
-        rows = [[*map(marked, (audit.title, _summary(audit), audit.command))] for audit in audits.clusters]
+        rows = [[*map(marked, (audit.title, _summary(audit), audit.command))] for audit in _worst_first(audits)]
         table = render_markdown(("cluster", "result", "its audit"), rows)
         return "\n\n".join([f"## {marked(worst.title)}", text, heading, table])
-    return "\n".join([*wrapped(worst.title), text, "", heading, *_cluster_lines(audits, shows_all=shows_all)])
+    return "\n".join([text, "", heading, *_cluster_lines(audits, shows_all=shows_all)])
 
 
 def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = False) -> str:
@@ -50,10 +50,11 @@ def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = Fa
     style = Style(SourceLines(source), audit.noun, topics, shows_all)
     judged = summary.judged_sentences(audit) if shows_all else [summary.cluster_sentence(audit)]
     assumed = summary.assumed_sentences(audit, shows_all=shows_all)
+    folded = [entry for entry in selection.entries if entry.fold is not Fold.NONE]
     paragraphs = [
-        _lines_of(judged),
+        [*_lines_of(judged), *folded_error_lines(folded)],
         [] if shows_all else wrapped(summary.cache_sentence(audit, selection), hanging=0),
-        *entry_paragraphs(selection.entries, style),
+        *entry_paragraphs([entry for entry in selection.entries if entry.fold is Fold.NONE], style),
         *(_full_forecasts(audit) if shows_all else _short_forecast(audit)),
         [*(wrapped(f"Assumed: {' '.join(assumed)}") if assumed else []), *_lines_of(_foot(audit, selection))],
     ]
@@ -61,16 +62,9 @@ def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = Fa
 
 
 def entry_paragraphs(entries: Sequence[Entry], style: Style) -> list[list[str]]:
-    """Return the lines of each entry, then those of the folded errors, and last those of all that was not judged.
-    Folded errors come first if they describe the deployment."""
-    findings = [entry for entry in entries if not entry.is_omission]
-    full = [[*entry_lines(entry, style)] for entry in findings if entry.fold is Fold.NONE]
-    folded = [entry for entry in findings if entry.fold is not Fold.NONE]
-    of_folded = folded_error_lines(folded, style.noun)
+    """Return the lines of each entry, and last those of all that was not judged."""
     of_omissions = [line for entry in entries if entry.is_omission for line in entry_lines(entry, style)]
-    if any(entry.describes_deployment for entry in folded):
-        return [of_folded, *full, of_omissions]
-    return [*full, of_folded, of_omissions]
+    return [*([*entry_lines(entry, style)] for entry in entries if not entry.is_omission), of_omissions]
 
 
 def audit_markdown(audit: Audit, *, shows_all: bool = False) -> str:
@@ -153,12 +147,17 @@ def _lines_of(sentences: Iterable[str]) -> list[str]:
     return [line for sentence in sentences for line in wrapped(sentence)]
 
 
+def _worst_first(audits: Audits) -> list[Audit]:
+    worst = audits.worst
+    return sorted(audits.clusters, key=lambda audit: audit is not worst)
+
+
 def _cluster_lines(audits: Audits, *, shows_all: bool) -> Iterator[str]:
     """Yield the command and the result of each cluster. Several caches beside the shown cluster share one line."""
     worst = audits.worst
     caches = [audit for audit in audits.clusters if audit is not worst and not shows_all and is_plain_cache(audit)]
     folded = {*map(id, caches)} if caches[1:] else set()
-    for audit in (audit for audit in audits.clusters if id(audit) not in folded):
+    for audit in (audit for audit in _worst_first(audits) if id(audit) not in folded):
         yield printable(f"  {audit.command or audit.title}  # {_summary(audit)}")
     if folded:
         errors = _error_ids(finding for audit in caches for finding in audit.findings)
@@ -198,9 +197,11 @@ def _short_forecast(audit: Audit) -> Iterator[list[str]]:
     if not audit.groups or cache_sign(audit) or audit.has_only_clients:
         return
     worst, *others = audit.groups
+    is_one_node = any(finding.footprint is Footprint.ONE_NODE for finding in audit.findings)
     count = many(sum(len(group.topics) for group in others), f"other {audit.noun}")
     rest = f"This is the worst; --all also forecasts {count}." if others else ""
-    yield [*wrapped(f"{_title(audit, worst)}:"), *harmful_outcome_lines(worst.judged), *wrapped(rest, "  ")]
+    outcomes = harmful_outcome_lines(worst.judged, is_one_node=is_one_node)
+    yield [*wrapped(f"{_title(audit, worst)}:"), *outcomes, *wrapped(rest, "  ")]
 
 
 def _full_forecasts(audit: Audit) -> Iterator[list[str]]:

@@ -17,9 +17,9 @@ _NO_LINKS: Final = str.maketrans({"[": "\\[", "]": "\\]", "\\": "\\\\", "{": "{{
 
 
 def sarif_of(findings: Sequence[Finding], fallback: Path | None) -> dict[str, Any]:
-    """Return the log of one audit. Paths are relative to the current folder where they are below it. A finding without
-    a file gets ``fallback``, since GitHub refuses one without a location. Accepted findings are left out, since GitHub
-    opens an alert even for a suppressed result."""
+    """Return the log of one audit. Paths are relative to the root of the current repository, or else to the current
+    folder, where they are below it. A finding without a file gets ``fallback``, since GitHub refuses one without a
+    location. Accepted findings are left out, since GitHub opens an alert even for a suppressed result."""
     findings = [finding for finding in findings if not finding.is_accepted]
     known, first = rules_by_id(), {finding.kind: finding for finding in reversed(findings)}
     rules = [_described(finding, known[finding.rule]) for _, finding in sorted(first.items())]
@@ -59,4 +59,5 @@ def _result(finding: Finding, fallback: Path | None) -> dict[str, Any]:
 
 def _uri(path: Path) -> str:
     path, here = path.resolve(), Path.cwd()
-    return quote(bytes(path.relative_to(here))) if path.is_relative_to(here) else path.as_uri()
+    root = next((folder for folder in (here, *here.parents) if (folder / ".git").exists()), here)
+    return quote(bytes(path.relative_to(root))) if path.is_relative_to(root) else path.as_uri()

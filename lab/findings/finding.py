@@ -14,6 +14,8 @@ ONE_HOST_CAUSE: Final = "one host"
 """The `Finding.cause` of nodes that are known to share a host, whatever their roles and rules."""
 SCHEDULER_CAUSE: Final = "scheduler"
 """That of pods which nothing keeps apart."""
+DEFAULT_FLUSH: Final = "the default flush"
+"""The `Finding.brief` of a late fsync that the vendor has chosen."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +166,7 @@ class Finding:
     is_general: bool = False  # every cluster has it that keeps the vendor's defaults, or that is deployed in this way
     is_chosen: bool = False  # it only repeats what the owner has evidently decided
     footprint: Footprint | None = None  # the deployment from which it follows
-    brief: str = ""  # for a general error: a sentence without its full stop, which stands for it when it is folded
+    brief: str = ""  # for a general error: a few words that stand for it when it is folded
     caution: str = ""  # the end of `change`, which says why a more obvious fix is wrong
     marks_key: bool = False  # the screen marks the whole setting in its line, and not only the value
     effects: tuple[str, ...] = ()  # the parts of `cost`, if it has several

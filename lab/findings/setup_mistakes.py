@@ -25,6 +25,7 @@ class Damage(Enum):
     """What a mistake does to the cluster."""
 
     NO_CLUSTER = auto()  # too few nodes join for one of them to fail
+    NO_SERVICE = auto()  # no node starts, or clients reach none
     FEWER_NODES = auto()  # some nodes are of no use, and enough others remain
     MISSING_REPLICAS = auto()  # a topic asks for more replicas than there are nodes
     NO_FAILOVER = auto()

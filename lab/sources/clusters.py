@@ -3,11 +3,13 @@ another, apart from a dump with the one deployment beside it."""
 
 import posixpath
 import re
+from collections.abc import Sequence
+from dataclasses import replace
 
 from lab.sources.found import Found, Survey
 from lab.sources.helm import is_rendered
 from lab.sources.joining import with_mounted_files_joined, with_scripted_topics
-from lab.sources.layout import environments_of, is_development
+from lab.sources.layout import environments_of, is_development, is_named_for_deployment
 from lab.sources.listing import Listing
 from lab.sources.native_files import SystemFiles
 from lab.sources.pieces import separate_dumps, unwrapped_pieces
@@ -50,7 +52,30 @@ def survey_of(listing: Listing, *, as_one: bool = False) -> Survey:
     whole = [one for one in clusters if not any(_is_part_of(one, form, environments[form.names[0]]) for form in forms)]
     native_names = {system: [file.name for file in its_files] for system, its_files in native.items()}
     whole = with_scripted_topics(with_mounted_files_joined(whole, files), files, environments)
+    renderable = [form for form in forms if form.commands and not is_development(environments[form.names[0]])]
+    whole = _with_single_nodes_marked(whole, renderable)
     return Survey(whole, forms, environments, unread.withheld, superseded, native_names, unread.charts, unread.unlisted)
+
+
+def _with_single_nodes_marked(clusters: Sequence[Found], renderable: Sequence[Unread]) -> list[Found]:
+    """Return the clusters. A single node in a compose file is for development if a replicated cluster, a chart or a
+    kustomization deploys the same broker, unless its name says otherwise."""
+    deployed = {one.system for one in clusters if not one.is_for_development and _node_count(one) > 1}
+    deployed |= {form.system for form in renderable if form.is_certain}
+
+    def is_beside_deployment(one: Found) -> bool:
+        is_single = one.unwrapped.form is Form.COMPOSE and _node_count(one) == 1
+        return is_single and one.system in deployed and not any(map(is_named_for_deployment, one.names))
+
+    return [replace(one, is_beside_deployment=True) if is_beside_deployment(one) else one for one in clusters]
+
+
+def _node_count(cluster: Found) -> int:
+    """Return how many brokers a cluster deploys, or else how many native files of servers it has; 0 if unknown."""
+    if cluster.unwrapped.form is Form.NATIVE:
+        return sum(map(readers()[cluster.system].is_server, {*cluster.unwrapped.servers, *cluster.beside}))
+    count = cluster.unwrapped.deployment.count()
+    return count.value if count else 0
 
 
 def _is_same_system(found: Found, form: Unread) -> bool:

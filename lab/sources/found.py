@@ -23,6 +23,7 @@ class Found:
     beside: Sequence[TextFile] = ()
     scripted: Sequence[TextFile] = ()  # the topics that plain commands create, as native files
     is_of_applications: bool = False  # only the libraries of applications show that it exists
+    is_beside_deployment: bool = False  # a single node of Compose, whose broker other files deploy with replicas
 
     @property
     def all_names(self) -> set[str]:
@@ -41,9 +42,10 @@ class Found:
 
     @property
     def is_for_development(self) -> bool:
-        """Whether it lies in a folder for tests or examples, or is a compose file with such a name."""
+        """Whether it lies in a folder for tests or examples, is a compose file with such a name, or is a single node
+        beside the deployed cluster."""
         composed = [posixpath.basename(name) for name in self.names if "compose" in name and name.endswith(YAML)]
-        return any(map(is_development, (self.environment, *composed)))
+        return self.is_beside_deployment or any(map(is_development, (self.environment, *composed)))
 
 
 @dataclass(frozen=True, slots=True)

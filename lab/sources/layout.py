@@ -52,6 +52,11 @@ def is_development(environment: str) -> bool:
     )
 
 
+def is_named_for_deployment(name: str) -> bool:
+    """Return whether the path of a file names production, or a stage on the way there."""
+    return any(map(_DEPLOYED.fullmatch, _words(name)))
+
+
 def is_document(name: str) -> bool:
     """Return whether a file is a text for people, a log or a sample, whose commands nothing runs."""
     return _DOCUMENT.search(name.lower()) is not None

@@ -9,7 +9,7 @@ from checkers.remedy import REPLICAS, Remedy
 from lab.audit.case import Case, as_assumed, at_setting
 from lab.errors import PlanError
 from lab.events.subject import Subject
-from lab.findings.finding import Basis, Counted, Severity
+from lab.findings.finding import DEFAULT_FLUSH, Basis, Counted, Severity
 from lab.findings.forecast import WITH_DISK, Failure, Forecast, Loss
 from lab.findings.rule import Match, Rule
 from lab.settings.declared import Scope
@@ -117,7 +117,7 @@ def unsynced(case: Case) -> Iterator[Match]:
             cost = f"a power cut of that one node may lose {forecast.extent}"
             change = match.change or "add replicas with separate power supplies"
             match = replace(match, cost=cost, change=change, cause="" if match.basis is Basis.STATED else ONE_COPY)
-            match = replace(match, brief=f"A power cut may lose {forecast.extent}")
+            match = replace(match, brief=DEFAULT_FLUSH)
         yield replace(as_assumed(match, subject, setting), amount=forecast.extent, event=forecast.event)
 
 

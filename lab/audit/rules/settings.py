@@ -94,6 +94,7 @@ NEW_GROUP_SKIPS = Rule[Case](
     severity=Severity.RISK,
     cost="without stored offsets, it skips the messages that wait",
     change="begin with the oldest message",
+    is_chosen=True,
     about="consumers",
     counted=Counted.BY_MEASURE,
     check=hazard_check(

@@ -30,6 +30,9 @@ _CONSEQUENCES: Final = {
         Service.STOPS,
         Service.STOPS,
     ),
+    Damage.NO_SERVICE: _Consequence(
+        Severity.OUTAGE, "clients can neither send nor receive there", _WITH_BROKER, Service.STOPS, Service.STOPS
+    ),
     Damage.FEWER_NODES: _Consequence(
         Severity.OUTAGE,
         "the cluster has fewer working nodes than it seems",
@@ -100,7 +103,7 @@ SHARED_STORE = _rule(
 )
 NOT_ADMITTED = _rule(
     MistakeKind.NOT_ADMITTED,
-    "nodes that refuse or miss each other: passwords, cookies, cluster ids, `protected-mode`, `bind`, 127.0.0.1",
+    "nodes that refuse or miss each other: passwords, cookies, cluster ids, `protected-mode`, `bind`, TLS, 127.0.0.1",
     Severity.LOSS,
     "give all nodes the same",
     "quorum",
@@ -115,7 +118,7 @@ RENAMED_COMMAND = _rule(
 )
 READ_ONLY_FILE = _rule(
     MistakeKind.READ_ONLY_FILE,
-    "a Sentinel that starts with a read-only file, or Kafka with a read-only store",
+    "a Sentinel that starts with a read-only file, or a node with a read-only store",
     Severity.OUTAGE,
     "copy the file to a writable folder at the start, and start with the copy",
     "quorum",

@@ -1,19 +1,20 @@
 """Decides what the screen shows of a cluster's findings: one entry for each cause, and a count of the general ones.
 
-No level and no exit code depends on this. An error always has an entry, which is a sentence if it is folded.
+No level and no exit code depends on this. An error always has an entry, which is a few words if it is folded.
 All that was not judged has one, too.
 """
 
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final
 
 from lab.audit.result import Audit
 from lab.audit.rules.limits import EVICTION
 from lab.audit.rules.placement import shared_host
+from lab.audit.rules.settings import NEW_GROUP_SKIPS, NO_ACKNOWLEDGEMENT
 from lab.findings.finding import Basis, Counted, Finding, Severity
 from lab.settings.declared import Scope
 from lab.systems.registry import readers
@@ -102,17 +103,18 @@ def selection_of(audit: Audit, *, shows_all: bool = False) -> Selection:
     is_cache = bool(cache_sign(audit))
     folded, of_cache = [], []
     by_cause: dict[object, list[tuple[Fold, Finding]]] = {}
-    for number, finding in enumerate(finding for finding in audit.findings if not finding.is_accepted):
+    findings = [finding for finding in audit.findings if not finding.is_accepted]
+    unconfirmed = {(finding.setting, finding.where) for finding in findings if finding.rule == NO_ACKNOWLEDGEMENT.id}
+    for number, finding in enumerate(findings):
         fold = fold_of(finding, is_cache=is_cache)
         if fold is Fold.CACHE:
             of_cache.append(finding)
         elif fold is not Fold.NONE and not finding.is_error:
             folded.append(finding)
         else:
-            by_cause.setdefault(finding.cause or number, []).append((fold, finding))
+            line = (finding.setting, finding.where)
+            by_cause.setdefault(line if line in unconfirmed else finding.cause or number, []).append((fold, finding))
     entries = sorted(map(_entry, by_cause.values()), key=lambda entry: (entry.level != "error", entry.fold))
-    if not of_cache:
-        entries = _with_only_error_unfolded(entries)
     shown, surplus = _limited(entries, SHOWN_OF_A_RULE)
     return Selection(shown, folded, of_cache, surplus, [finding for finding in audit.findings if finding.is_accepted])
 
@@ -135,7 +137,8 @@ def fold_of(finding: Finding, *, is_cache: bool = False) -> Fold:
         return Fold.GENERAL
     if finding.is_chosen and finding.level == "warning":
         return Fold.CHOSEN
-    return Fold.GENERAL if finding.is_general or finding.severity is Severity.FACT else Fold.NONE
+    is_general = finding.is_general or finding.rule == NEW_GROUP_SKIPS.id
+    return Fold.GENERAL if is_general or finding.severity is Severity.FACT else Fold.NONE
 
 
 def cache_sign(audit: Audit) -> str:
@@ -173,14 +176,6 @@ def _entry(with_folds: Sequence[tuple[Fold, Finding]]) -> Entry:
     ordered = sorted(with_folds, key=lambda pair: (not pair[1].is_error, pair[0] is not Fold.NONE))
     is_shown = any(fold is Fold.NONE for fold, _ in ordered)
     return Entry(tuple(finding for _, finding in ordered), Fold.NONE if is_shown else ordered[0][0])
-
-
-def _with_only_error_unfolded(entries: list[Entry]) -> list[Entry]:
-    """A default that alone fails the audit is what this cluster has left to decide, so it is shown in full."""
-    errors = [entry for entry in entries if entry.level == "error"]
-    if len(errors) != 1 or errors[0].fold is not Fold.GENERAL or errors[0].describes_deployment:
-        return entries
-    return [replace(entry, fold=Fold.NONE) if entry is errors[0] else entry for entry in entries]
 
 
 def _limited(entries: Iterable[Entry], limit: int) -> tuple[list[Entry], list[Finding]]:

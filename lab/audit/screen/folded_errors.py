@@ -1,56 +1,33 @@
-"""Renders the folded errors of a screen as one paragraph: the kind of deployment, what is assumed, and the defaults."""
+"""Renders the folded errors of a screen as one line: the kind of deployment, the defaults, and what is assumed."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.text.escaping import printable
-from checkers.text.formatting import many
 from lab.audit.screen.entries import Entry, Fold, ids_of
-from lab.audit.screen.entry_text import first_place, statement
-from lab.audit.screen.wrapping import WIDTH, wrapped
-from lab.findings.finding import Basis, Finding, Footprint
+from lab.audit.screen.entry_text import statement
+from lab.findings.finding import Footprint
 
-_DESCRIPTIONS: Final = {
-    Footprint.ONE_NODE: "This is a single-node deployment ({}): if that node loses its disk, all messages are lost.",
-    Footprint.ONE_HOST: (
-        "This is a single-host deployment ({}): Compose runs all nodes on one machine, and every copy may be lost "
-        "with it."
-    ),
-}
+_DESCRIPTIONS: Final = {Footprint.ONE_NODE: "a single node", Footprint.ONE_HOST: "a single host"}
 
 
-def folded_error_lines(entries: Sequence[Entry], noun: str) -> list[str]:
-    """Return what each of these errors rests on, and the one option that excuses them; nothing without entries."""
+def folded_error_lines(entries: Sequence[Entry]) -> list[str]:
+    """Return the line with the cause of each of these errors, and the one option that excuses them; nothing without
+    entries. It is not wrapped, so that the option can be copied."""
     if not entries:
         return []
     entries = sorted(entries, key=lambda entry: not entry.describes_deployment)
-    findings = [finding for entry in entries for finding in entry.findings]
-    descriptions = [
-        _DESCRIPTIONS[finding.footprint].format(first_place(finding)) for finding in findings if finding.footprint
-    ]
-    reasons = dict.fromkeys(sentence for entry in entries for sentence in _reasons(entry, noun))
-    ending = f"That counts as {many(len(entries), 'error')}; --all has the fixes. To live with it:"
-    *lines, last = wrapped(" ".join([*descriptions[:1], *reasons, ending]), hanging=0)
-    option = printable(f"--accept {ids_of(findings)}")  # it is not broken, so that it can be copied
-    return [*lines, f"{last} {option}"] if len(last) + len(option) < WIDTH else [*lines, last, option]
+    causes = "; ".join(dict.fromkeys(cause for entry in entries for cause in _causes(entry)))
+    ids = ids_of(finding for entry in entries for finding in entry.findings)
+    return [printable(f"Folded {'errors' if entries[1:] else 'error'} ({causes}): see --all, or pass --accept {ids}")]
 
 
-def _reasons(entry: Entry, noun: str) -> Iterator[str]:
-    """Yield the sentences for an entry, apart from the description of the deployment."""
+def _causes(entry: Entry) -> Iterator[str]:
     first = entry.first
     if entry.describes_deployment:
-        yield from (f"{finding.brief}." for finding in entry.findings if finding.brief)
+        yield from (_DESCRIPTIONS[finding.footprint] for finding in entry.findings if finding.footprint)
+        yield from (finding.brief for finding in entry.findings if finding.brief)
     elif entry.fold is Fold.ASSUMED:
-        yield _assumption(first, noun)
-    elif first.brief:
-        yield f"{first.brief} ({first_place(first)})."
+        yield f"{first.problem}, {first.condition or 'with the assumed defaults'}"
     else:
-        yield f"By default, {statement(first)} ({first_place(first)}): {first.cost}."
-
-
-def _assumption(finding: Finding, noun: str) -> str:
-    """Return an error as a conditional sentence, with what would decide it."""
-    is_of_topic = finding.basis is Basis.ASSUMED_TOPIC
-    condition = finding.condition or f"if your {noun if is_of_topic else 'client'}s keep the defaults"
-    evidence = "a dump of the running cluster" if is_of_topic else "your clients' files"
-    return f"{condition[0].upper()}{condition[1:]}, {finding.problem}; audit {evidence} to find out."
+        yield first.brief or f"by default, {statement(first)}"

@@ -21,22 +21,23 @@ def all_outcome_lines(forecasts: Sequence[Forecast], width: int = WIDTH) -> Iter
         yield from wrapped(f"This assumes {', '.join(conditions)}.", "  ", width)
 
 
-def harmful_outcome_lines(judged: Judged, width: int = WIDTH) -> Iterator[str]:
-    """Yield the events that may lose messages, and the single failures that stop the service. The rest is counted."""
+def harmful_outcome_lines(judged: Judged, width: int = WIDTH, *, is_one_node: bool = False) -> Iterator[str]:
+    """Yield the events that may lose messages, and the single failures that stop the service, unless that is evident
+    since the cluster ``is_one_node``. The rest is counted."""
     of_clients = [forecast for forecast in judged.forecasts if _rests_on_assumed_consumer(forecast, judged)]
     harmful = [forecast for forecast in judged.forecasts if is_harmful(forecast) and forecast not in of_clients]
     alike: dict[str, list[str]] = {}
     for forecast in sorted(harmful, key=lambda forecast: (-forecast.loss, -(forecast.bound_s or 0))):
         if forecast.loss is not Loss.NONE:
             alike.setdefault(forecast.loss_text, []).append(forecast.event)
-    for forecast in filter(_stops_service, harmful):
+    for forecast in () if is_one_node else filter(_stops_service, harmful):
         alike.setdefault(f"service {SERVICE_TEXT[forecast.service]}", []).append(forecast.event)
     for outcome, events in alike.items():
         yield from _item(f"{outcome}: {', '.join(events)}", width)
     harmless = [forecast for forecast in judged.forecasts if not is_harmful(forecast)]
-    rest = []
+    rest = ["service stops with the node"] if is_one_node else []
     if harmless:
-        degraded = sum(forecast.service is Service.DEGRADED for forecast in harmless)
+        degraded = sum(forecast.service is Service.DEGRADED for forecast in harmless if not is_one_node)
         events_text = many(len(harmless), "other event" if harmful else "event")
         rest.append(f"no loss in {events_text}" + (f", {degraded} with a degraded service" if degraded else ""))
     if of_clients:

@@ -50,10 +50,7 @@ def cache_sentence(audit: Audit, selection: Selection) -> str:
     sentence = f"This server is evidently a cache: {sign}."
     if not (errors := [finding for finding in selection.of_cache if finding.is_error]):
         return sentence
-    return (
-        f"{sentence} As a store of messages it fails the audit, and --all shows why. "
-        f"If it holds none, pass --accept {ids_of(errors)}."
-    )
+    return f"{sentence} If it holds messages, see --all; if not, pass --accept {ids_of(errors)}."
 
 
 def hidden_sentences(selection: Selection) -> Iterator[str]:

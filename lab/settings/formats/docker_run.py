@@ -18,6 +18,7 @@ SCRIPTS: Final = (".sh", ".bash")
 _RUN: Final = re.compile(r"(?:docker|podman|nerdctl)\s+run\b")
 _FLAG: Final = re.compile(r"-[ditP]+|--(?:detach|init|interactive|privileged|read-only|rm|tty)")
 """The options of `docker run` that take no value."""
+_PORTS: Final = re.compile(r"([\d-]+):([\d-]+)(?:/tcp)?$")
 _WORKING_FOLDER: Final = re.compile(r"\$\(pwd\)|`pwd`")
 _VARIABLE: Final = re.compile(r"\$(?:\{\w+\}|\w+)")
 
@@ -106,6 +107,9 @@ def _container(words: Sequence[Placed], place: Place) -> Iterator[Container]:
         image_place=image.place,
         words=command,
         variables=variables,
+        published=tuple(
+            (found[1], found[2]) for one in values("-p", "--publish") if (found := _PORTS.search(one.text))
+        ),
         missing_variables=tuple(values("--env-file")),
     )
 

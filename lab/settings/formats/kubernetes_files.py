@@ -153,13 +153,15 @@ def _mounts(mount: Table, pod: Table, resource: Resource) -> Iterator[Mount]:
     volume = next((one for one in pod.tables("volumes") if one.text("name") == name), mount.with_members({}))
     holders = [(kind, one.table(key)) for one in (volume, *volume.tables("projected", "sources"))
                for key, kind in HOLDERS.items() if key in one]  # fmt: skip
+    is_read_only = "true" in (mount.text("readOnly"), volume.text("persistentVolumeClaim", "readOnly"))
     if claims:
         storage = Fact(Storage.PERSISTENT, claims[0].place)
-        yield Mount(target, _joined(f"{name}-$({HOST_NAME})", inner), storage, _joined(name, inner))
+        source = _joined(f"{name}-$({HOST_NAME})", inner)
+        yield Mount(target, source, storage, _joined(name, inner), is_read_only=is_read_only)
     elif not holders:
         storage = storage_of(volume, Storage.HOST if resource.kind == "DaemonSet" else host_storage(pod))
         source = _joined(_source_of(volume, resource), inner) if storage.value.is_outside_pod else ""
-        is_claim, is_read_only = "persistentVolumeClaim" in volume, mount.text("readOnly") == "true"
+        is_claim = "persistentVolumeClaim" in volume
         yield Mount(target, source, storage, _joined(name, inner), is_claim=is_claim, is_read_only=is_read_only)
     for kind, holder in holders:
         source = f"{kind}/{holder.text('name') or holder.text('secretName')}"

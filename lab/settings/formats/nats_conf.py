@@ -14,6 +14,10 @@ DEPTH_MAX: Final = 32  # of blocks and included files together
 INCLUDES_MAX: Final = 100
 
 
+class Quoted(str):
+    """A value that stands in quotes. The server takes it for a text, even if it looks like a number."""
+
+
 class Block(dict[str, Any]):
     """A block of a configuration file, with the path and the line of each key."""
 
@@ -100,5 +104,5 @@ def _unquoted(token: str) -> str:
     if len(token) < 2 or token[0] not in "\"'" or token[-1] != token[0]:
         return token
     with contextlib.suppress(ValueError):
-        return str(json.loads(token))
-    return token[1:-1]
+        return Quoted(json.loads(token))
+    return Quoted(token[1:-1])

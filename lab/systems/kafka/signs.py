@@ -25,7 +25,14 @@ _CLIENT_KEYS: Final = (
 _DECIDING: Final = r"insync|unclean|flush|retention|cleanup|replica|\$|config-file"
 _MENTIONS: Final = (
     resources(r"kafka\.strimzi\.io", r"kafka(?:user|connect|connector|bridge|mirrormaker2?|rebalance)|kafka(?=\s)"),
-    Mention(r"""^[ \t-]*kind: *["']?kafkatopic\b""", Extent.RESOURCE, "the resource of a topic is not read", r"^spec:"),
+    Mention(
+        r"""^[ \t-]*kind: *["']?kafkatopic\b""",
+        Extent.RESOURCE,
+        "the resource of a topic is not read",
+        # Inside of another resource, only one with a spec of its own is a topic.
+        requires=r"""\A(?![\s\S]*^kind: *["']?customresourcedefinition)(?=[\s\S]*^spec:)"""
+        r"""[\s\S]*^(?:kind: *["']?kafkatopic\b| +spec:)""",
+    ),
     Mention(r"apiversion: *\S*kafka\S*/", Extent.RESOURCE, "the resource of a topic is not read", r"^kind: *topic\b"),
     command(
         rf"kafka-topics{GAP}--(?:create|alter)|\b(?:rpk|kafkactl|kaf|confluent kafka) (?:topic create|create topic)",

@@ -18,9 +18,9 @@ from lab.systems.nats.admission import LOGIN_ENTRY, admission_mistakes, note_mis
 from lab.systems.nats.replica_states import outages_of
 from lab.systems.nats.settings import CONSUMER_COUNT, CONSUMER_FIELDS, DECLARED, FILTER_GAP
 from lab.systems.nats.signs import SIGNS
-from lab.systems.nats.start_checks import line_problem
+from lab.systems.nats.start_checks import DURATIONS, line_problem, quoting_problem
 from lab.systems.nats.subjects import Coverage, Missed, coverage_of, subjects_for_programs
-from lab.systems.nats.units import size_in_bytes
+from lab.systems.nats.units import bare_number, size_in_bytes
 from lab.systems.reading.file_reading import (
     ADDRESSES,
     LOGGING,
@@ -208,9 +208,13 @@ def _parsed(reading: Reading, file: TextFile) -> tuple[Part, list[TextFile], lis
             if key in parser.variables and not is_setting:
                 continue
             is_variable = not prefix and key in parser.variables
-            if not is_variable and (problem := line_problem(reading, prefix, key, _text(name, value))):
+            problem = quoting_problem(reading, name, value) or line_problem(reading, prefix, key, _text(name, value))
+            if problem and not is_variable:
                 refused.append(RefusedLine(by_path[path].place(line), problem))
                 continue
+            if DURATIONS.fullmatch(name) and (seconds := bare_number(value)) and not value.isdecimal():
+                where = by_path[path].where(line)
+                reading.conditions.append(f"Without quotes, NATS reads {name} ({where}) as {seconds:,} seconds.")
             if not isinstance(value, Block) or OPAQUE.fullmatch(name):
                 yield name, Entry(prefix + key, _text(name, value), by_path[path], line)
                 continue
@@ -229,14 +233,16 @@ def _name(key: str) -> str:
 
 
 def _text(name: str, value: Any) -> str:
-    """Return a value as text, a size in bytes, and a list with blanks between its items."""
+    """Return a value as text, a size in bytes, a duration with its unit, and a list with blanks between its items."""
     if name == LOGIN_ENTRY and isinstance(value, Block):
         user, password = value.get("user") or value.get("username"), value.get("password") or value.get("pass")
         return f"{user}:{password}" if user and password else ""
+    if DURATIONS.fullmatch(name) and (seconds := bare_number(value)) is not None:
+        return f"{seconds}s"
     text = " ".join(map(str, value)) if isinstance(value, list) else str(value)
     if SIZES.fullmatch(name):
         with contextlib.suppress(ValueError):
-            return str(size_in_bytes(text))
+            return str(size_in_bytes(value if isinstance(value, str) else text))
     return text.lower() if text.lower() in ("true", "false", "always") else text
 
 

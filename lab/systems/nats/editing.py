@@ -99,7 +99,10 @@ def _beside(change: Changing) -> str:
 
 def _spelling(change: Changing) -> Spelling | None:
     if change.name in JETSTREAM_SETTINGS:
-        return Spelling(f"{change.key}: {change.value}", "the block jetstream")
+        is_minutes = re.match(r"[\d.]+m(?!s)", change.value) and change.name == "sync_interval"  # bare, m is a million
+        return Spelling(
+            f"{change.key}: {json.dumps(change.value) if is_minutes else change.value}", "the block jetstream"
+        )
     if change.scope is Scope.TOPIC or change.key in _OF_CONSUMERS:
         return Spelling(f'"{change.key}": {json.dumps(api_value(change.value))}')
     return None

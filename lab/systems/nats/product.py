@@ -11,7 +11,13 @@ class Nats(ShippedProduct):
 
     topic_punctuation = "%|_-:"
     routing_settings = ("subjects",)
-    refusal_lines = RefusalLines(at_start=("Remote server has a duplicate name", r"rid:\d+ - authentication error"))
+    refusal_lines = RefusalLines(
+        at_start=(
+            "Remote server has a duplicate name",
+            r"rid:\d+ - authentication error",
+            "JetStream cluster requires configured routes",
+        )
+    )
 
 
 PRODUCT: Final = Nats("nats")

@@ -5,12 +5,14 @@ from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 from checkers.text.formatting import many
-from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake, damage_of_missing
+from lab.findings.setup_mistakes import MistakeKind, SetupMistake, damage_of_missing
 from lab.settings.formats.entries import Part
 from lab.settings.formats.text_files import Place
 from lab.systems.reading.identities import is_literal, is_loopback, place_of
 
 ROUTES: Final = "cluster.routes"
+NO_ROUTES: Final = "no-routes"
+"""In cluster.node_values: a server with the number 1 has no routes."""
 _LISTENER_KEYS: Final = ("cluster.listen", "cluster.host", "cluster.net", "cluster.port")
 
 
@@ -30,9 +32,15 @@ def route_mistakes(nodes: Sequence[Part]) -> Iterator[SetupMistake]:
     """Yield the mistakes among all servers of a cluster, whose settings must be known exactly."""
     if any(node.entries.keys() & {"gateway", "leaf", "leafnodes"} or not _listener(node).port for node in nodes):
         return
-    if not any(node.value(ROUTES) for node in nodes):
-        problem, change = "no server has routes", "list all servers in cluster.routes, or in the option --routes"
-        yield SetupMistake(MistakeKind.NOT_ADMITTED, Damage.NO_CLUSTER, problem, _places(nodes, _LISTENER_KEYS), change)
+    if lacking := [node for node in nodes if not node.value(ROUTES)]:
+        yield SetupMistake(
+            MistakeKind.NOT_ADMITTED,
+            damage_of_missing(len(lacking), len(nodes)),
+            f"{many(len(lacking), 'server has', 'servers have')} no routes, without which JetStream does not start",
+            _places(lacking, _LISTENER_KEYS),
+            "give each server the others in cluster.routes, or in the option --routes",
+            node_values={NO_ROUTES: tuple(int(not node.value(ROUTES)) for node in nodes)},
+        )
     elif _have_own_loopbacks(nodes) and (cut_off := _cut_off_servers(nodes)):
         closed = [node for node in cut_off if _listener(node).is_loopback]
         cause = "the cluster's listener is on the loopback" if closed else "the routes lead to the loopback"

@@ -19,6 +19,7 @@ from lab.systems.interface.versions import version_numbers
 from lab.systems.nats.admission import ROUTE_LOGIN
 from lab.systems.nats.connections import CLIENT_PORT, MONITORING_PORT
 from lab.systems.nats.options import checked_values, similar
+from lab.systems.nats.routes import NO_ROUTES
 from lab.systems.nats.settings import JETSTREAM_SETTINGS
 from lab.systems.nats.units import SECOND, nanoseconds
 from lab.systems.servers import server_folder
@@ -92,7 +93,8 @@ def _own_options(node: Node) -> dict[str, str]:
         if number := number_of(node_values, ROUTE_LOGIN, index):
             own |= {"cluster.authorization.user": "route", "cluster.authorization.password": f"lab-{number}"}
             login = f"route:lab-{number}@"
-        routes = json.dumps([f"nats://{login}{peer}:{ROUTE_PORT}" for peer in node.peers.values()])
+        peers = () if number_of(node_values, NO_ROUTES, index) else node.peers.values()
+        routes = json.dumps([f"nats://{login}{peer}:{ROUTE_PORT}" for peer in peers])
         own |= {"cluster.name": "lab", "cluster.listen": f"{node.address}:{ROUTE_PORT}", "cluster.routes": routes}
     if node.settings.members_change:
         own["accounts.$SYS.users"] = json.dumps([SYSTEM_LOGIN])

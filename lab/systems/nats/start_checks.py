@@ -1,9 +1,12 @@
 """Finds the lines with which nats-server does not start, among those about the settings that the lab declares."""
 
+import re
 from typing import Final
 
 from lab.settings.declared import Scope
+from lab.settings.formats.nats_conf import Quoted
 from lab.systems.nats.settings import DECLARED, JETSTREAM_SETTINGS
+from lab.systems.nats.units import bare_number
 from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.refused_lines import Allowed, spelling_problem, value_problem
 
@@ -16,6 +19,8 @@ _ALLOWED: Final = {
     "max_memory_store": _SIZE,
     "lame_duck_duration": Allowed(rf"(?![12]?\ds$){_DURATION}", 'a duration from "30s" on'),
 }
+DURATIONS: Final = re.compile(r"sync_interval|lame_duck_duration|(cluster\.)?(ping_interval|write_deadline)")
+_NUMBERS: Final = ("max_payload", "max_pending")
 _OF_SERVERS: Final = (*JETSTREAM_SETTINGS, "lame_duck_duration")
 
 
@@ -32,6 +37,20 @@ def line_problem(reading: Reading, block: str, key: str, value: str) -> str:
     if name == "sync_interval" and (2, 0) <= reading.settings.version < (2, 10):
         return "NATS has sync_interval only from version 2.10 on"
     return value_problem(reading, _ALLOWED, name, value)
+
+
+def quoting_problem(reading: Reading, name: str, value: object) -> str:
+    """Return why the server refuses a value with the quotes that it has or lacks; empty if it does not."""
+    if not isinstance(value, str) or not re.fullmatch(r"\d[\w.]*", value) or reading.is_overruled(name):
+        return ""
+    if not isinstance(value, Quoted):
+        is_number = name == "lame_duck_duration" and bare_number(value) is not None
+        is_split = DURATIONS.fullmatch(name) and re.match(r"\d+m\d|\d+\.\d", value)
+        return f"{name} needs quotes around this duration" if is_number or is_split else ""
+    if DURATIONS.fullmatch(name):
+        return f"{name} needs a unit" if value.isdecimal() and int(value[:9]) else ""
+    is_store_size = name in ("max_file_store", "max_memory_store") and not re.fullmatch(r"\d+[KMGT]", value)
+    return f"{name} takes this size only without quotes" if is_store_size or name in _NUMBERS else ""
 
 
 def _placement_problem(block: str, key: str) -> str:

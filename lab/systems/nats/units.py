@@ -6,6 +6,8 @@ import re
 from decimal import Decimal
 from typing import Any, Final
 
+from lab.settings.formats.nats_conf import Quoted
+
 SECOND: Final = 10**9  # the API counts in nanoseconds
 
 _NANOSECONDS: Final = {
@@ -29,11 +31,20 @@ def duration_text(duration_ns: int) -> str:
 
 
 def size_in_bytes(text: str) -> int:
-    """Return a size, of which 1K is 1,000 bytes and 1KB is 1,024. Raises ValueError."""
+    """Return a size, of which 1K is 1,000 bytes, and 1KB and a `Quoted` 1K are 1,024. Raises ValueError."""
     if (size := _SIZE.fullmatch(text)) is None:
         return int(text)
-    base, exponent = 1024 if size[3] else 1000, "kmgt".index(size[2].lower()) + 1
+    base, exponent = 1024 if size[3] or isinstance(text, Quoted) else 1000, "kmgt".index(size[2].lower()) + 1
     return int(int(size[1]) * base**exponent)
+
+
+def bare_number(value: object) -> int | None:
+    """Return the number for which the server takes a value of its file, such as 1000000 for 1m without quotes; None if
+    it takes the value for something else."""
+    if isinstance(value, str) and not isinstance(value, Quoted):
+        with contextlib.suppress(ValueError):
+            return size_in_bytes(value)
+    return None
 
 
 def api_value(text: str) -> Any:

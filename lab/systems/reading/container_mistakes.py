@@ -6,7 +6,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake, damage_of_missing
-from lab.settings.deployment import Spread, Storage
+from lab.settings.deployment import BROKER, Spread, Storage
 from lab.settings.formats.container_start import Start
 from lab.settings.formats.placed_texts import Placed
 from lab.settings.formats.text_files import Place
@@ -45,9 +45,11 @@ def _varying_lines(lines: Sequence[str], others: Sequence[str]) -> frozenset[int
 def container_mistakes(servers: Sequence[Server]) -> Iterator[SetupMistake]:
     """Yield the mistakes of each server of one cluster, and those among them."""
     nodes = sum(server.count.value if server.count else 1 for server in servers)
+    own = [mistake for server in servers for mistake in server.mistakes]
+    yield from _merged([mistake for mistake in own if nodes > 1 or mistake.damage is Damage.NO_SERVICE])
+    yield from _read_only_stores(servers)
     if nodes == 1:
         return
-    yield from _merged([mistake for server in servers for mistake in server.mistakes])
     exact = [server for server in servers if server.is_exact]
     yield from _shared_stores(exact)
     if not all(server.is_link_assumed for server in servers):
@@ -64,6 +66,29 @@ def _merged(mistakes: Sequence[SetupMistake]) -> Iterator[SetupMistake]:
 
 def _replicas(server: Server) -> int:
     return server.count.value if server.count else 1
+
+
+def _read_only_stores(servers: Sequence[Server]) -> Iterator[SetupMistake]:
+    """Brokers and separate controllers are counted apart, since each kind needs enough nodes of its own."""
+    for is_broker in (True, False):
+        alike = [server for server in servers if (BROKER in server.roles) == is_broker]
+        if stopped := {server: places for server in alike if (places := _read_only_mounts(server))}:
+            missing, nodes = sum(map(_replicas, stopped)), sum(map(_replicas, alike))
+            damage = Damage.NO_SERVICE if missing == nodes else damage_of_missing(missing, nodes)
+            problem = f"{'brokers' if is_broker else 'controllers'} do not start, since their store is read-only"
+            places = tuple(dict.fromkeys(place for own in stopped.values() for place in own))
+            yield SetupMistake(MistakeKind.READ_ONLY_FILE, damage, problem, places, "mount the volume writable")
+
+
+def _read_only_mounts(server: Server) -> tuple[Place, ...]:
+    """Return the places of the mounts of a server's stores; none if it can write one of them, or need not."""
+    container, places = server.start.container, []
+    for store in server.stores if server.is_exact and server.needs_store else ():
+        mount, storage = container.mount_of(store), container.storage_at(store, server.image_volumes)
+        if not (mount and mount.is_read_only and mount.storage == storage):
+            return ()
+        places.append(storage.place)
+    return tuple(places)
 
 
 def _shared_stores(servers: Sequence[Server]) -> Iterator[SetupMistake]:

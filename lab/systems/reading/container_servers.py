@@ -37,6 +37,7 @@ class Server:
     files: list[TextFile] = field(default_factory=list)
     topics: list[TextFile] = field(default_factory=list)
     stores: Sequence[str] = ()  # the folders with its data
+    needs_store: bool = True  # it does not start unless it can write there
     image_volumes: Sequence[str] = ()  # the folders that the vendor's image declares as VOLUME
     version: Fact[str] | None = None
     product: str = ""  # as `Deployment.server`
@@ -56,7 +57,7 @@ class Server:
     node_name: Placed | None = None  # must differ among the nodes of a cluster, and is in none of its files
     common_secret: Placed | None = None  # must be the same on all of them
     store_name: str = ""  # servers with different ones can share the folder of their stores
-    mistakes: list[SetupMistake] = field(default_factory=list)  # they count if it has other nodes beside it
+    mistakes: list[SetupMistake] = field(default_factory=list)  # most count only if it has other nodes beside it
     omissions: list[Omission] = field(default_factory=list)
     ignored_role: Place | None = None  # of a variable that would make it a follower, and that its image ignores
     second_replica: "Server | None" = None

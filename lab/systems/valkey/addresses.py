@@ -1,5 +1,5 @@
-"""Finds the addresses at which Sentinels reach nobody: announced ones that name the loopback or repeat, a master's TLS
-port without TLS, and a master's host name that they do not resolve."""
+"""Finds the addresses at which replicas and Sentinels reach nobody: announced ones that name the loopback or repeat, a
+master's TLS port without TLS, and a master's host name that Sentinels do not resolve."""
 
 import re
 from collections import Counter
@@ -13,7 +13,7 @@ from lab.settings.formats.entries import Part
 from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.identities import exact_files, ids_of, is_literal, is_loopback, of_each_node
 from lab.systems.valkey.settings import SENTINEL
-from lab.systems.valkey.stated_nodes import StatedNodes, damage_without_sentinels, places_of
+from lab.systems.valkey.stated_nodes import StatedNodes, damage_without_replicas, damage_without_sentinels, places_of
 
 OPTIONS: Final = r"--(port|tls-\w+|replicaof|slaveof)\b|announce-|resolve-hostnames|(?i:sentinel\s+monitor)|\bsed\b"
 RESOLVES_ON_REQUEST_SINCE: Final = (6, 2)
@@ -26,10 +26,12 @@ _OWN_ADDRESS: Final = "announce for each node an address of its own that the oth
 def address_mistakes(
     reading: Reading, nodes: StatedNodes, servers: Sequence[Part], sentinels: Sequence[Part]
 ) -> Iterator[SetupMistake]:
-    """Yield the mistakes of a cluster with Sentinels. One native file for all nodes of a role passes as a sample."""
+    """Yield the mistakes of a cluster. The addresses in one native file for all nodes of a role pass as samples."""
+    exact = exact_files(reading, [*servers, *sentinels], OPTIONS)
+    master_first = [part if part and part.file in exact else None for part in nodes.scripted_servers]
+    yield from _plain_replicas(nodes, master_first)
     if not nodes.sentinels:
         return
-    exact = exact_files(reading, [*servers, *sentinels], OPTIONS)
     known_servers = [part for part in of_each_node(servers) if part.file in exact]
     known_sentinels = [part for part in of_each_node(sentinels)[: len(nodes.sentinels)] if part.file in exact]
     if len(known_servers) > 1:
@@ -101,6 +103,29 @@ def _monitored(sentinel: Part) -> tuple[str, str]:
     entry = sentinel.entries.get("quorum")
     found = _MONITORED.search(entry.file.lines[entry.line - 1]) if entry else None
     return (found[1], found[2]) if found and is_literal(found[1]) else ("", "")
+
+
+def _plain_replicas(nodes: StatedNodes, servers: Sequence[Part | None]) -> Iterator[SetupMistake]:
+    """A replica speaks TLS to its master only with tls-replication. ``servers`` begin with the master."""
+    master = next(filter(None, servers), None)
+    if master is None or master.value("tls-port", "0") in ("0", master.value("port", "6379")):
+        return
+    tls_port = master.value("tls-port")
+    usual_port = tls_port if master.value("port") == "0" else ""
+    plain = [
+        index
+        for index, server in enumerate(servers)
+        if server
+        and server.value("tls-replication", "no").lower() == "no"
+        and (server.value("replicaof").partition(" ")[2] or usual_port) == tls_port
+    ]
+    replicas = [index for index in plain if index]
+    if replicas or (plain and nodes.sentinels):
+        who = many(len(replicas), "replica connects", "replicas connect") if replicas else "a replaced master connects"
+        damage = damage_without_replicas(nodes, replicas, Damage.NO_CLUSTER) if replicas else Damage.NO_RETURN
+        places = places_of([servers[index] for index in plain], "tls-replication", "tls-port", "replicaof")
+        problem = f"{who} without TLS to the master's tls-port"
+        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, "tls-replication yes on all servers")
 
 
 def _plain_sentinels(nodes: StatedNodes, servers: Sequence[Part], sentinels: Sequence[Part]) -> Iterator[SetupMistake]:

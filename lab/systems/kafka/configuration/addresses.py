@@ -1,4 +1,4 @@
-"""Finds the brokers and voters that the others cannot reach at the addresses in a user's files."""
+"""Finds the brokers and coordinators that others cannot reach at the addresses in a user's files."""
 
 import re
 from collections import Counter
@@ -6,17 +6,21 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from checkers.text.formatting import many
-from lab.findings.setup_mistakes import MistakeKind, SetupMistake, damage_of_missing
+from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake, damage_of_missing
 from lab.settings.formats.entries import Entry, Part
+from lab.settings.formats.text_files import TextFile
 from lab.systems.kafka.configuration.ids import KEYS, VOTERS
-from lab.systems.kafka.configuration.nodes import roles_of, uses_zookeeper
+from lab.systems.kafka.configuration.nodes import CONNECT, QUORUM_KEYS, roles_of, uses_zookeeper
 from lab.systems.kafka.settings import BROKER, CONTROLLER
 from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.identities import exact_files, ids_of, is_literal, is_loopback, of_each_node, place_of
 
-OPTIONS: Final = r"(?i)advertised[._]listeners|inter[._]broker|--override"
+OPTIONS: Final = r"(?i)advertised[._]listeners|inter[._]broker|zookeeper[._]connect|--override"
 _ADDRESS: Final = r"(?!0\.0\.0\.0|\[::\])(?P<host>[a-z\d][\w.-]*|\[[\da-f:]+\]):(?P<port>[1-9]\d*)"
 """A host that begins with a capital may be a placeholder. An empty one or a wildcard names no machine."""
+_ADVERTISED: Final = ("advertised.listeners", "listeners")
+_LOCAL_LISTENER: Final = re.compile("HOST|LOCAL|ADMIN")
+"""Is found in the name of a listener that is meant only for the broker's own machine."""
 
 
 class _Address(NamedTuple):
@@ -28,17 +32,27 @@ class _Address(NamedTuple):
         return is_loopback(self.host)
 
 
-def unreachable_brokers(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
-    """Yield a mistake for the brokers that advertise to each other the same address, or the loopback of a host that
-    they do not share. A single file is a sample."""
+def address_mistakes(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
+    """Yield the mistakes in the addresses of several nodes. A single file is a sample."""
     brokers = of_each_node([server for server in servers if BROKER in roles_of(server)])
-    if len(brokers) < 2 or reading.replicas == 1:
-        return
-    entries = ids_of(brokers, exact_files(reading, servers, OPTIONS), "advertised.listeners", "listeners")
+    if len(brokers) > 1 and reading.replicas != 1:
+        exact = exact_files(reading, servers, OPTIONS)
+        yield from _unreachable_brokers(reading, brokers, exact)
+        known = [broker for broker in brokers if broker.file in exact]
+        if _are_apart(known):
+            yield from _listeners_on_loopback(known)
+            yield from _coordinators_on_loopback(reading, known)
+    yield from _unreachable_voters(reading, servers)
+
+
+def _unreachable_brokers(reading: Reading, brokers: Sequence[Part], exact: set[TextFile]) -> Iterator[SetupMistake]:
+    """Yield a mistake for the brokers that advertise to each other the same address, or the loopback of a host that
+    they do not share."""
+    entries = ids_of(brokers, exact, *_ADVERTISED)
     advertised = [
         (entry, address)
         for broker, entry in zip(brokers, entries, strict=True)
-        if entry and (address := _address_between_brokers(broker, entry))
+        if entry and (address := _listeners(entry.value).get(_between_brokers(broker)))
     ]
     users = Counter(address for _, address in advertised)
     are_voters = all(CONTROLLER in roles_of(broker) and not uses_zookeeper(broker) for broker in brokers)
@@ -61,7 +75,70 @@ def unreachable_brokers(reading: Reading, servers: Sequence[Part]) -> Iterator[S
             yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, f"{problem} to the others", places, change)
 
 
-def unreachable_voters(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
+def _are_apart(brokers: Sequence[Part]) -> bool:
+    """Return whether brokers cannot all share one loopback: by their networks, or since they want the same port."""
+    if len(brokers) < 2 or any(broker.file.has_own_loopback or broker.file.replicas > 1 for broker in brokers):
+        return len(brokers) > 1
+    bound = [text for broker in brokers if (text := broker.value("listeners")) and is_literal(text)]
+    advertised = [_advertised(broker).get(_between_brokers(broker)) for broker in brokers]
+    return len({*bound}) < len(bound) or _shows_several_hosts(filter(None, advertised))
+
+
+def _listeners_on_loopback(brokers: Sequence[Part]) -> Iterator[SetupMistake]:
+    """Yield a mistake for the brokers that listen on the loopback and advertise another host, and for those whose
+    listeners for clients all advertise the loopback. Containers may publish a port each on one machine."""
+    users = Counter(address for broker in brokers for address in {*_advertised(broker).values()})
+    closed, local = list[Entry](), list[Entry]()
+    for broker in brokers:
+        advertised, bound = _advertised(broker), _listeners(broker.value("listeners"))
+        if any(
+            address.is_loopback and name in advertised and not advertised[name].is_loopback
+            for name, address in bound.items()
+        ):
+            closed.append(broker.entries["listeners"])
+        for_clients = [advertised.get(name) for name in _client_listeners(broker)]
+        if for_clients and all(_misleads_clients(broker, address, users) for address in for_clients):
+            local.append(next(broker.entries[key] for key in _ADVERTISED if broker.value(key)))
+    for entries, what, change in (
+        (closed, "listen only on the loopback, and advertise another host", "listen on an address that others reach"),
+        (local, "send their clients to the loopback", "advertise each broker's own host on the listener for clients"),
+    ):
+        if entries:
+            damage = Damage.NO_SERVICE if len(entries) == len(brokers) else Damage.FEWER_NODES
+            problem = f"the brokers share no host, and {len(entries)} of them {what}"
+            places = tuple(dict.fromkeys(map(place_of, entries)))
+            yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, change)
+
+
+def _misleads_clients(broker: Part, address: _Address | None, users: Counter[_Address]) -> bool:
+    """Return whether an advertised address is on the loopback, and no port that a container publishes for itself. A
+    port that is made of a replica's number ends with 0, since the first replica is read."""
+    if address is None or not address.is_loopback:
+        return False
+    may_vary = bool(broker.file.varying_lines) and address.port.endswith("0")
+    return not broker.file.origin or (users[address] > 1 and not may_vary)
+
+
+def _coordinators_on_loopback(reading: Reading, brokers: Sequence[Part]) -> Iterator[SetupMistake]:
+    """Yield a mistake for the brokers that look for ZooKeeper or the controllers only on their own loopback. That works
+    if each host has a member of one ensemble, which a file of ZooKeeper then lists."""
+    has_ensemble = any(re.search(r"(?m)^server\.\d+ *=", file.text) for file in reading.files if not file.origin)
+    entries = []
+    for broker in brokers:
+        keys = (CONNECT,) if uses_zookeeper(broker) else QUORUM_KEYS
+        key = next(filter(broker.value, keys), "")
+        hosts = [item.rpartition("@")[2].partition(":")[0].strip() for item in broker.value(key).split(",")]
+        is_judged_as_voter = key == VOTERS and broker.file.has_own_loopback
+        is_served = key == CONNECT and has_ensemble and not broker.file.origin
+        if all(map(is_loopback, hosts)) and not is_judged_as_voter and not is_served:
+            entries.append(broker.entries[key])
+    if len(entries) > (not any(broker.file.has_own_loopback for broker in brokers)):  # one may share their host
+        problem = f"the brokers share no host, and {entries[0].key} of {len(entries)} of them names only the loopback"
+        damage, places = damage_of_missing(len(entries), len(brokers)), tuple(dict.fromkeys(map(place_of, entries)))
+        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, "name the same hosts in all files")
+
+
+def _unreachable_voters(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
     """Yield a mistake for the containers that look for another voter on their own loopback. A node may call itself
     localhost."""
     apart = [server for server in servers if server.file.has_own_loopback and not uses_zookeeper(server)]
@@ -83,14 +160,32 @@ def unreachable_voters(reading: Reading, servers: Sequence[Part]) -> Iterator[Se
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, change)
 
 
-def _address_between_brokers(broker: Part, listeners: Entry) -> _Address | None:
-    """Return the address of the listener over which the brokers copy each other; None if the file does not tell it."""
-    name = broker.value("inter.broker.listener.name") or broker.value("security.inter.broker.protocol") or "PLAINTEXT"
-    for listener in listeners.value.split(","):
-        listener_name, _, address = listener.strip().partition("://")
-        if listener_name.upper() == name.upper() and (found := re.fullmatch(_ADDRESS, address)):
-            return _Address(found["host"], found["port"]) if is_literal(found["host"]) else None
-    return None
+def _between_brokers(broker: Part) -> str:
+    """Return the name of the listener over which the brokers copy each other."""
+    name = broker.value("inter.broker.listener.name") or broker.value("security.inter.broker.protocol")
+    return name.upper() or "PLAINTEXT"
+
+
+def _client_listeners(broker: Part) -> set[str]:
+    """Return the names of the listeners that are there only for the clients."""
+    names = re.findall(r"(\w+)://", next(filter(None, map(broker.value, _ADVERTISED)), "").upper())
+    internal = {_between_brokers(broker), *broker.value("controller.listener.names").upper().split(",")}
+    return {name for name in names if name not in internal and not _LOCAL_LISTENER.search(name)}
+
+
+def _advertised(broker: Part) -> dict[str, _Address]:
+    return _listeners(next(filter(None, map(broker.value, _ADVERTISED)), ""))
+
+
+def _listeners(text: str) -> dict[str, _Address]:
+    """Return the literal addresses in a list of listeners, by their names in capitals."""
+    parts = (listener.strip().partition("://") for listener in text.split(","))
+    matches = {name.upper(): re.fullmatch(_ADDRESS, address) for name, _, address in parts}
+    return {
+        name: _Address(found["host"], found["port"])
+        for name, found in matches.items()
+        if found and is_literal(found["host"])
+    }
 
 
 def _voters(server: Part) -> dict[str, _Address]:

@@ -20,10 +20,22 @@ from lab.systems.reading.identities import (
     place_of,
     repeated_ids,
 )
+from lab.systems.reading.inventory import RefusedLine
+from lab.systems.reading.refused_lines import note_refused
 
 KEYS: Final = ("node.id", "broker.id")
 VOTERS: Final = "controller.quorum.voters"
 OPTIONS: Final = r"(?i)(node|broker)[._]id"
+
+
+def note_ids_without_number(reading: Reading, servers: Sequence[Part]) -> None:
+    """Note the ids that are no numbers, such as the name of a pod. A word in capitals may be a placeholder."""
+    exact = exact_files(reading, servers, OPTIONS)
+    for server in (server for server in servers if server.file in exact and not _has_id_command(server)):
+        for entry in (server.entries[key] for key in KEYS if server.value(key)):
+            is_placeholder = not is_literal(entry.value) or re.fullmatch(r"\W*[A-Z][A-Z_-]*\W*", entry.value)
+            if not is_placeholder and not re.fullmatch(r"[-+]?\d+", entry.value.strip()):
+                note_refused(reading, RefusedLine(place_of(entry), f"{entry.key} takes only a whole number"))
 
 
 def repeated_node_ids(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
@@ -71,4 +83,8 @@ def controllers_without_vote(reading: Reading, servers: Sequence[Part]) -> Itera
 def _has_fixed_id(server: Part) -> bool:
     """With -1 a broker draws an id, and some images run a command for it."""
     number = next(filter(None, map(server.value, KEYS)), "")
-    return number.isdecimal() and not any(f"{key}.command" in server.entries for key in KEYS)
+    return number.isdecimal() and not _has_id_command(server)
+
+
+def _has_id_command(server: Part) -> bool:
+    return any(f"{key}.command" in server.entries for key in KEYS)

@@ -8,9 +8,9 @@ from typing import Final
 from checkers.text.formatting import many
 from lab.settings.formats.text_files import TextFile, unwrapped_file
 from lab.settings.resolved import Resolved
-from lab.systems.kafka.configuration.addresses import unreachable_brokers, unreachable_voters
+from lab.systems.kafka.configuration.addresses import address_mistakes
 from lab.systems.kafka.configuration.ensemble import read_mode
-from lab.systems.kafka.configuration.ids import controllers_without_vote, repeated_node_ids
+from lab.systems.kafka.configuration.ids import controllers_without_vote, note_ids_without_number, repeated_node_ids
 from lab.systems.kafka.configuration.kinds import known_by, properties_of
 from lab.systems.kafka.configuration.nodes import (
     CONNECT,
@@ -115,8 +115,8 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
     _note_nodes(reading, servers)
     reading.inventory.unbuilt.mistakes += repeated_node_ids(reading, servers)
     reading.inventory.unbuilt.mistakes += controllers_without_vote(reading, servers)
-    reading.inventory.unbuilt.mistakes += unreachable_brokers(reading, servers)
-    reading.inventory.unbuilt.mistakes += unreachable_voters(reading, servers)
+    reading.inventory.unbuilt.mistakes += address_mistakes(reading, servers)
+    note_ids_without_number(reading, servers)
     _check_offsets_topic(reading)
     if len(racks := {server.value("broker.rack") for server in servers if "broker" in roles_of(server)} - {""}) > 1:
         reading.conditions.append(

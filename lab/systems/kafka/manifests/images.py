@@ -5,13 +5,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.settings.deployment import Ready
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, defaults, native_file
 from lab.settings.formats.text_files import TextFile
 from lab.systems.kafka.configuration.nodes import CONNECT, QUORUM_KEYS
 from lab.systems.kafka.configuration.servers import DEFAULT_STORE
-from lab.systems.kafka.manifests.isolation import complete_cluster
+from lab.systems.kafka.manifests.isolation import mark_own_loopbacks
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED
 from lab.systems.reading.container_servers import Images, Server, property_of, version_in
 
@@ -69,7 +70,20 @@ def _read(server: Server) -> None:
     if _is_confluent(server) or re.search(r"apache/kafka(?!-)", container.image):
         server.image_volumes = ["/var/lib/kafka/data"]
     server.topics += _created_topics(server)
+    server.mistakes += _unfilled_listeners(server)
     _take_version(server)
+
+
+def _unfilled_listeners(server: Server) -> Iterator[SetupMistake]:
+    """Kubernetes fills in $(NAME) only if NAME is defined further up, and Kafka refuses a host with such a text."""
+    start = server.start
+    variables = start.container.variables if start.workload.resource and not start.script_words else {}
+    for index, (name, value) in enumerate(variables.items()):
+        later = [other for other in [*variables][index + 1 :] if f"$({other})" in value.text]
+        if later and re.fullmatch(r"KAFKA_(CFG_)?(ADVERTISED_)?LISTENERS", name) and server.has_vendors_image:
+            problem = f"{name} uses $({later[0]}) before its definition, so Kafka gets that text and does not start"
+            change = f"move {later[0]} above {name}"
+            yield SetupMistake(MistakeKind.NOT_ADMITTED, Damage.NO_SERVICE, problem, (value.place,), change)
 
 
 def _ensemble(connect: str) -> str:
@@ -215,6 +229,6 @@ IMAGES: Final[Images] = Images(
     program=r"kafka-server-start(\.sh)?",
     variables=r"KAFKA_(CFG_)?PROCESS_ROLES",
     read=_read,
-    complete=complete_cluster,
+    complete=mark_own_loopbacks,
     probes={Ready.PORT: r"^tcp [12]?9092$"},
 )

@@ -8,8 +8,9 @@ from enum import Enum, auto
 from typing import Final
 
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
-from lab.settings.deployment import Fact, Ready
+from lab.settings.deployment import Fact, Ready, Storage
 from lab.settings.formats.container_start import REFERENCE, Start
+from lab.settings.formats.containers import HOST_NAME
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, defaults, native_file, text_of
 from lab.systems.rabbitmq.scripted_policies import assumption, scripted_definitions
@@ -23,6 +24,7 @@ ERLANG_OPTION: Final = re.compile(r"-(rabbit|kernel|ra)\s+(\w+)\s+(\S+)")
 SAME_KEYS: Final = ("net_ticktime", "cluster_partition_handling", "consumer_timeout", "heartbeat")
 """These are spelled alike as options of Erlang and in rabbitmq.conf."""
 JOINED_HOST: Final = re.compile(r"join_cluster\s+(?:--\w+\s+)?\S+@([\w-]+)")
+_COOKIE: Final = re.compile(r"(?im)^[^#\n]*(erl(ang)?\W?_?|set)cookie")
 JOINS: Final = re.compile(r"cluster_formation\.|cluster_nodes|join_cluster|CLUSTER(?!_NAME)|RABBITMQ_NODE_TYPE")
 
 
@@ -211,6 +213,36 @@ def _mounted_cookie(server: Server) -> Placed | None:
     return Placed(cookie, replace(server.place, key=posixpath.basename(COOKIE_FILE))) if cookie else None
 
 
+def _note_missing_cookie(cluster: Sequence[Server]) -> None:
+    """Without a cookie, each node draws its own into its home folder, so only nodes that share that folder can join."""
+    nodes = [node for server in cluster for node in (server, server.second_replica) if node]
+    sources = ((node.start.container.source_of(COOKIE_FILE), node.start.value(HOST_NAME)) for node in nodes)
+    files = [source.replace(f"$({HOST_NAME})", host) for source, host in sources if source]
+    if len({*files}) < len(files) or all(server.is_link_assumed for server in cluster):
+        return
+    if len(nodes) > 1 and not any(map(_may_have_cookie, cluster)):
+        problem = "no file gives the nodes an Erlang cookie, so each draws its own and refuses the others"
+        change = f"give all nodes the same {'RABBITMQ_ERL_COOKIE' if _is_bitnami(cluster[0]) else COOKIE_FILE}"
+        for server in cluster:
+            mistake = SetupMistake(MistakeKind.NOT_ADMITTED, Damage.NO_CLUSTER, problem, (server.place,), change)
+            server.mistakes.append(mistake)
+
+
+def _may_have_cookie(server: Server) -> bool:
+    """Return whether something names a cookie, or may bring one that the lab cannot see."""
+    start, container = server.start, server.start.container
+    if not (server.is_exact and server.has_vendors_image) or container.missing_variables or container.hooks:
+        return True
+    home = container.mount_of(COOKIE_FILE)
+    if home and (home.storage is None or home.storage.value in (Storage.HOST, Storage.ANY_HOST)):
+        folders = server.place.path.parents  # the source of a mount is relative to one of them
+        if home.storage is None or any((folder / home.source / ".erlang.cookie").exists() for folder in folders):
+            return True
+    texts = [server.workload_text, text_of(start.script_words), *start.variables]
+    texts += [file.text for file in server.user_files if file.name.endswith(".sh")]
+    return any(_COOKIE.search(text) for text in texts)
+
+
 def _forced_boot(server: Server) -> Iterator[SetupMistake]:
     """Bitnami's image, or a start script, lets a node start without the peers that stopped after it."""
     start = server.start
@@ -229,6 +261,7 @@ IMAGES: Final[Images] = Images(
     variables=r"RABBITMQ_(ERLANG_COOKIE|NODENAME)",
     read=_read,
     cluster_of=_cluster_of,
+    complete=_note_missing_cookie,
     probes={
         Ready.PORT: r"^tcp 1?567[12]$|check_(running|port_|local_alarms|virtual_hosts)|node_health_check|/api/health",
         Ready.STARTED: r"^tcp (4369|25672)$|rabbitmq(ctl|-diagnostics)( -q)? (ping|status)\b",

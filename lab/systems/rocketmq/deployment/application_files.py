@@ -1,13 +1,16 @@
 """Finds the name servers that applications, and what starts programs, are configured with."""
 
+import posixpath
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
+
+import msgspec
 
 from lab.settings.formats.text_files import TextFile
 from lab.systems.reading.unwrapping import Surroundings
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, keys_in
-from lab.systems.rocketmq.deployment.cluster import Client, host_of
+from lab.systems.rocketmq.deployment.cluster import Client, host_of, stored_place
 from lab.systems.rocketmq.deployment.source_files import clients_in_programs
 from nodes.client.config import ClientConfigError, parse_name_servers
 
@@ -15,6 +18,9 @@ _MENTION: Final = re.compile(r"name-?_?s(?:erve|rv)|mqbroker|mqproxy", re.IGNORE
 _DOCUMENT: Final = re.compile(r"^(?:readme|notes|changelog|howto)\b|\.(?:example|sample|log)$", re.IGNORECASE)
 _TENTATIVE: Final = re.compile(r"\$\{|\bmqbroker\b(?!.*(?:\W-c\b|\\$))")
 """Is found in a placeholder, whose default a deployment replaces, and in the start of a broker without any file."""
+_NOT_OF_CLIENT: Final = re.compile(r"\$\{|\bmqbroker\b|\bdocker run\b.*broker")
+"""Is found in a line whose addresses a client need not get: a placeholder's default, and the start of a broker."""
+_SPRING_VARIABLE: Final = re.compile(r"ROCKETMQ_NAME_?SERVER\b|--rocketmq\.name-?[sS]erver")
 _ADDRESS: Final = r"""(?:https?://)?[^"'\s#;,;,{}]+:\d+/?"""
 _SEVERAL: Final = rf"{_ADDRESS}(?:\s*[;,;,]\s*{_ADDRESS})*"
 APPLICATION: Final = re.compile(
@@ -46,19 +52,40 @@ def clients_around(surroundings: Surroundings, of_brokers: Sequence[Client]) -> 
     clients += [(client, False) for client in clients_in_programs(surroundings.unloaded)]
     broker_lines = {client.where for client in of_brokers}
     own_servers = {address for client in of_brokers for address in client.name_servers}
-    lines = ((f"{file.name}:{number}", line) for file in files for number, line in enumerate(file.text.splitlines(), 1))
-    tentative = {where for where, line in lines if _TENTATIVE.search(line.partition("#")[0])}
+    lines = {
+        f"{file.name}:{number}": line.partition("#")[0]
+        for file in files
+        for number, line in enumerate(file.text.splitlines(), 1)
+    }
+    tentative = {where for where, line in lines.items() if _TENTATIVE.search(line)}
+    naming = {stored_place(client.where).file for client, _ in clients}
+    has_variable = any(_SPRING_VARIABLE.search(file.text) for file in files)
+
+    def marked(client: Client) -> Client:
+        is_default = _has_defaults(stored_place(client.where).file, naming, has_variable=has_variable)
+        is_tentative = is_default or _NOT_OF_CLIENT.search(lines.get(client.where, "")) is not None
+        return msgspec.structs.replace(client, is_tentative=is_tentative)
 
     def may_be_foreign(client: Client) -> bool:
         is_local_default = client.where in tentative and not any(map(host_of, client.name_servers))
         return surroundings.has_other_clusters or is_local_default
 
     return [
-        (client, is_program)
+        (marked(client), is_program)
         for client, is_program in clients
         if client.where not in broker_lines
         and not (may_be_foreign(client) and own_servers and own_servers.isdisjoint(client.name_servers))
     ]
+
+
+def _has_defaults(name: str, naming: Collection[str], *, has_variable: bool) -> bool:
+    """Return whether a deployment may replace the addresses in a file: in a Dockerfile, and in Spring's file if a
+    variable or a profile's file beside it has others. ``naming`` are all files with such addresses."""
+    folder, base = posixpath.split(name)
+    if not base.startswith(("application", "bootstrap")):
+        return "dockerfile" in base.lower()
+    profiles = posixpath.join(folder, f"{base.partition('.')[0]}-")
+    return has_variable or any(other.startswith(profiles) for other in naming)
 
 
 def _may_name_servers(file: TextFile) -> bool:

@@ -77,7 +77,8 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ``container`` is the place that describes the broker's container, if it has one. ``folders`` says for each setting
     of a folder where that folder outlives the container, and ``own_network`` whether the container has ports of its
     own. If a folder does not outlive it, ``other_volumes`` has the place of each volume that it has elsewhere, by its
-    path, and ``default_store`` says where the store is without storePathRootDir.
+    path, and ``default_store`` says where the store is without storePathRootDir. ``is_published`` says that it
+    announces the address of its host, whose ports Docker forwards to it.
 
     Of a running cluster, ``connected`` is how many replicas are connected to this master, if it tells, and ``lacks``
     how many bytes of its master's log this replica did not copy while it was watched.
@@ -107,6 +108,7 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     default_store: str = ""
     other_volumes: dict[str, str] = {}
     own_network: bool = False
+    is_published: bool = False
     connected: int | None = None
     lacks: int = 0
 
@@ -169,10 +171,12 @@ class Broker(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
 
 class Client(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The configuration of an application that uses the cluster."""
+    """The configuration of an application that uses the cluster. ``is_tentative`` says that its addresses may not be in
+    effect, as the default of a placeholder."""
 
     name_servers: tuple[str, ...]
     where: str = ""
+    is_tentative: bool = False
 
 
 class Unread(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

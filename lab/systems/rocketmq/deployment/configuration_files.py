@@ -106,7 +106,10 @@ def _with_name_servers(cluster: Cluster, reading: Reading, containers: Sequence[
     clients = clients_around(reading.surroundings(), of_brokers) if cluster.tells_addresses else []
     aliases = _published_addresses(of_brokers, containers)
     clients = [(client if is_program else _resolved(client, aliases), is_program) for client, is_program in clients]
-    naming = of_brokers or [client for client, is_program in clients if is_program] or [one for one, _ in clients]
+    of_programs = [client for client, is_program in clients if is_program]
+    naming = of_brokers or of_programs or [client for client, _ in clients]
+    of_nodes = {f"{value.place.name}:{value.place.line}" for one in containers for value in one.variables.values()}
+    clients = [(client, is_program) for client, is_program in clients if client.where not in of_nodes]
     machines = {name: container.machine for container in containers for name in container.names}
     servers = name_servers((address, client.where) for client in naming for address in client.name_servers)
     placed = (msgspec.structs.replace(server, host=machines.get(server.host) or server.host) for server in servers)

@@ -51,6 +51,7 @@ def started_broker(file: TextFile, container: Container | None, release: tuple[i
             "container": str(container.place),
             "folders": _folders(read.settings, container),
             "own_network": container.own_network,
+            "is_published": _is_published(read.settings, container),
         }
         if not all(fields["folders"].values()):
             volumes = container.volumes_beside(" or ".join(f"{home}/store" for home in container.homes))
@@ -75,6 +76,12 @@ def _repetitions(file: TextFile, read: BrokerFile) -> Iterator[Remark]:
         first, second = file.place(earlier.line), file.place(later.line)
         if first.name == second.name and second.line - first.line == later.line - earlier.line:
             yield Remark(str(second), f"{later.key} is set again; line {first.line} is overruled")
+
+
+def _is_published(settings: Mapping[str, str], container: Container) -> bool:
+    announced = settings.get("brokerIP1", "")
+    is_of_host = bool(announced) and announced not in (container.name, *container.names)
+    return is_of_host and container.own_network and bool(container.published)
 
 
 def _folders(settings: Mapping[str, str], container: Container) -> dict[str, str]:

@@ -72,5 +72,6 @@ def _joined(first: Unwrapped, second: Unwrapped) -> Unwrapped:
         conditions=[*first.conditions, *second.conditions],
         left_out=[*first.left_out, *second.left_out],
         omissions=[*first.omissions, *second.omissions],
+        setup_mistakes=[*first.setup_mistakes, *second.setup_mistakes],
         containers={**first.containers, **second.containers},
     )

@@ -5,8 +5,10 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from lab.findings.finding import Severity
+from lab.findings.forecast import WITH_DISK, Service
 from lab.findings.rule import Match, Rule
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback
+from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback, stored_place
+from lab.systems.rocketmq.rules.promises import copies_before_send_ok
 
 _HOST: Final = re.compile(r"[\w.-]+|\[?[0-9a-fA-F:]*:[0-9a-fA-F:]*:[0-9a-fA-F:.%\w]*\]?", re.ASCII)
 """A name, or an address of IPv4 or IPv6, without a port."""
@@ -65,6 +67,39 @@ def announces_no_address(cluster: Cluster) -> Iterator[Match]:
     for announced in _announced(cluster):
         if announced.host and not loopback(announced.host) and not _HOST.fullmatch(announced.host):
             yield announced.match(f"{announced.host!r}, which is not an address")
+
+
+@Rule[Cluster](
+    id="announces-container",
+    finds="a master in Docker's bridge network without `brokerIP2`, whose slave is on another host",
+    severity=Severity.LOSS,
+    cost="a slave on another host copies nothing, so {amount}",
+    change=f"{_FOR_SLAVES}=the address in {_FOR_CLIENTS}, and publish the port for slaves",
+    source="RocketMQ, BrokerConfig.java: brokerIP2, and BrokerController.java: getHAServerAddr",
+    harmed_by=WITH_DISK,
+)
+def announces_container(cluster: Cluster) -> Iterator[Match]:
+    for members in cluster.groups.values() if cluster.tells_addresses else ():
+        for master in (broker for broker in members if (broker.master or broker.appointed) and broker.is_published):
+            is_set = _FOR_SLAVES in (*master.settings, *master.placeholders)
+            if not is_set and any(_copies_from_elsewhere(slave, master) for slave in members if not slave.master):
+                waits = master.appointed or copies_before_send_ok(master) > 1
+                service = Service.STOPS if waits else Service.CONTINUES
+                yield Match(
+                    f"{master.name} sends its slaves to the address of its container",
+                    master.place(_FOR_SLAVES),
+                    amount="sends that wait for it fail" if waits else "all messages are lost with the master's disk",
+                    subject=master.name,
+                    service=service,
+                    service_without_fault=service,
+                )
+
+
+def _copies_from_elsewhere(slave: Broker, master: Broker) -> bool:
+    """Return whether a slave is outside of its master's network, and asks a name server for the master's address."""
+    has_other_file = stored_place(slave.container).file != stored_place(master.container).file
+    has_other_host = slave.settings.get(_FOR_CLIENTS) != master.settings.get(_FOR_CLIENTS)
+    return has_other_file and has_other_host and not slave.settings.get("haMasterAddress")
 
 
 def _announced(cluster: Cluster) -> Iterator[_Announced]:

@@ -19,6 +19,7 @@ _OF_PORTS: Final = "RocketMQ, BrokerController.java (initializeRemotingServer) a
 
 @Rule[Cluster](
     id="one-port",
+    cause="one port",
     finds="two brokers that want one port of a host",
     severity=Severity.LOSS,
     change=f"listenPorts that are {APART} or more apart",
@@ -41,6 +42,7 @@ def one_port(cluster: Cluster) -> Iterator[Match]:
 
 @Rule[Cluster](
     id="one-address",
+    cause="one port",
     finds="two containers that announce one address",
     severity=Severity.LOSS,
     cost="clients and slaves reach only one of them",
@@ -79,6 +81,7 @@ def port_of_a_name_server(cluster: Cluster) -> Iterator[Match]:
 
 @Rule[Cluster](
     id="one-folder",
+    cause="one folder",
     finds="two brokers with one store",
     severity=Severity.LOSS,
     is_always_error=True,

@@ -22,5 +22,5 @@ def doubtful_line(cluster: Cluster) -> Iterator[Match]:
     for doubt in cluster.doubts:
         match = Match(doubt.problem, stored_place(doubt.where))
         cost = "the line is ignored and the default is in force, which puts no message at risk"
-        brief = f"A line is ignored, which puts no message at risk: {doubt.problem}"
+        brief = f"a harmless line is ignored, {doubt.where}"
         yield replace(match, cost=cost, basis=Basis.VENDOR_DEFAULT, brief=brief) if doubt.is_harmless else match

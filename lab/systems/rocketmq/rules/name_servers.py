@@ -1,7 +1,7 @@
 """Rules about name servers: too few of them, and brokers or clients that do not know all. Pure."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
@@ -11,6 +11,8 @@ from lab.plans.topology import NAMESRV
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback, stored_place
 
 _KEY: Final = "namesrvAddr"
+_OF_CLIENTS: Final = "the name servers of clients"
+_UNLESS_ALIASES: Final = ", unless these are other names of the same servers"
 _ADDRESS: Final = re.compile(r"[^\s,;/\uff0c\uff1b\u3001\uff1a]+:[0-9]+")
 """One address as Java reads it. Commas and colons of Chinese keyboards do not separate addresses."""
 
@@ -56,6 +58,7 @@ def one_name_server(cluster: Cluster) -> Iterator[Match]:
     id="no-name-server",
     finds="no `namesrvAddr` in any file",
     severity=Severity.OUTAGE,
+    milder="a warning unless a container shows how the broker starts",
     cost="unless NAMESRV_ADDR is set, no client finds a broker",
     change="set namesrvAddr",
     replaces="fragile-failover",
@@ -64,32 +67,52 @@ def no_name_server(cluster: Cluster) -> Iterator[Match]:
     is_named = any(broker.settings.get(_KEY) or _KEY in broker.placeholders for broker in cluster.broker)
     if cluster.tells_addresses and not cluster.name_server and not is_named:
         place = replace(cluster.broker[0].place(_KEY), is_unset=True)
-        yield Match("no broker names a name server", place, role=NAMESRV)
+        severity = None if any(broker.container for broker in cluster.broker) else Severity.RISK
+        yield Match("no broker names a name server", place, severity=severity, role=NAMESRV)
 
 
 @Rule[Cluster](
     id="unknown-name-server",
     finds="a broker that does not register with every name server",
     severity=Severity.OUTAGE,
-    cost="clients that ask there do not find this broker",
+    milder="a warning if one has names and the other IP addresses",
+    cost="clients that ask there do not find this broker{amount}",
+    cause="the name servers of brokers",
 )
 def unknown_name_server(cluster: Cluster) -> Iterator[Match]:
     addresses = _addresses(cluster)
     for broker in cluster.broker if cluster.tells_addresses else ():
         if broker.name_servers and (lacking := [one for one in addresses if one not in broker.name_servers]):
-            problem = f"{broker.name} is not registered with {', '.join(lacking)}"
-            yield Match(problem, broker.place(_KEY), change=f"{_KEY}={';'.join(addresses)}", subject=broker.name)
+            may_be_aliases = len(lacking) <= len(broker.name_servers) and _differ_in_form(lacking, broker.name_servers)
+            yield Match(
+                f"{broker.name} is not registered with {', '.join(lacking)}",
+                broker.place(_KEY),
+                severity=Severity.RISK if may_be_aliases else None,
+                amount=_UNLESS_ALIASES if may_be_aliases else "",
+                change=f"{_KEY}={';'.join(addresses)}",
+                subject=broker.name,
+            )
 
 
-@Rule[Cluster](id="client-knows-fewer", finds="a client that does not know every name server", severity=Severity.OUTAGE)
+@Rule[Cluster](
+    id="client-knows-fewer",
+    finds="a client that does not know every name server",
+    severity=Severity.OUTAGE,
+    milder="a warning if its addresses may be replaced, or no file lists them together with others",
+    cause=_OF_CLIENTS,
+)
 def client_knows_fewer(cluster: Cluster) -> Iterator[Match]:
     addresses = _addresses(cluster)
+    lists = [{*broker.name_servers} for broker in cluster.broker]
+    lists += [{*client.name_servers} for client in cluster.client]
     for client in cluster.client if cluster.tells_addresses else ():
-        if (known := len({*client.name_servers})) < len(addresses):
-            away = f"{' and '.join(client.name_servers)} {'is' if known == 1 else 'are'} away"
+        if (known := {*client.name_servers}) < {*addresses}:
+            away = f"{' and '.join(client.name_servers)} {'is' if len(known) == 1 else 'are'} away"
+            is_proven = not client.is_tentative and any(known < others for others in lists)
             yield Match(
-                f"a client knows {known} of {len(addresses)} name servers",
+                f"a client knows {len(known)} of {len(addresses)} name servers",
                 stored_place(client.where),
+                severity=None if is_proven else Severity.RISK,
                 cost=f"when {away} it finds no broker, though others answer",
                 change=f"name all: {';'.join(addresses)}",
             )
@@ -99,20 +122,21 @@ def client_knows_fewer(cluster: Cluster) -> Iterator[Match]:
     id="client-asks-elsewhere",
     finds="a client with a name server that no broker names",
     severity=Severity.OUTAGE,
-    is_always_error=True,
+    milder="a warning if its addresses may be replaced, or be other names of the same servers",
     cost="clients that ask there find no broker{amount}",
     change="write the same addresses into all files",
+    cause=_OF_CLIENTS,
 )
 def client_asks_elsewhere(cluster: Cluster) -> Iterator[Match]:
     addresses = _addresses(cluster)
     for client in cluster.client if cluster.tells_addresses else ():
         if unknown := sorted({*client.name_servers} - {*addresses}):
-            may_be_aliases = len(unknown) == len({*client.name_servers})
+            may_be_aliases = len(unknown) == len({*client.name_servers}) or _differ_in_form(unknown, addresses)
             yield Match(
                 f"a client asks {', '.join(unknown)}, and brokers name {', '.join(addresses)}",
                 stored_place(client.where),
-                severity=Severity.DOUBT if may_be_aliases else None,
-                amount=", unless these are other names of the same servers" if may_be_aliases else "",
+                severity=Severity.RISK if may_be_aliases or client.is_tentative else None,
+                amount=_UNLESS_ALIASES if may_be_aliases else "",
             )
 
 
@@ -137,6 +161,12 @@ def unreadable_name_server(cluster: Cluster) -> Iterator[Match]:
 
 def _addresses(cluster: Cluster) -> list[str]:
     return sorted({server.address for server in cluster.name_server})
+
+
+def _differ_in_form(addresses: Iterable[str], others: Iterable[str]) -> bool:
+    """Return whether one list has only names and the other only IP addresses, so that they may mean the same hosts."""
+    are_numeric, are_others_numeric = ({address[:1].isdecimal() for address in one} for one in (addresses, others))
+    return are_numeric.isdisjoint(are_others_numeric)
 
 
 def _with_own_name_server(cluster: Cluster) -> list[Broker]:

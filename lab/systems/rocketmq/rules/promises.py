@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from lab.findings.finding import Counted, Fix, Severity
+from lab.findings.finding import DEFAULT_FLUSH, Counted, Fix, Severity
 from lab.findings.rule import Match, Rule
 from lab.systems.rocketmq.deployment.brokers import is_on
 from lab.systems.rocketmq.deployment.cluster import SLAVE, Broker, Cluster
@@ -110,7 +110,7 @@ def async_flush(cluster: Cluster) -> Iterator[Match]:
                 amount=" from the master, and for good if its slaves lose power, too" if has_copy else "",
                 subject=master.group,
                 is_general=True,
-                brief="With ASYNC_FLUSH, the vendor's default, a power cut may lose the last messages",
+                brief=DEFAULT_FLUSH,
             )
 
 

@@ -61,6 +61,7 @@ def _read(server: Server) -> None:
     server.product = "" if "valkey" in f"{start.container.image} {program}" else "redis"
     usual = f"/bitnami/{server.product or 'valkey'}/data" if is_bitnami else "/data"
     server.stores = () if is_sentinel else [usual if folder in ("", ".", "./") else folder]
+    server.needs_store = "appendonly yes" in text.lower()
     server.store_name = ["dump.rdb", *SNAPSHOT.findall(text)][-1]
     if is_bitnami:
         server.has_unread_settings = not bitnami.has_known_logins(server)

@@ -17,7 +17,7 @@ CONSUMER = "bootstrap.servers=a:9092\ngroup.id=billing\n"
         (KAFKA | {"consumer.properties": CONSUMER}, "new-group-skips", Basis.LIBRARY_DEFAULT),
         (KAFKA | {"consumer.properties": CONSUMER + "auto.offset.reset=latest\n"}, "new-group-skips", Basis.STATED),
         ({"nats.conf": "jetstream { store_dir: /data }\n"}, "unsynced", Basis.VENDOR_DEFAULT),
-        ({"nats.conf": "jetstream { store_dir: /data, sync_interval: 9m }\n"}, "unsynced", Basis.STATED),
+        ({"nats.conf": "jetstream { store_dir: /data, sync_interval: 540s }\n"}, "unsynced", Basis.STATED),
     ],
 )
 def test_a_finding_names_its_basis(tmp_path, files, kind, basis):

@@ -18,6 +18,7 @@ from lab.commands.cli import main
 from lab.reference.pages import FOLDER, render_page
 from lab.systems.rocketmq.deployment.cluster import read_cluster
 from tests.unit.lab.audit.clusters import EXAMPLES, audit_of_running, audited, edited
+from tests.unit.lab.audit.test_deployed_cluster import on_two_hosts
 from tests.unit.lab.audit.test_facts_in_dumps import TRIGGERS as OF_DUMPS
 from tests.unit.lab.audit.test_facts_in_manifests import TRIGGERS as OF_MANIFESTS
 from tests.unit.lab.audit.test_rules import WEAKER
@@ -139,6 +140,7 @@ OF_FILES = {
     "messages-outside-volume": MASTER + SLAVE + COMPOSED,
     "progress-outside-volume": f"{MASTER}storePathCommitLog=/log\n{SLAVE}{COMPOSED}",
     "one-address": f"{MASTER}brokerIP1=10.0.0.1\n{SLAVE}brokerIP1=10.0.0.1\n{COMPOSED}",
+    "announces-container": on_two_hosts(),
     "not-told": MASTER + COMPOSED,
     "client-knows-fewer": f"{MASTER}--- application.properties\nrocketmq.name-server=n1:9876",
     "client-asks-elsewhere": f"{MASTER}--- application.properties\nrocketmq.name-server=m1:9876",

@@ -17,6 +17,11 @@ REFUSED = [
     ("nats", STORE, "sync_intervall: always"),
     ("nats", STORE, "num_replicas: 3"),
     ("nats", STORE, "max_file_store: plenty"),
+    ("nats", "", "lame_duck_duration: 2m"),
+    ("nats", STORE, "sync_interval: 1m30s"),
+    ("nats", STORE, 'sync_interval: "60"'),
+    ("nats", STORE, 'max_file_store: "10GB"'),
+    ("kafka", "", "node.id=kafka-0"),
     ("valkey", "", "appendfsync=always"),
     ("valkey", "", "appendfsync sometimes"),
     ("valkey", "", "apendfsync always"),
@@ -34,6 +39,8 @@ TAKEN = [
     ("nats", STORE, "sync: Always"),
     ("nats", STORE, 'sync_interval: "1m30s", max_mem_store: 1G, limits { max_ack_pending: 9 }'),
     ("nats", "", 'lame_duck_duration: "30s"'),
+    ("nats", STORE, 'sync_interval: 90s, max_file_store: "10G", max_memory_store: 1Gi'),
+    ("kafka", "", "node.id=NODE_ID"),
     ("valkey", "", 'save ""'),
     ("valkey", "", "APPENDFSYNC Always"),
     ("valkey", "", "repl-diskless-sync yes"),
@@ -63,3 +70,15 @@ def test_a_refused_line_promises_nothing_and_stops_an_assessment(tmp_path):
     assert "unsynced" in {finding.kind for finding in audit_of_folder(folder).findings}
     with pytest.raises(PlanError, match=r"nats\.conf:10"):
         configuration_of(folder)
+
+
+@pytest.mark.parametrize(("written", "applied"), [("1m", "1000000s"), ("60", "60s"), ('"1m"', "1m")])
+def test_nats_takes_a_duration_without_quotes_for_seconds(tmp_path, written, applied):
+    folder = with_line(tmp_path, "nats", STORE, f"sync_interval: {written}")
+    assert configuration_of(folder, with_server=False).tables["broker"]["sync_interval"] == applied
+
+
+@pytest.mark.parametrize(("version", "is_refused"), [("3.12.14", True), ("3.13.7", False)])
+def test_rabbitmq_takes_the_units_of_kubernetes_only_in_newer_releases(tmp_path, version, is_refused):
+    audit = audit_of_folder(with_line(tmp_path, "rabbitmq", "", "disk_free_limit.absolute = 2Gi"), version)
+    assert any(finding.kind == "refused-at-start" for finding in audit.findings) is is_refused

@@ -74,7 +74,7 @@ WEAKER = [  # the system, the finding if there is one, its level, the line, the 
     ("nats", "fragile-offsets", E, "billing.json:4", consumer('"num_replicas": 1')),
     ("nats", "delivery-limit", W, "billing.json:4", consumer('"max_deliver": 5')),
     ("nats", "left-out", W, "billing.json:4", consumer('"headers_only": true')),
-    ("nats", "", "", "nats.conf:3", ("*.conf", "store_dir", "sync_interval: 10m\nstore_dir")),
+    ("nats", "", "", "nats.conf:3", ("*.conf", "store_dir", "sync_interval: 600s\nstore_dir")),
     ("rabbitmq", "single-copy", E, "definitions.json:10", ("def*", "quorum", "classic")),
     ("rabbitmq", "unsynced", W, "definitions.json:10", ("def*", "quorum", "stream")),
     ("rabbitmq", "not-persistent", E, "definitions.json:7", ("def*", "true", "false"), ("def*", "quorum", "classic")),

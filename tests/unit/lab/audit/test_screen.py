@@ -135,14 +135,14 @@ def test_a_finding_has_its_line_with_the_value_marked(tmp_path):
     assert 'fix: "num_replicas": 3' in text
 
 
-def test_defaults_and_assumed_clients_are_folded_and_stated_values_are_not(tmp_path):
+def test_defaults_assumed_clients_and_the_start_of_a_new_group_are_folded(tmp_path):
     folder = written(tmp_path / "conf", {"k.yaml": POOL})
     general = {"unsynced", "early-acknowledgement", "new-group-skips", "shared-zone"}
     assert [*entries_in(folder)] == ["shared-host"]
     assert all(f"warning[{kind}]" in screen(folder, "--all") for kind in general)
     assert general <= {finding["id"] for finding in audited(folder)[1]["findings"]}
     written(folder, {"consumer.properties": "bootstrap.servers=a:9092\ngroup.id=g\nauto.offset.reset=latest\n"})
-    assert "new-group-skips" in entries_in(folder)
+    assert "new-group-skips" in {finding.kind for finding in selection_of(audit_of_folder(folder)).folded}
 
 
 def test_a_default_that_only_harms_with_the_owners_choice_is_shown(tmp_path):
@@ -151,7 +151,7 @@ def test_a_default_that_only_harms_with_the_owners_choice_is_shown(tmp_path):
     )
 
 
-@pytest.mark.parametrize(("interval", "is_shown"), [("1m", False), ("10m", True)])
+@pytest.mark.parametrize(("interval", "is_shown"), [('"1m"', False), ('"10m"', True), ("1m", True)])
 def test_only_an_fsync_later_than_the_default_is_shown(tmp_path, interval, is_shown):
     folder = edited(tmp_path / "conf", "nats", ("*.conf", "store_dir", f"sync_interval: {interval}\nstore_dir"))
     assert ("unsynced" in entries_in(folder)) is is_shown
@@ -178,9 +178,9 @@ def test_an_assumed_error_keeps_its_assumption_and_the_option_that_excuses_it(tm
 def test_a_cache_is_named_and_its_errors_still_count(tmp_path, name, options, is_cache):
     folder = written(tmp_path, {"compose.yml": REDIS.replace("NAME", name).replace("OPTIONS", options)})
     audit, text = audit_of_folder(folder), flat(screen(folder))
-    assert (bool(cache_sign(audit)), "all messages are lost" not in text, audit.exit_code) == (is_cache, is_cache, 1)
+    assert (bool(cache_sign(audit)), "unbounded loss" not in text, audit.exit_code) == (is_cache, is_cache, 1)
     assert all(finding.kind in text for finding in audit.findings if finding.is_error)
-    assert "all messages are lost" in flat(screen(folder, "--set", "receive=brpop"))
+    assert "unbounded loss" in flat(screen(folder, "--set", "receive=brpop"))
 
 
 def test_what_is_not_judged_is_never_folded(tmp_path):

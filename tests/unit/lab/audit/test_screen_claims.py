@@ -147,12 +147,10 @@ def test_the_errors_of_a_cache_are_counted_as_errors(tmp_path):
     assert f"{len(errors)} errors (only if this cache holds messages)" in flat(screen(folder))
 
 
-@pytest.mark.parametrize(("role", "fold"), [("SYNC_MASTER", Fold.NONE), ("ASYNC_MASTER", Fold.GENERAL)])
-def test_a_default_is_shown_in_full_if_it_is_the_only_error(tmp_path, role, fold):
-    folder = edited(tmp_path / "conf", "rocketmq", ("broker-a-0.conf", "SYNC_MASTER", role))
-    entry = entries_in(folder)["async-flush"]
-    assert (entry.level, entry.fold) == ("error", fold)
-    assert ("--accept async-flush" in screen(folder)) is (fold is Fold.GENERAL)
+def test_the_default_flush_is_folded_even_if_it_is_the_only_error():
+    entry = entries_in(EXAMPLES / "rocketmq")["async-flush"]
+    assert (entry.level, entry.fold) == ("error", Fold.GENERAL)
+    assert "--accept async-flush" in screen(EXAMPLES / "rocketmq")
 
 
 def test_one_host_is_described_once_with_an_option_that_excuses_all_its_errors(tmp_path):
@@ -166,7 +164,7 @@ def test_one_host_is_described_once_with_an_option_that_excuses_all_its_errors(t
     folder = written(tmp_path, {"compose.yml": f"services:\n{services}{zookeeper}"})
     (entry,) = entries_in(folder).values()
     assert (entry.describes_deployment, entry.ids) == (True, "shared-host,fragile-failover")
-    assert all(words in flat(screen(folder)) for words in ("may be lost", "only ZooKeeper", f"--accept {entry.ids}"))
+    assert all(words in flat(screen(folder)) for words in ("a single host", f"--accept {entry.ids}"))
     assert [audited(folder, *options)[0] for options in ([], ["--accept", entry.ids])] == [1, 0]
 
 

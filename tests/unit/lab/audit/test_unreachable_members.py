@@ -1,5 +1,7 @@
 """Kafka's nodes and DLedger's members that cannot join or start change the forecast, and their sound neighbours not."""
 
+import re
+
 import pytest
 
 from lab.findings.forecast import Service
@@ -7,7 +9,9 @@ from tests.unit.lab.audit.test_setup_mistakes import audit_of_text, forecast_in,
 
 VOTERS = "1@s0:9093,2@s1:9093,3@s2:9093"
 LOCAL_VOTERS = "1@localhost:19093,2@localhost:29093,3@localhost:39093"
-TWO_LISTENERS = "IN://h#:9092,PLAINTEXT://localhost:9092"
+TWO_LISTENERS = "IN://h#:9092,PLAINTEXT://localhost:#9092"
+BETWEEN = "\ninter.broker.listener.name=IN"
+WITH_ZOOKEEPER = r"process.roles=.*\n|controller.quorum.*\n"
 
 
 def containers(advertised="PLAINTEXT://h#:9092", voters=VOTERS, mount="", more="", variables=""):
@@ -29,6 +33,12 @@ def native(advertised, voters=VOTERS, ids="123"):
     return "".join(text.replace("#", node_id) for node_id in ids)
 
 
+def with_zookeeper(connect):
+    return re.sub(WITH_ZOOKEEPER, "", native(f"PLAINTEXT://k#:9092\nzookeeper.connect={connect}")).replace(
+        "node.", "broker."
+    )
+
+
 def dledger(ids, groups="ggggg"):
     peers = ";".join(f"n{number}-h{number}:40911" for number in range(len(ids)))
     return "".join(
@@ -45,6 +55,13 @@ MISTAKEN = {
     "default listener": containers(TWO_LISTENERS),
     "voters": containers(voters=LOCAL_VOTERS),
     "read-only": containers(mount=":ro"),
+    "one port for clients": containers("PLAINTEXT://h#:9092,OUT://localhost:9094"),
+    "native, loopback for clients": native(f"IN://k#:9093,CLIENT://localhost:9092{BETWEEN}"),
+    "native, bound to the loopback": native("PLAINTEXT://k#:9092\nlisteners=PLAINTEXT://127.0.0.1:9092"),
+    "native, ZooKeeper on the loopback": with_zookeeper("localhost:2181/kafka"),
+    "native, controllers on the loopback": native("PLAINTEXT://k#:9092", "localhost:9093").replace(
+        "voters", "bootstrap.servers"
+    ),
     "native, one address": native("PLAINTEXT://k1:9092"),
     "native, voters on several hosts": native("PLAINTEXT://127.0.0.1:#9092"),
 }
@@ -55,6 +72,9 @@ SOUND = {
     "one network": containers("PLAINTEXT://localhost:#9092", LOCAL_VOTERS, more="network_mode: 'service:net',"),
     "itself as localhost": containers().replace("1@s0", "1@localhost", 1).replace("2@s1", "2@localhost", 2)
     .replace("2@localhost", "2@s1", 1).replace(VOTERS, VOTERS.replace("s2", "localhost")),
+    "listener for the own host": native(f"IN://k#:9093,LOCAL://localhost:9092{BETWEEN}"),
+    "ZooKeeper on each host": with_zookeeper("localhost:2181") + "--- zoo.cfg\ndataDir=/z\n"
+    + "".join(f"server.{number}=k{number}:2888:3888\n" for number in "123"),
     "one machine": native("PLAINTEXT://localhost:#9092", LOCAL_VOTERS),
     "one host, other ports": native("PLAINTEXT://k1:#9092"),
     "sample": native("PLAINTEXT://localhost:9092", ids="1"),
