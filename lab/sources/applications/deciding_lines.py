@@ -24,7 +24,7 @@ BUILD_FILE: Final = re.compile(
 DATA_FILE: Final = re.compile(r".*\.(?:ya?ml|properties|json|toml|ini|env)")
 """It may define a name that a program uses."""
 STEPS_MAX: Final = 4  # from a deciding line to a definition, and from that to the next
-CONTINUED_MAX: Final = 30  # lines of one statement
+CONTINUED_MAX: Final = 200  # lines of one statement
 
 _STRING: Final = re.compile(r""""(?:\\.|[^"\\])*+"|'(?:\\.|[^'\\])*+'|`[^`]*+`""")
 _PROSE_OR_ADDRESS: Final = re.compile(r".(?:(?!.*\w=[\w-])(?=.*[A-Za-z],? +[A-Za-z]).*|[\w.,:/-]+:\d{4,5}).")
@@ -43,6 +43,9 @@ _DEFINED: Final = re.compile(
     r"""(?<!\w)(\w+)["'\]]*(?:\s*:\s*[\w.<>\[\]|?&]+| (?:bool|u?int\d*|string|\w+\.\w+))?\s*:?=(?!=)"""
     r"""|(?:^|[{,])[\s-]*["']?(\w+)["']?\s*:(?!:)|(?:#define|\bas|\(def|define\(|^\s*@)\s*["']?(\w+)"""
 )
+_SEVERAL_DEFINED: Final = re.compile(r"\s*(?:(?:const|let|va[rl]) )?[({\[]?\s*(\w+(?:,\s*\w+)+)\s*[)}\]]?\s*:?=(?!=)")
+_PROPERTY: Final = re.compile(r"(?<!\w)(\w+)\s*\{\s*get;[^{}]*}\s*=")
+_FIELD: Final = re.compile(r"(?<!\w)(\w+)\s*[;,)]")
 _FUNCTION: Final = re.compile(r"(?<![\w.])(\w+)\s*\(([^()]*)\)[^;()]*(?:[{:]|=.*)\s*$")
 _WORDS_OF_LANGUAGES: Final = frozenset(
     "_ as async await bool boolean catch const context ctx def else err error false final for func function if in int "  # noqa: SIM905
@@ -77,7 +80,7 @@ class Code:
         indexes: dict[str, list[int]] = {}
         function = ""
         for index, line in enumerate(self.lines):
-            names = [name for found in _DEFINED.findall(line) for name in found if name]
+            names = [*_defined_names(line, self.lines[index - 1] if index else "")]
             if (header := _FUNCTION.search(line)) and header[1] not in _WORDS_OF_LANGUAGES:
                 function = header[1]
             if re.search(r"\breturn\b", line) or (header and "=" in line[header.end(2) :]):
@@ -97,16 +100,13 @@ class Code:
         for line in filter(None, map(str.strip, lines[index + 1 : index + CONTINUED_MAX])):
             lacks_value = re.search(r"""(?:[=?.\\]|["']:)$|^[^=:,]*,$""", seen) is not None
             is_chained = line.startswith((".", "?", ":"))
-            if not (lacks_value or is_chained or seen.count("(") > seen.count(")")):
+            if not (lacks_value or is_chained or _open(seen, "()") > 0):
                 break
-            is_in_block = seen.count("{") > seen.count("}")
+            is_in_block = _open(seen, "{}") > 0
             is_argument = not is_in_block and _PLAIN_VALUE.fullmatch(line)
-            if (
-                lacks_value
-                or is_argument
-                or line.startswith(("...", "**", ")", "})"))
-                or (is_chained and not is_in_block)
-            ):
+            ends_call = line.startswith((")", "}")) and ")" in line and _open(f"{seen}{line}", "()") <= 0
+            spreads = line.startswith(("...", "**"))
+            if lacks_value or is_argument or ends_call or spreads or (is_chained and not is_in_block):
                 text += f" {line}"
             seen += f" {line}"
         return lines[index - 1].strip() + text if index and lines[index - 1].strip().startswith("@Value") else text
@@ -186,6 +186,16 @@ def _definitions(code: Code, index: int, others: Sequence[Code], has_word: bool)
                 yield from ((other, line) for line in lines if _is_shared_setting(name, other, line))
 
 
+def _defined_names(line: str, line_above: str) -> Iterator[str]:
+    """Yield the names to which a line gives a value. Spring's annotation gives one to a field or a parameter."""
+    yield from (name for found in _DEFINED.findall(line) for name in found if name)
+    yield from _PROPERTY.findall(line)
+    if several := _SEVERAL_DEFINED.match(line):
+        yield from _NAME.findall(several[1])
+    if "@Value" in line or line_above.lstrip().startswith("@Value"):
+        yield from _FIELD.findall(line)
+
+
 def _used_names(statement: str) -> set[str]:
     """Return the names that a statement reads, and not those of its keys and of the variables that it sets."""
     values = re.sub(r"""(?<![\w"'{.])\w+\s*(?::?=(?!=)|:(?!:))""", " ", statement)
@@ -230,6 +240,10 @@ def _lines_that_wait(code: Code, indexes: Sequence[int]) -> Iterator[int]:
             rf"(?i)(?:await |<-)(?:{names})\b|\b(?:{names})\.(?:get|result|join|a?wait|when|add_?\w+back)"
         )
         yield from (index for index, line in enumerate(code.lines) if waits.search(line))
+
+
+def _open(text: str, brackets: str) -> int:
+    return text.count(brackets[0]) - text.count(brackets[1])
 
 
 def _is_package(word: str, names: Collection[str], clients: str) -> bool:
