@@ -85,7 +85,7 @@ KAFKA_CLIENTS: Final = Library(
     ),
     rules=(rules.JAVA_ACKS_0, rules.JAVA_ACKS_1, rules.JAVA_SEND_IGNORED),
     source="kafka-clients, ProducerConfig.java and ConsumerConfig.java",
-    by_boot={(): (2,), (2, 6): (3, 0, 1), (2, 7): (3, 1, 1)},
+    by_boot={(): (2,), (2, 6): (3, 0, 0), (2, 6, 5): (3, 0, 1), (2, 7): (3, 1, 1)},
     load_client=JAVA,
     version_property="kafka.version",
     follows_server=True,
@@ -93,7 +93,7 @@ KAFKA_CLIENTS: Final = Library(
 
 _RECOVERS: Final = (
     r"DeadLetterPublishingRecoverer|@RetryableTopic|RetryTopicConfiguration|ConsumerRecordRecoverer"
-    r"|CommonContainerStoppingErrorHandler|UNLIMITED_ATTEMPTS"
+    r"|CommonContainerStoppingErrorHandler|UNLIMITED_ATTEMPTS|SeekToCurrentErrorHandler\(\s*(?:\(|\w*[rR]ecoverer)"
 )
 
 SPRING_KAFKA: Final = Library(
@@ -112,15 +112,15 @@ SPRING_KAFKA: Final = Library(
             ATTEMPTS,
             Since({(): "1", (2, 5): "10"}),
             "an error handler with a DeadLetterPublishingRecoverer",
-            signs={f"{_RECOVERS}|SeekToCurrentErrorHandler": None},
+            signs={_RECOVERS: None},
             meaning="the default error handler",
         ),
     ),
     rules=(rules.SPRING_SEND_IGNORED,),
     source="spring-kafka, SeekUtils.java; kafka-clients, ProducerConfig.java",
-    by_boot={(): (2,), (2, 3): (2, 5), (2, 6): (2, 8)},
+    by_boot={(): (2,), (2, 3): (2, 5), (2, 6): (2, 8, 0), (2, 6, 5): (2, 8, 4)},
     base=KAFKA_CLIENTS,
-    base_versions={(): (2,), (2, 8): (3, 0, 1)},
+    base_versions={(): (2,), (2, 8): (3, 0, 0), (2, 8, 4): (3, 0, 1)},
     load_client=JAVA,
 )
 
@@ -243,7 +243,14 @@ FRANZ_GO: Final = Library(
             "leave out kgo.DisableIdempotentWrite()",
             signs={r"kgo\.DisableIdempotentWrite\(": "false"},
         ),
-        Option(Side.CONSUMER, _START, "earliest"),
+        Option(
+            Side.CONSUMER,
+            _START,
+            "earliest",
+            "kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())",
+            signs={r"\.Consume(?:Reset|Start)Offset\(\s*[\w.]*NewOffset\(\)\.AtEnd\(": "latest"},
+            weakest=("latest",),
+        ),
         _commits_late("leave out kgo.GreedyAutoCommit()"),
     ),
     rules=(rules.FRANZ_GREEDY_COMMIT,),

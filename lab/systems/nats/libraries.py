@@ -4,7 +4,7 @@ from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.reading.libraries import Library, Option, OwnClient, Side, SourceRule
-from lab.systems.reading.source_queries import GO, Query, call, node, part
+from lab.systems.reading.source_queries import DISCARDED, GO, Query, call, node, part
 
 AWAITS_ACK: Final = "client.awaits_ack"
 """Whether producers publish through JetStream. Only the audit knows this setting."""
@@ -31,6 +31,18 @@ CORE_PUBLISH: Final = SourceRule(
     },
     cue=r"\.Publish",
     meaning=_CORE,
+)
+_TAKEN_BY_BLANK: Final[Query] = {"inside": {"kind": "expression_list", "inside": {"regex": r"^_\s*,"}}}
+ASYNC_IGNORED: Final = SourceRule(
+    "nats-async-ignored",
+    Side.PRODUCER,
+    AWAITS_ACK,
+    "false",
+    {GO: call(r"\.Publish(Msg)?Async$", {"any": [DISCARDED, _TAKEN_BY_BLANK]})},
+    cue=r"Publish\w*Async",
+    fix="Publish, or read Ok and Err of the future",
+    unless="PublishAsyncErrHandler",
+    meaning="the future of PublishAsync is discarded",
 )
 NO_ACKNOWLEDGEMENT: Final = SourceRule(
     "nats-ack-none",
@@ -69,7 +81,7 @@ NATS_GO: Final = Library(
             meaning=_CORE,
         ),
     ),
-    rules=(CORE_PUBLISH, NO_ACKNOWLEDGEMENT, DELIVERS_NEW),
+    rules=(CORE_PUBLISH, ASYNC_IGNORED, NO_ACKNOWLEDGEMENT, DELIVERS_NEW),
     source="nats.go, nats.go and js.go",
 )
 

@@ -173,6 +173,7 @@ CELERY: Final = Library(
             meaning=celery.ACKS_EARLY,
         ),
     ),
+    rules=(celery.lost_worker_rule("amqp", AUTO_ACK, "true"),),
     source="Celery, app/defaults.py; py-amqp, connection.py",
     fits=lambda has: celery.celery_transport(has) == "amqp",
 )

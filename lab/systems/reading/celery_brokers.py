@@ -3,7 +3,8 @@
 from collections.abc import Callable
 from typing import Final
 
-from lab.systems.reading.libraries import OwnClient
+from lab.systems.reading.libraries import OwnClient, Side, SourceRule
+from lab.systems.reading.source_queries import PYTHON, node
 
 CELERY_CUES: Final = ("from celery", "import celery")
 CELERY_PRODUCES: Final = r"\bCelery\(|\.(?:delay|apply_async|send_task)\("
@@ -11,7 +12,7 @@ CELERY_CONSUMES: Final = r"\bCelery\(|@(?:\w+\.task|shared_task)\b"
 ACKS_LATE: Final = r"(?i)acks_late\W{1,6}True"
 NOT_LATE: Final = r"(?i)acks_late\W{1,6}False"
 SETS_ACKS_LATE: Final = r"(?i)acks_late\W{0,2}\s*[:=]"
-TO_ACK_LATE: Final = "task_acks_late=True"
+TO_ACK_LATE: Final = "task_acks_late=True and task_reject_on_worker_lost=True"
 ACKS_EARLY: Final = "task_acks_late=False"
 OWN_APP: Final = r"\bCelery\("
 SHARED_SETTINGS: Final = r"config_from_|config_source|\.update\(\s*(?:\*\*|[\w.]+\))|transport_options"
@@ -22,6 +23,23 @@ EARLY_TASKS: Final = (
     OwnClient(r"\bCelery\([\s\S]*?@\w+\.task\b", rf"{SHARED_SETTINGS}|\bbase\s*=|task_cls"),
 )
 """The option of one task does not reach the others, nor that of one app the tasks of another."""
+
+
+def lost_worker_rule(transport: str, setting: str, early: str) -> SourceRule:
+    """Return the rule for late acknowledgements that Celery also sends if the task's process is killed. ``early`` is
+    the value of a broker's ``setting`` for an acknowledgement before the handling."""
+    late = [node(kind, r"(?i)^\S*acks_late\W{1,6}True$") for kind in ("keyword_argument", "assignment", "pair")]
+    return SourceRule(
+        f"celery-{transport}-lost-worker",
+        Side.CONSUMER,
+        setting,
+        early,
+        {PYTHON: {"any": late}},
+        cue="acks_late|ACKS_LATE",
+        fix="task_reject_on_worker_lost=True",
+        unless=r"(?i)reject_on_worker_lost\W{1,6}True",
+        meaning="Celery acknowledges a task whose process is killed",
+    )
 
 
 def celery_transport(has: Callable[[str], bool]) -> str:

@@ -62,6 +62,8 @@ BROADCASTING: Final = SourceRule(
         }
     },
     cue="BROADCASTING",
+    unless=r"MessageListenerOrderly|\bORDERLY\b",  # an orderly consumer retries in either model
+    own_client="BROADCASTING",
     fix=TO_CLUSTER,
     meaning=BROADCASTS,
 )

@@ -85,6 +85,7 @@ CELERY: Final = Library(
             meaning=celery.ACKS_EARLY,
         ),
     ),
+    rules=(celery.lost_worker_rule("redis", RECEIVE, BRPOP),),
     source="Celery, app/defaults.py; kombu, transport/redis.py",
     fits=lambda has: celery.celery_transport(has) == "redis",
 )

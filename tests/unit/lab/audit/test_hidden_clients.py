@@ -35,9 +35,10 @@ CASES = {  # the finding, the language with the import, code that makes a client
                 "shared.publish(e, k, b)"),
     "amqp-client": (NONE, ("java", "com.rabbitmq.client.*"), "c = n.createChannel(); %s c.basicPublish(e, k, p, b);",
                     "c.confirmSelect();", "c.basicPublish(e, k, p, b);"),
-    "Celery's task": (EARLY, CELERY, "@shared_task(%s)\ndef f(): pass", "acks_late=True", "f.delay()"),
-    "Celery's app": (EARLY, CELERY, "app = Celery(%s)\n@app.task\ndef f(): pass", "task_acks_late=True",
-                     "@app.task\ndef f(): pass"),
+    "Celery's task": (EARLY, CELERY, "@shared_task(%s)\ndef f(): pass", "acks_late=True, reject_on_worker_lost=True",
+                      "f.delay()"),
+    "Celery's app": (EARLY, CELERY, "app = Celery(%s)\n@app.task\ndef f(): pass",
+                     "task_acks_late=True, task_reject_on_worker_lost=True", "@app.task\ndef f(): pass"),
     "rocketmq-client": (SKIPS, ROCKETMQ, "var c = new DefaultMQPushConsumer(g); %s",
                         "c.setConsumeFromWhere(CONSUME_FROM_FIRST_OFFSET);", "DefaultMQPushConsumer c = shared();"),
 }  # fmt: skip

@@ -60,6 +60,12 @@ CASES = {  # the system, the files of its application, and the findings in them
         {"pom.xml": pom(SPRING_KAFKA, boot="2.5.15", more=NEW_CLIENT)},
         {SKIPS, DROPS},
     ),
+    "Boot 2.6.3": (
+        "kafka", {"shop/pom.xml": pom(SPRING_KAFKA, boot="2.6.3"), PROPERTIES: SERVERS}, {SKIPS, DUPLICATES, DROPS},
+    ),
+    "Boot 2.6.5": (
+        "kafka", {"shop/pom.xml": pom(SPRING_KAFKA, boot="2.6.5"), PROPERTIES: SERVERS}, {SKIPS, DROPS},
+    ),
     "Boot 3": ("kafka", {"shop/pom.xml": pom(SPRING_KAFKA, boot="3.5.6"), PROPERTIES: SERVERS}, {SKIPS, DROPS}),
     "Stream": ("kafka", {PROPERTIES: SERVERS + BINDINGS}, {WEAK, DUPLICATES, DROPS}),
     "Stream 5.0.2": ("kafka", {"shop/pom.xml": pom(f"{STREAM}:5.0.2"), PROPERTIES: BINDINGS}, {DROPS}),

@@ -104,6 +104,14 @@ CASES = {  # the system, the finding, the language with the import, the code, it
         "rocketmq", "little-handling-time", ROCKETMQ, PUSHED + "c.setConsumeTimeout(%s);", "1", "15",
     ),
     "nats-core-publish": ("nats", NONE, NATS, "%s.Publish(subject, data)", "nc", "js"),
+    "nats-async-ignored": ("nats", NONE, NATS, "%s, err := js.PublishAsync(s, d)", "_", "future"),
+    "celery-redis-lost-worker": (
+        "valkey", EARLY, ("py", "celery"), "Celery(broker='redis://r', task_acks_late=True%s)", "",
+        ", task_reject_on_worker_lost=True",
+    ),
+    "celery-amqp-lost-worker": (
+        "rabbitmq", EARLY, ("py", "celery"), "Celery(task_acks_late=True%s)", "", ", task_reject_on_worker_lost=True",
+    ),
     "nats-ack-none": ("nats", EARLY, NATS, "js.Subscribe(s, f, nats.%s())", "AckNone", "AckExplicit"),
     "nats-deliver-new": (
         "nats", "new-group-skips", NATS, "s.CreateConsumer(ctx, C{DeliverPolicy: jetstream.%s})", "DeliverNewPolicy",
@@ -190,6 +198,12 @@ def test_acks_are_found_in_a_literal_map(code, is_found, tmp_path):
     [
         (WEAK, KAFKA_GO, "kafka.NewWriter(kafka.WriterConfig{RequiredAcks: 1})"),
         (EARLY, ("py", "pika"), "c.basic_consume(q, f, True)"),
+        (NONE, NATS, "js.PublishAsync(s, d)"),
+        (
+            "new-group-skips",
+            ("go", "github.com/twmb/franz-go/pkg/kgo"),
+            "n(kgo.ConsumerGroup(g), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))",
+        ),
         (IGNORED, KAFKA, "var p = new KafkaProducer<>(c); all.forEach(r -> p.send(r));"),
         (EARLY, ("py", "celery"), "Celery(task_acks_late=True)\n@app.task(acks_late=False)\ndef f(): pass"),
     ],
@@ -197,6 +211,14 @@ def test_acks_are_found_in_a_literal_map(code, is_found, tmp_path):
 def test_other_forms_of_an_unsafe_literal_are_found(kind, language, code, tmp_path):
     files = {f"a.{language[0]}": FRAMES[language[0]].format(language[1], code)}
     assert kind in of_clients(audit_of(written(tmp_path, files)))
+
+
+def test_a_broadcasting_consumer_that_is_orderly_retries(tmp_path):
+    (code,) = program("rocketmq-broadcasting").values()
+    folder = written(
+        tmp_path, {"A.java": code.replace("c.setMessageModel", "MessageListenerOrderly l; c.setMessageModel")}
+    )
+    assert "failed-message-dropped" not in of_clients(audit_of(folder))
 
 
 def test_a_method_of_the_application_is_not_taken_for_confirms(tmp_path):
