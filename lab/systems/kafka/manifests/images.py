@@ -77,7 +77,7 @@ def _read(server: Server) -> None:
 def _unfilled_listeners(server: Server) -> Iterator[SetupMistake]:
     """Kubernetes fills in $(NAME) only if NAME is defined further up, and Kafka refuses a host with such a text."""
     start = server.start
-    variables = start.container.variables if start.workload.resource and not start.script_words else {}
+    variables = start.container.variables if start.workload.resource and not start.container.command else {}
     for index, (name, value) in enumerate(variables.items()):
         later = [other for other in [*variables][index + 1 :] if f"$({other})" in value.text]
         if later and re.fullmatch(r"KAFKA_(CFG_)?(ADVERTISED_)?LISTENERS", name) and server.has_vendors_image:
