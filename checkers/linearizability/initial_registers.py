@@ -58,6 +58,30 @@ def search(operations: Sequence[Operation], judge: Judge, until: float | None, w
         return Result(Validity.UNKNOWN, None)
 
 
+def aborted_values(operations: Sequence[Operation]) -> list[Written]:
+    """Return the values that only failed transactions wrote, and that were first read after such a write had begun.
+
+    Nothing in the history suggests that a register began with one of them, so their reads count as aborted reads.
+    """
+    failed_at: dict[Written, int] = {}
+    first_read_at: dict[Written, int] = {}
+    may_be_committed: set[Written] = set()
+    for row, op in enumerate(operations):
+        transaction = split_transaction(row, op)
+        writes = [(key, value) for key, values in transaction.writes.items() for value in values]
+        if op.outcome == "fail":
+            failed_at |= {written: min(op.invoked, failed_at.get(written, NEVER)) for written in writes}
+        else:
+            may_be_committed.update(writes)
+        for read in transaction.reads:
+            first_read_at[read] = min(return_time(op), first_read_at.get(read, NEVER))
+    return [
+        read
+        for read, read_at in first_read_at.items()
+        if read[1] != NOTHING and read not in may_be_committed and failed_at.get(read, NEVER) <= read_at < NEVER
+    ]
+
+
 class _Search:
     """The search for the initial state of one history."""
 

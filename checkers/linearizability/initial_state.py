@@ -251,7 +251,8 @@ def with_possible_initial_state(
 def _with_searched_initial_state(
     decision: Decision, operations: Sequence[Operation], judge: DecideInitialState, budget: Budget
 ) -> Decision:
-    """Return the decision about transactions on registers: invalid only if it is under every initial state."""
+    """Return the decision about transactions on registers: invalid only if it is under every initial state, or if a
+    value first appears with a failed write and is then read."""
     # These modules load the graph library, which other models do not need.
     from checkers.linearizability import initial_registers
     from checkers.linearizability.transactions.transaction import original_value
@@ -264,6 +265,10 @@ def _with_searched_initial_state(
 
     until = None if budget.wall_ms is None else monotonic() + budget.wall_ms / 1000
     objects = list(partition_by_key(operations, lambda op: hashable(op.key)).values())
+    if aborted := [written for part in objects for written in initial_registers.aborted_values(part)]:
+        value = json.dumps(original_value(aborted[0][1]))
+        note = f"{value} first appears in a failed write; if a register began with that value, say so with --init"
+        return replace(decision, notes=(*decision.notes, note))
     known = decision if len(objects) == 1 else None
     results = [
         initial_registers.search(part, lambda state, some: judge(as_option(state), some), until, known)

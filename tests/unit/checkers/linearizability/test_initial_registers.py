@@ -1,9 +1,10 @@
-"""Without a stated initial state, a history of `rw-register` is invalid only if it is under every initial state."""
+"""Without a stated initial state, a history of `rw-register` is invalid only if it is under every initial state, or if
+it reads a value that first appears in a failed write."""
 
 import json
 import random
 import shlex
-from collections import Counter
+from collections import Counter, defaultdict
 from itertools import product
 from unittest.mock import Mock
 
@@ -28,6 +29,24 @@ def all_states(operations):
     return [dict(zip(KEYS, chosen, strict=True)) for chosen in product(*values)]
 
 
+def reads_only_after_a_failed_write(operations):
+    """Whether a value that only failed transactions wrote is read from a register, and never before the first."""
+    writers, readers = defaultdict(list), defaultdict(list)
+    for op in operations:
+        own_keys = set()
+        for name, key, value in op.result or op.argument:
+            if name == "w":
+                own_keys.add(key)
+                writers[key, value].append(op)
+            elif op.outcome == "ok" and key not in own_keys:
+                readers[key, value].append(op)
+    return any(
+        {op.outcome for op in writers[read]} == {"fail"}
+        and min(op.invoked for op in writers[read]) <= min(op.returned for op in ops)
+        for read, ops in readers.items()
+    )
+
+
 @pytest.mark.parametrize("level", LEVELS)
 def test_against_a_search_over_all_initial_states(level):
     verdicts = Counter()
@@ -41,7 +60,7 @@ def test_against_a_search_over_all_initial_states(level):
             expected = "valid"
         else:
             is_possible = any(keeps_level(MODEL, level, operations, state) for state in all_states(operations))
-            expected = "unknown" if is_possible else "invalid"
+            expected = "unknown" if is_possible and not reads_only_after_a_failed_write(operations) else "invalid"
         decision = check(from_file(operations), MODEL, level=level)
         assert decision.verdict == expected, seed
         verdicts[expected] += 1
@@ -107,3 +126,19 @@ def test_a_search_without_time_is_unknown(tmp_path):
     path = written(tmp_path, events_of(there_and_back("x")))
     decision = check(path, MODEL, budget=Budget(wall_ms=0))
     assert (decision.verdict, [reading.verdict for reading in decision.readings]) == ("unknown", ["invalid"])
+
+
+def test_the_value_of_a_failed_write_is_initial_only_if_it_was_read_before(tmp_path):
+    def transaction(process, ending, step):
+        asked = [step[0], step[1], None] if step[0] == "r" else step
+        return [
+            {"process": process, "type": "invoke", "f": "txn", "value": [asked]},
+            {"process": process, "type": ending, "f": "txn", "value": [step]},
+        ]
+
+    failed_write, read = transaction(0, "fail", ["w", "x", 1]), transaction(1, "ok", ["r", "x", 1])
+    path = tmp_path / "history.jsonl"
+    for events, verdict in ((failed_write + read, "invalid"), (read + failed_write + read, "unknown")):
+        path.write_text("".join(json.dumps(event) + "\n" for event in events))
+        assert check(path, MODEL, level="read-committed").verdict == verdict
+        assert check(path, MODEL, level="read-committed", init={"x": 1}).verdict == "valid"
