@@ -52,6 +52,8 @@ class SetupMistake:
     role: str = BROKER
     node_values: Mapping[str, tuple[int, ...]] = field(default_factory=dict, hash=False)
     """The entries of a plan's cluster.node_values that build it. Empty if the lab cannot."""
+    assumption: str = ""
+    """For something that is only missing from the files: the sentence with which an assessment goes on without it."""
 
 
 def damage_of_missing(missing: int, nodes: int) -> Damage:

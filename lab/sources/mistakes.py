@@ -24,6 +24,9 @@ def apply_mistakes(reading: Reading) -> None:
             node_values = cluster.setdefault("node_values", {})
             node_values |= {kind: [*numbers] for kind, numbers in mistake.node_values.items()}
             node_values |= {NO_FAILOVER: [1]} if mistake.damage is Damage.NO_FAILOVER else {}
+        elif mistake.assumption:
+            if mistake.assumption not in reading.assumed:
+                reading.assumed.append(mistake.assumption)
         elif mistake.damage.breaks_cluster and reading.replicas != 1:
             words = f"{mistake.problem}. The lab's own cluster would not have this mistake; `lab audit` judges it"
             reading.cannot_build(places_text(map(str, mistake.places)), words)

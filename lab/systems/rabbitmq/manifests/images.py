@@ -223,8 +223,11 @@ def _note_missing_cookie(cluster: Sequence[Server]) -> None:
     if len(nodes) > 1 and not any(map(_may_have_cookie, cluster)):
         problem = "no file gives the nodes an Erlang cookie, so each draws its own and refuses the others"
         change = f"give all nodes the same {'RABBITMQ_ERL_COOKIE' if _is_bitnami(cluster[0]) else COOKIE_FILE}"
+        assumption = "The nodes get a common Erlang cookie. No file gives them one, and without it no cluster forms."
         for server in cluster:
-            mistake = SetupMistake(MistakeKind.NOT_ADMITTED, Damage.NO_CLUSTER, problem, (server.place,), change)
+            mistake = SetupMistake(
+                MistakeKind.NOT_ADMITTED, Damage.NO_CLUSTER, problem, (server.place,), change, assumption=assumption
+            )
             server.mistakes.append(mistake)
 
 

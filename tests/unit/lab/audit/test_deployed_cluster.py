@@ -3,8 +3,10 @@
 import json
 
 import pytest
+from click.testing import CliRunner
 
 from lab.audit.sources import Choices, audits_of
+from lab.commands.cli import main
 from lab.sources.choice import NoSingleCluster
 from tests.unit.lab.audit.clusters import edited
 from tests.unit.lab.audit.test_screen import POOL, screen
@@ -149,3 +151,10 @@ def test_sarif_has_paths_from_the_root_of_the_repository(tmp_path, monkeypatch):
     screen(".", "--sarif", tmp_path / "out.sarif")
     result, *_ = json.loads((tmp_path / "out.sarif").read_text())["runs"][0]["results"]
     assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == "conf/valkey.conf"
+
+
+def test_an_assessment_assumes_the_cookie_that_the_files_lack(tmp_path):
+    folder = written(tmp_path, rabbits())
+    result = CliRunner().invoke(main, ["assess", str(folder), "--dry-run"])
+    assert result.exit_code == 0, result.output
+    assert "Erlang cookie" in result.output
