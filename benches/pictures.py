@@ -16,10 +16,11 @@ from playwright.sync_api import Browser, Page, sync_playwright
 
 from benches.browser import QUIET, READY, chromium
 from benches.png_files import Pixels, png_bytes
+from lab.interpreter import python_command
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 RUNS: Final = ROOT / "build/pictures"
-LAB: Final = (sys.executable, "-m", "lab")
+LAB: Final = tuple(python_command("lab"))
 FRAMES: Final = 24
 FRAME_MS: Final = 450
 DECIDING_FRAME_MS: Final = 3000
@@ -108,7 +109,7 @@ def _assessment(browser: Browser) -> bytes:
 def _application_report(browser: Browser) -> bytes:
     test = ROOT / "examples/order-service/tests/test_orders.py::test_orders_survive_the_loss_of_the_masters_disk"
     options = ("--brokerlab-set", "brokerRole=ASYNC_MASTER", "--brokerlab-out", str(RUNS / "application/runs"))
-    command = (sys.executable, "-m", "pytest", str(test), *options)
+    command = (sys.executable, "-P", "-m", "pytest", str(test), *options)
     return _first_screen(browser, _page_of("application", "runs/**/report.html", command), 1200, 800)
 
 

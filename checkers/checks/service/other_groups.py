@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from checkers.checks.service.consumer_standstill import DELIVERY
+from checkers.checks.service.recovery import Recovery
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_groups import groups_hit
 from checkers.facts.group_outages import has_independent_groups
 from checkers.summary import RecoveryState
-
-if TYPE_CHECKING:
-    from checkers.checks.service.recovery_time import Recovery
 
 
 def without_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list[Recovery]:

@@ -98,9 +98,13 @@ def test_a_broker_is_asked_for_its_role_once_a_start(tmp_path: Path, monkeypatch
     assert [told()[2], told()[2]] == [3, 4], "one that does not tell when it started is asked every time"
 
 
-@pytest.mark.parametrize(("fault", "given_to"), [({"await_service": "9s"}, 2), ({}, 1)])
-def test_slaves_are_given_the_topic_only_if_the_faults_await_the_cluster(fault, given_to, tmp_path, monkeypatch):
-    """Other plans begin just after the slaves have copied their tables, and their times count from there."""
+@pytest.mark.parametrize(
+    ("fault", "more_topics", "given_to"), [({}, 0, 2), ({"await_service": "9s"}, 5, 2), ({}, 5, 1)]
+)
+def test_slaves_are_given_the_topic_unless_they_must_copy_further_ones(
+    fault, more_topics, given_to, tmp_path, monkeypatch
+):
+    """A plan with further topics and fixed times begins just after the slaves have copied their tables."""
     holders = []
 
     async def create(self, node, topic, queues):
@@ -115,9 +119,8 @@ def test_slaves_are_given_the_topic_only_if_the_faults_await_the_cluster(fault, 
     monkeypatch.setattr(system.RocketMQNodes, "create_topic", create)
     monkeypatch.setattr(Slave, "_knows", knows)
     kill = {"kind": "kill:leader", "at": "0s", "for": "1s", **fault}
-    nodes = Slave(
-        build_plan({"cluster": {"system": "rocketmq", "version": "5.3.3"}, "fault": [kill]}, "plan"), tmp_path
-    )
+    cluster = {"system": "rocketmq", "version": "5.3.3", "more_topics": more_topics}
+    nodes = Slave(build_plan({"cluster": cluster, "fault": [kill]}, "plan"), tmp_path)
     refusals = [asyncio.run(nodes.create_topic("broker-a-0", "lab", 4)) for _ in range(2)]
     assert holders == ["broker-a-0", "broker-a-1"][:given_to]
     assert ("did not copy the topic" in refusals[1]) == (given_to == 1)

@@ -1,0 +1,84 @@
+"""The outage that one fault has caused, as the check of the recovery time measures it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from checkers.facts.fault_windows import Window
+from checkers.facts.idle_time import IdleTime
+from checkers.facts.serving_conditions import Span
+from checkers.history.columns import NEVER
+from checkers.summary import Interval, RecoveryState
+
+
+@dataclass(frozen=True, slots=True)
+class Recovery:
+    """The longest outage of one fault in one scope: the service was down during `certain`, and at most during
+    `possible`, in nanoseconds.
+
+    `gap` is the longest time without a success from the injection on. `answers` counts the operations that were
+    refused, answered with a weaker status, and not answered, until the next fault. `has_later_faults` is set if another
+    fault began during the outage. With `began_before` the consumers stalled already, so there is no figure.
+    No length includes `idle` time. `unobserved_s` is how much of it lay between the injection and the recovery.
+    """
+
+    window: Window
+    scope: str
+    state: str
+    certain: Span
+    possible: Span
+    gap: Span
+    answers: tuple[int, int, int]
+    has_later_faults: bool = False
+    cut_short: bool = False
+    began_before: bool = False
+    idle: IdleTime = field(default_factory=IdleTime)
+    unobserved_s: float = 0.0
+
+    @property
+    def lower(self) -> float:
+        """Return the seconds for which the service was certainly down."""
+        return self.idle.seconds(self.certain)
+
+    @property
+    def upper(self) -> float:
+        """Return the seconds for which the service may have been down; infinite if it was not seen to return."""
+        return self.idle.seconds(self.possible)
+
+    @property
+    def has_outage(self) -> bool:
+        """Tell whether an operation failed or waited."""
+        return self.state not in (RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)
+
+    @property
+    def interval(self) -> Interval:
+        """Return the figure as it is stored and shown; an open upper end is None."""
+        return round(self.lower, 3), None if self.possible[1] == NEVER else round(self.upper, 3)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return plain values in seconds; an open upper end is null."""
+        window = self.window
+        after_heal = (
+            self.idle.loaded_ns(window.heal_end, self.certain[1]),
+            self.idle.loaded_ns(window.heal_begin, self.possible[1]),
+        )
+        return {
+            "fault": window.id,
+            "scope": self.scope,
+            "state": self.state,
+            "rto": list(self.interval),
+            "certain": _plain(self.certain) if self.has_outage else None,
+            "possible": _plain(self.possible),
+            "gap": round(self.idle.seconds(self.gap), 3),
+            "failing": sum(self.answers),
+            "refused": self.answers[0],
+            "weaker": self.answers[1],
+            "unanswered": self.answers[2],
+            "after_heal": _plain(after_heal) if self.state == RecoveryState.AFTER_HEAL else None,
+            "with_later_faults": list(self.interval) if self.has_later_faults else None,
+            "cut_short": self.cut_short,
+            "since": round(max(0, self.possible[0] - window.inject_begin) / 1e9, 3) if self.has_outage else 0.0,
+            **({"began_before": True} if self.began_before else {}),
+            **({"idle_s": self.unobserved_s} if self.unobserved_s else {}),
+        }
