@@ -6,19 +6,17 @@ that the restart itself may have removed stays undecided.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields, replace
-from typing import TYPE_CHECKING, Final, TypeVar
+from dataclasses import fields, replace
+from typing import Final, TypeVar
 
 import numpy as np
 
 from checkers.drain_rules import DrainRule
 from checkers.facts.drain import split_queue
 from checkers.facts.restarts import Hang
+from checkers.facts.run_facts import Facts, OperatorRestart
 from checkers.history.columns import Ends, Entries, History, Int, Mask, Reads, Sends
 from checkers.history.event import LAB
-
-if TYPE_CHECKING:
-    from checkers.facts.facts import Facts
 
 _OF_STATE: Final = frozenset(
     {"drain-step", "dump", "status", "route", "membership", "group-final", "pipeline-progress"}
@@ -26,17 +24,6 @@ _OF_STATE: Final = frozenset(
 """The lab's events that describe the cluster at their own time. Its other events are about the whole run."""
 
 Table = TypeVar("Table", Sends, Reads, Entries, Ends)
-
-
-@dataclass(frozen=True, slots=True)
-class OperatorRestart:
-    """The restart of all nodes after some `hangs`. The `cured` groups were ready afterwards, and acknowledged an end
-    marker in each queue. `doubtful` counts the acknowledged messages that are missing since then, and that may have
-    been there before."""
-
-    hangs: tuple[Hang, ...]
-    cured: frozenset[str]
-    doubtful: int
 
 
 def history_before(history: History, index: int) -> History:

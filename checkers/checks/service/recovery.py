@@ -68,17 +68,22 @@ class Recovery:
             "scope": self.scope,
             "state": self.state,
             "rto": list(self.interval),
-            "certain": _plain(self.certain) if self.has_outage else None,
-            "possible": _plain(self.possible),
+            "certain": span_seconds(self.certain) if self.has_outage else None,
+            "possible": span_seconds(self.possible),
             "gap": round(self.idle.seconds(self.gap), 3),
             "failing": sum(self.answers),
             "refused": self.answers[0],
             "weaker": self.answers[1],
             "unanswered": self.answers[2],
-            "after_heal": _plain(after_heal) if self.state == RecoveryState.AFTER_HEAL else None,
+            "after_heal": span_seconds(after_heal) if self.state == RecoveryState.AFTER_HEAL else None,
             "with_later_faults": list(self.interval) if self.has_later_faults else None,
             "cut_short": self.cut_short,
             "since": round(max(0, self.possible[0] - window.inject_begin) / 1e9, 3) if self.has_outage else 0.0,
             **({"began_before": True} if self.began_before else {}),
             **({"idle_s": self.unobserved_s} if self.unobserved_s else {}),
         }
+
+
+def span_seconds(span: Span) -> list[float | None]:
+    """Return both ends of a span in seconds, for JSON; an end that never came is None."""
+    return [None if instant == NEVER else round(instant / 1e9, 3) for instant in span]

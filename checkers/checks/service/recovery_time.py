@@ -26,7 +26,7 @@ from checkers.checks.service.consumer_standstill import (
 )
 from checkers.checks.service.deregistration_time import deregistrations, longest_listing
 from checkers.checks.service.other_groups import without_outages_of_other_groups
-from checkers.checks.service.recovery import Recovery
+from checkers.checks.service.recovery import Recovery, span_seconds
 from checkers.facts.client_absences import absences
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
@@ -71,10 +71,6 @@ ALL_SENDS: Final = "send"
 NOTABLE_WAIT_S: Final = 1.5
 NOTABLE_WAIT_SHARE: Final = 0.2
 """A node's wait for a CPU is told with an outage if it is that long, and that share of the outage."""
-
-
-def _plain(span: Span) -> list[float | None]:
-    return [None if instant == NEVER else round(instant / 1e9, 3) for instant in span]
 
 
 def send_scope(facts: Facts, answer: Int) -> Scope:
@@ -308,7 +304,7 @@ def check_recovery_time(facts: Facts) -> Record:
     waiting, standstills = waiting_scopes(facts), Standstills(facts)
     among = scopes(facts, waiting)
     if (standstill := standstills.without_fault(waiting)) is not None:
-        (begin, end), is_open = _plain(standstill.certain), standstill.possible[1] == NEVER
+        (begin, end), is_open = span_seconds(standstill.certain), standstill.possible[1] == NEVER
         lower, upper = (round(waiting[0].idle.seconds(span), 3) for span in (standstill.certain, standstill.possible))
         seconds = [lower, None if is_open else upper]
         findings.details["standstill"] = {"from": begin, "to": end, "seconds": seconds}

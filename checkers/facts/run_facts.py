@@ -1,0 +1,126 @@
+"""`Facts`: all that the checks need to know about a run, in one object. `checkers.facts.facts` works it out."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+import numpy as np
+
+from checkers.drain_rules import DrainRule
+from checkers.facts.client_absences import cluster_faults
+from checkers.facts.drain import Drain, queue_scopes, split_queue
+from checkers.facts.fault_windows import Phases, Window
+from checkers.facts.idle_time import IdleTime, idle_time
+from checkers.facts.node_answers import NodeAnswers
+from checkers.facts.observations import Observed
+from checkers.facts.queue_logs import QueueLogs
+from checkers.facts.replica_dumps import Replicas
+from checkers.facts.restarts import Hang
+from checkers.facts.retention import Retention, judge_retention
+from checkers.history.columns import NEVER, History, Int, Mask
+from checkers.history.event import DAMAGED
+
+_NOT_GIVEN: Any = None
+
+
+@dataclass(frozen=True, slots=True)
+class OperatorRestart:
+    """The restart of all nodes after some `hangs`. The `cured` groups were ready afterwards, and acknowledged an end
+    marker in each queue. `doubtful` counts the acknowledged messages that are missing since then, and that may have
+    been there before."""
+
+    hangs: tuple[Hang, ...]
+    cured: frozenset[str]
+    doubtful: int
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Lost:
+    """Sends whose messages did not survive, or may not have. Each field holds row numbers of `Sends`.
+
+    `lost` were promised (answered SEND_OK) and no reader ever got them. `vanished` were promised and read, and are no
+    longer in the log at the end. Both are proven. `undecided` were promised and are missing at the end, read before or
+    not, but the drain proves nothing about their queue. `weak` were answered ok with a weaker status and are proven
+    gone. `weak_undecided` are missing as well, without a proof. `removed` were promised, and are not lost: a limit of
+    the topic has removed them. In a run without a consumer group these are `undecided`, too.
+    """
+
+    lost: Int
+    vanished: Int
+    undecided: Int
+    weak: Int
+    weak_undecided: Int
+    removed: Int
+
+
+@dataclass(frozen=True, slots=True, weakref_slot=True, eq=False)
+class Facts:
+    """A history with all that follows from it.
+
+    `promised` and `weak` mark the rows of `Sends` that were answered SEND_OK, and ok with a weaker status. `send_queue`
+    is the number of the queue that each send went to, `send_term` the term in which it was answered (-1: not known).
+    """
+
+    history: History
+    span: Phases
+    windows: tuple[Window, ...]
+    drain: Drain
+    logs: QueueLogs
+    replicas: Replicas
+    promised: Mask
+    weak: Mask
+    send_queue: Int
+    send_term: Int
+    lost: Lost
+    observed: Observed
+    retention: Retention = _NOT_GIVEN  # programs of earlier releases do not give it; it is derived then
+    restart: OperatorRestart | None = None  # of a cluster that did not recover
+    before_restart: Facts | None = None  # None if these facts have nothing from after a restart
+    answers: NodeAnswers = field(init=False)
+    cluster_windows: tuple[Window, ...] = field(init=False)  # without the faults that only take clients away
+    idle: IdleTime = field(init=False)
+
+    def __post_init__(self) -> None:
+        if self.retention is _NOT_GIVEN:
+            object.__setattr__(self, "retention", judge_retention(self.history, self.windows, self.drain, self.logs))
+        object.__setattr__(self, "answers", NodeAnswers(self.history, self.observed))
+        object.__setattr__(self, "cluster_windows", cluster_faults(self.history, self.windows))
+        object.__setattr__(self, "idle", idle_time(self.history, self.span))
+
+    @property
+    def excused_count(self) -> int:
+        """How many acknowledged messages are gone as a command's key may_remove allows."""
+        return int(np.count_nonzero(self.promised & self.retention.by_commands.excused[self.history.sends.value]))
+
+    def queue_name(self, queue: int) -> str:
+        """Return a queue's name. Queues that occur only in replica dumps have one, too."""
+        names = self.history.queues if queue < len(self.history.queues) else self.replicas.queue_names
+        return names[queue] if 0 <= queue < len(names) else "*"
+
+    def group_of(self, queue: int) -> str:
+        """Return the broker group of a queue."""
+        return split_queue(self.queue_name(queue))[1] if queue >= 0 else ""
+
+    def step(self, rule: str, queue: int) -> bool | None:
+        """Tell whether the lab kept a drain rule for a queue; None if the lab reported nothing about it."""
+        return self.drain.step(rule, queue_scopes(self.queue_name(queue)))
+
+    def is_damaged(self, rows: Int) -> Mask:
+        """Mark the rows of `Sends` whose messages the final drain read with other bytes than were sent."""
+        history = self.history
+        numbers = (history.value_numbers.get(history.values[value] + DAMAGED) for value in history.sends.value[rows])
+        return np.array([number is not None and self.logs.drained[number] for number in numbers], dtype=bool)
+
+    def begins(self) -> Int:
+        """Return for each queue the first offset that must still be there: what retention has deleted is no loss.
+
+        It is 0 unless the lab reported that something may have been trimmed (drain rule D10), and no declared
+        limit explains that. Then it is the first offset that the final drain read; if it read none, no offset must be
+        there.
+        """
+        first_offsets = np.zeros(len(self.history.queues), dtype=np.int64)
+        for queue in range(len(first_offsets)):
+            if self.step(DrainRule.RETAINED, queue) is False and not self.drain.decided[queue]:
+                first_offsets[queue] = self.history.entries.offset[self.drain.entries[queue]].min(initial=NEVER)
+        return first_offsets
