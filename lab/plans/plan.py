@@ -19,6 +19,7 @@ from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep as FaultStep
 from lab.plans.fault_tables import Nemesis as Nemesis
 from lab.plans.fault_tables import waits_for_cluster
+from lab.plans.judge_table import Judge as Judge
 from lab.plans.key_doc import Setting as Setting
 from lab.plans.key_doc import key_doc
 from lab.plans.monitor_table import MIN_MONITOR_EVERY as MIN_MONITOR_EVERY
@@ -26,6 +27,8 @@ from lab.plans.monitor_table import OWN_MONITOR as OWN_MONITOR
 from lab.plans.monitor_table import Monitor as Monitor
 from lab.plans.node_values import NodeValues
 from lab.plans.simulation_table import Simulation as Simulation
+from lab.plans.sites_table import FARTHEST as FARTHEST
+from lab.plans.sites_table import Sites as Sites
 from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
 from lab.plans.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
 from lab.plans.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
@@ -70,7 +73,6 @@ CLIENTS = ("python", "java", GRPC)
 MESSAGE_TYPES = ("NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED")
 PINNED, LIBRARY, AS_JAVA = ROUTINGS = ("pinned", "library", "as-java")
 JAVA_CLIENT = "5.3.3"  # unless the plan sets a version
-FARTHEST = Duration.seconds(2)
 LONGEST_WAIT = Duration.seconds(600)
 MIN_ROUTE_POLL = Duration.seconds(0.1)
 LEVERS = ("nft", "iptables")
@@ -456,62 +458,6 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     def pushes(self) -> bool:
         """Whether the plan has push consumers."""
         return self.workload == "queue" and self.consumers > 0 and self.consume == "push"
-
-
-class Sites(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """Availability zones, and the latency between them."""
-
-    hosts: Annotated[
-        dict[str, tuple[str, ...]],
-        key_doc(
-            "the hosts of each zone, whose name begins with site-; a host that is in none has no added latency",
-            {"site-a": ["namesrv-1", "broker-a-0"], "site-b": ["broker-a-1"]},
-        ),
-    ] = {}
-    latency: Annotated[
-        Duration,
-        key_doc(
-            "the round trip time between any two zones, as ping measures it",
-            "20ms",
-            least=Duration(0),
-            most=FARTHEST,
-        ),
-    ] = Duration(0)
-    latencies: Annotated[
-        dict[str, Duration], key_doc("the round trip time of single pairs that differ", {"site-a site-b": "2ms"})
-    ] = {}
-
-
-class Judge(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """Additional conditions of the verdict."""
-
-    add: Annotated[
-        tuple[str, ...],
-        key_doc("further checks that must hold (docs/reference/checks.md)", ["acknowledgement-levels-hold"]),
-    ] = ()
-    remove: Annotated[
-        tuple[str, ...],
-        key_doc("checks to leave out; without a required one the verdict is unknown at most", ["progress-with-quorum"]),
-    ] = ()
-    gates: Annotated[
-        dict[str, float],
-        key_doc("what must have happened at least, so that the run proves anything", {"send_ok": 1000}),
-    ] = {}
-    bounds: Annotated[
-        dict[str, float],
-        key_doc(
-            "limits for what is otherwise only measured, such as rto_s, rpo_count, consumer_rto_s and redelivered",
-            {"rto_s": 10},
-        ),
-    ] = {}
-    expect: Annotated[
-        str,
-        key_doc(
-            "the verdict that you expect; it is shown beside the actual one",
-            "invalid",
-            words=("", "valid", "unknown", "invalid"),
-        ),
-    ] = ""
 
 
 class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
