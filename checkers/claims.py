@@ -189,13 +189,17 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     differences: list[str] = msgspec.field(default_factory=list)
     """Sentences that say why the tested cluster is not the one that the user described. With any, no run is valid."""
 
-    # --- What only assessments and audits read, and a history does not store.
+    # --- What only assessments, audits and searches read, and a history does not store.
     leads_after_restart: bool | None = None
     """Whether a leader that is restarted before a failover goes on leading, without an election; None if unknown."""
     spreads_leaders: bool = False
     """A follower of one partition may lead another."""
     consumer_timer: ConsumerTimer | None = None
     """None if the system has no consumer groups. It is given whether or not the load has one."""
+    replaces_former_store: bool = False
+    """At a promotion the lab can empty the former leader's store, or give it a copy of its successor's."""
+    topic_copy_s: float = 0.0
+    """How long a follower that began empty may lack the topic although it has all messages, which no status shows."""
     outlook: Outlook = msgspec.field(default_factory=Outlook)
     """What forecasts need beyond all this."""
 
@@ -247,6 +251,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         """Return the claims as a history stores them."""
         stored = msgspec.to_builtins(self)
         del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"], stored["consumer_timer"]
+        del stored["replaces_former_store"], stored["topic_copy_s"]
         for name in ("ephemeral", "may_split", "followers_restart_empty", "idle_limit"):
             if not stored[name]:
                 del stored[name]

@@ -22,7 +22,7 @@ class Flaw(StrEnum):
     """Appends the master's bytes to a diverged replica log without truncating it."""
     STALE_ACK_OFFSET = "stale-ack-offset"
     """Takes the log end that a replica reported before its log was compared with the master's for an
-    acknowledgement."""
+    acknowledgement, until the replica confirms more."""
     FORGET_EPOCH = "forget-epoch"
     """Serves as master without beginning a new epoch."""
     SKIP_CRC = "skip-crc-on-recovery"

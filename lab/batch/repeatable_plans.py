@@ -12,7 +12,8 @@ from lab.plans.plan import FaultStep, Plan
 from lab.plans.planfile import build_plan, read_plan
 from lab.recording.rundir import RunDir
 from lab.stored.settings import stored_plan
-from nemesis.catalogue import kind_of
+from nemesis.catalogue import effects_of, kind_of
+from nemesis.effects import Effect
 from nemesis.fault import NO_EFFECT
 
 CHANCE_WORDS: Final = ("one", "broker", "minority", "majority", "follower", "slave", "namesrv")
@@ -34,6 +35,11 @@ class Injection(msgspec.Struct, frozen=True):
     def is_proven(self) -> bool:
         """Whether the fault was seen to have its effect."""
         return self.verified is True and not self.is_skipped
+
+    @property
+    def is_failed_promotion(self) -> bool:
+        """Whether it is a promotion that was not carried out. One whose node then fails to lead has a target."""
+        return effects_of(self.kind).has(Effect.PROMOTES) and not self.targets
 
 
 def injections(folder: RunDir) -> list[Injection]:

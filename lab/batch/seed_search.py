@@ -11,8 +11,9 @@ from msgspec.structs import replace
 
 from lab.batch.attempts import plan_digest
 from lab.batch.result_file import ResultFile
-from lab.batch.simulated_runs import CRASHED, Trial, run_trials
-from lab.batch.smaller_plans import render_faults, render_size, smaller, written_out
+from lab.batch.simulated_runs import CRASHED, Trial, run_trials, with_listed_faults
+from lab.batch.smaller_plans import render_faults, render_size, smaller
+from lab.generator.admin_operations import keeps_operations_whole, needs_pauses
 from lab.plan_checks.checks import mistakes_of
 from lab.plans.duration import Duration
 from lab.plans.plan import Plan
@@ -72,11 +73,13 @@ class SeedSearch:
 
     def shrink(self, plan: Plan, failure: Trial) -> Plan:
         """Return the smallest plan in which a check still fails that has failed in `plan`."""
+        is_adaptive = plan.nemesis.adaptive  # its faults are within the promise only as they were drawn
         while True:
+            listed = with_listed_faults(plan)
             candidates = (
                 replace(candidate, seed=(candidate.seed or 0) + turn)
-                for candidate in smaller(written_out(plan, plan.seed or 0))
-                if not any(mistakes_of(candidate))
+                for candidate in smaller(listed, keeps_pauses=is_adaptive and needs_pauses(listed))
+                if not any(mistakes_of(candidate)) and (not is_adaptive or keeps_operations_whole(listed, candidate))
                 for turn in range(SHRINK_SEEDS)
             )
             with closing(self._trials(candidates)) as results:

@@ -16,6 +16,8 @@ from checkers.judgement import judge
 from checkers.verdict import Validity, Verdict
 from lab.batch.attempts import plan_digest
 from lab.batch.forked_children import ChildEndedError, ForkedChildren
+from lab.batch.repeatable_plans import repeatable_plan
+from lab.batch.smaller_plans import written_out
 from lab.errors import LabError, SendsRefusedError
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
@@ -67,6 +69,14 @@ def judge_simulated(plan: Plan) -> Verdict:
             raise KeyboardInterrupt
         merge_journals(run.folder, run.recording.sizes)
         return judge(run.folder.history, run.folder.path, without=plan.judge.remove)
+
+
+def with_listed_faults(plan: Plan) -> Plan:
+    """Return a simulated plan with every fault listed. An adaptive one is carried out once more for that."""
+    if not plan.nemesis.adaptive:
+        return written_out(plan, plan.seed or 0)
+    with tempfile.TemporaryDirectory(prefix="brokerlab-") as out:
+        return repeatable_plan(record_plan(check_plan(plan), Path(out), keeps_stores=False).folder, plan)
 
 
 def prepare_forks() -> None:

@@ -18,8 +18,8 @@ from lab.batch.executors import cores
 from lab.batch.process import run_once
 from lab.batch.result_file import ResultFile
 from lab.batch.seed_search import FAILURES, SeedSearch, render_counts
-from lab.batch.simulated_runs import CRASHED, Trial
-from lab.batch.smaller_plans import render_faults, render_size, written_out
+from lab.batch.simulated_runs import CRASHED, Trial, with_listed_faults
+from lab.batch.smaller_plans import render_faults, render_size
 from lab.commands.run_and_judge import tables_of
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.plan_checks.checked_plan import plan_of_tables
@@ -156,7 +156,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
                 if options.shrink:
                     show.line(f"shrinking seed {failure.seed}: {render_size(plan)}")
                     plan = search.shrink(plan, failure)
-                    size = f"{render_faults(written_out(plan, plan.seed or 0))}; {render_size(plan)}"
+                    size = f"{render_faults(with_listed_faults(plan))}; {render_size(plan)}"
                     result.smallest = finding(plan, failure, f"seed-{failure.seed}-smallest", size)
                 if options.real:
                     show.line("trying it in the real lab")
@@ -171,7 +171,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
 
 
 def _try_in_real_lab(plan: Plan, failure: Trial, out: Path) -> RealTry:
-    plan = written_out(plan, plan.seed or 0)  # the faults keep their times in the longer run
+    plan = with_listed_faults(plan)  # the faults keep their times in the longer run
     longer = min(Duration(plan.time_limit.ns + REAL_RECOVERY.ns), MAX_TIME_LIMIT)
     outcome = run_once(msgspec.structs.replace(plan, simulated=False, time_limit=longer), out)
     if not outcome.ran:

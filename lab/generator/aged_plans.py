@@ -32,6 +32,12 @@ def drawn_milestone(base: Plan, signs: AgingSigns, seed: int, *, restarts: bool)
     return rng.choice(reachable) if reachable and is_aged else ""
 
 
+def milestone_for_copy(base: Plan, signs: AgingSigns) -> str:
+    """Return the value of ``aging.until`` for a run in which a node copies a whole store: that needs several files."""
+    can_roll = ROLLED_FILE in signs and _is_reachable(base, ROLLED_FILE, signs[ROLLED_FILE])
+    return base.aging.until or (ROLLED_FILE if can_roll else "")
+
+
 def _is_reachable(base: Plan, milestone: str, sign: AgingSign) -> bool:
     """Return whether a short run gets there without overruling a key of the plan."""
     can_be_sooner = base.broker.keys().isdisjoint(sign.sooner)
@@ -63,4 +69,4 @@ def aged(plan: Plan, milestone: str, sign: AgingSign) -> Plan:
     messages = plan.aging.messages or (FILL_S * plan.load.rate if milestone == CHECKPOINT else 0)
     within = WITHIN if not plan.aging.is_wanted else plan.aging.within
     aging = Aging(messages=messages, until=milestone, within=within)
-    return replace(plan, aging=aging, broker={**sign.sooner, **plan.broker})
+    return replace(plan, aging=aging, broker={**sign.smaller_files, **sign.sooner, **plan.broker})

@@ -42,6 +42,7 @@ class Aim(Enum):
     OTHERS = auto()  # all but those
     HELPER = auto()  # a node that is not a broker, such as a controller
     VICTIM = auto()  # the one node of a run whose data may be damaged
+    NEWEST = auto()  # the member that has joined last, unless it leads
     MOMENT = auto()  # the node that the step's moment is about
     AS_WRITTEN = auto()  # the plan names the target
 
@@ -90,6 +91,8 @@ class Step:
     outlasts_failover: bool = False  # if it hits a leader, it lasts at least until another node leads
     moment: str = ""  # the value of the option `when`
     within_s: float = 0.0
+    outlasts: tuple[int, ...] = ()  # it lasts at least until the steps at these positions are over
+    awaits_followers: bool = False  # and then until the leader says that all followers have its whole log
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,6 +155,8 @@ class Aiming:
                 chosen = [state.leader]
             case Aim.FOLLOWER:
                 chosen = rng.sample(followers, min(1, len(followers)))
+            case Aim.NEWEST:
+                chosen = [node for node in state.replicas[-1:] if node in followers]
             case Aim.MAJORITY:
                 chosen = rng.sample(free, min(len(free), majority(len(state.replicas))))
             case Aim.ALL:

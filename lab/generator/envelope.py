@@ -5,12 +5,14 @@ names the assumptions from which it follows.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final
 
 from checkers.claims import Claims
 from checkers.text.formatting import listed, many
+from lab.generator.admin_operations import OPERATIONS, Operation
+from lab.plans.plan import Plan
 from nemesis.effects import Effect, Effects, Need
 from nemesis.vocabulary import BY_WORD, DRAWN, effects_of, kind_of
 
@@ -37,6 +39,9 @@ class Envelope:
     election_s: float
     fails_over: bool  # another node takes over from a leader that is hit
     has_name_servers: bool
+    operations: tuple[Operation, ...] = ()  # those that lose nothing
+    refused_operations: Mapping[Operation, str] = field(default_factory=dict)  # kinds of them, each with the reason
+    topic_copy_s: float = 0.0  # as in the claims
 
     @property
     def kinds(self) -> tuple[str, ...]:
@@ -52,7 +57,10 @@ class Envelope:
             rules.setdefault(f"may hit {self.reach[kind].value}{level}", []).append(DRAWN[kind].plural)
         for kind in (kind for kind in DRAWN if kind in self.left_out):
             rules.setdefault(f"are not tried: {self.left_out[kind]}", []).append(DRAWN[kind].plural)
-        return (*self.premises, *(f"{listed(nouns).capitalize()} {rule}." for rule, nouns in rules.items()))
+        for operation, reason in self.refused_operations.items():
+            rules.setdefault(f"are not tried: {reason}", []).append(operation.plural)
+        of_faults = (f"{listed(nouns).capitalize()} {rule}." for rule, nouns in rules.items())
+        return (*self.premises, *of_faults, *(operation.rule for operation in self.operations))
 
 
 def family_of(fault: str) -> str:
@@ -68,7 +76,7 @@ def envelope_for(claims: Claims) -> Envelope:
     for family in (*BY_WORD, SLOW_DISK):
         effects = effects_of(family)
         if effects.has(Effect.PROMOTES, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER, Need.BROKER_GROUPS, Need.FINAL_STEP):
-            continue  # the members, their roles and their features are left to the system
+            continue  # these are operations, which `with_operations` allows
         if (reach := _reach(claims, effects)) is None:
             left_out[family] = _why_left_out(claims, effects)
         elif (reason := claims.untried_faults.get(kind_of(family))) is not None:
@@ -86,6 +94,17 @@ def envelope_for(claims: Claims) -> Envelope:
         fails_over=claims.fails_over,
         has_name_servers=claims.abilities.has_name_servers,
     )
+
+
+def with_operations(envelope: Envelope, plan: Plan, claims: Claims) -> Envelope:
+    """Return the envelope of these claims with the operations that the plan's cluster promises to survive."""
+    reasons = {operation: operation.refusal(plan, claims) for operation in OPERATIONS}
+    allowed = tuple(operation for operation in OPERATIONS if not reasons[operation])
+    refused: dict[Operation, str] = {}
+    for operation in OPERATIONS:
+        if all(other.kinds != operation.kinds for other in (*allowed, *refused)):
+            refused[operation] = reasons[operation]
+    return replace(envelope, operations=allowed, refused_operations=refused, topic_copy_s=claims.topic_copy_s)
 
 
 def _reach(claims: Claims, effects: Effects) -> Reach | None:

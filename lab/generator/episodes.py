@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from lab.generator.admin_operations import is_operation
 from lab.generator.aiming import Aim, FaultWord, Step
 from lab.generator.envelope import SLOW_DISK, Envelope, Reach
 from lab.generator.search_plans import DAMAGING, PACE_S, RESTARTING, ROLLS, log_uniform
@@ -51,7 +52,7 @@ class Episodes:
         self._rng = rng = random_stream(seed, "episodes")
         self._envelope = envelope
         self._pace_s = log_uniform(rng, *PACE_S) if plan.nemesis.lasting is None else plan.nemesis.lasting.s
-        words = [FaultWord.parse(text) for text in plan.nemesis.faults]
+        words = [FaultWord.parse(text) for text in plan.nemesis.faults if not is_operation(text)]
         self._words = [word for word in words if word.kind not in ROLLS] or words
         self._last_rolls = [word for word in words if word not in self._words]
         self._has_helpers = envelope.has_name_servers or any(plan.cluster.roles.values())

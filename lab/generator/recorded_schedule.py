@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from lab.generator.admin_operations import is_operation
 from lab.generator.aiming import AimedFault
 from lab.plans.duration import Duration
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
@@ -45,7 +46,8 @@ def _step(injected: InjectedFault, record: Record) -> FaultStep:
     if isinstance(moment := record.evidence.get("moment"), dict):
         options["of"] = moment["node"]
         target = target.replace(THAT_NODE, moment["node"])
-    if fault.kind != "partition" and record.targets and target != RESTARTED:
+    takes_nodes = fault.kind != "partition" and (bool(target) or not is_operation(fault.kind))
+    if takes_nodes and record.targets and target != RESTARTED:
         target = "+".join(record.targets)
     if options.get("when") == "elected" and THAT_NODE in fault.target:  # another node may win in the next run
         target, options = fault.target, dict(fault.options)

@@ -2,6 +2,8 @@
 
 A run has one to three families, since a defect that needs many faults of one kind hides among faults of all kinds
 (Groce et al., Swarm Testing, ISSTA 2012). The single faults are drawn while it goes on (`lab.generator.episodes`).
+Some seeds also have operations (`lab.generator.admin_operations`), which change nothing else that a seed draws, unless
+they have runs of their own.
 """
 
 import math
@@ -13,7 +15,8 @@ import msgspec
 from msgspec.structs import replace
 
 from lab.errors import PlanError
-from lab.generator.aged_plans import aged, drawn_milestone, fitting_sizes
+from lab.generator.admin_operations import Operation, drawn_operations, is_operation, promoting_cluster
+from lab.generator.aged_plans import aged, drawn_milestone, fitting_sizes, milestone_for_copy
 from lab.generator.envelope import SLOW_DISK, Envelope
 from lab.generator.faults import EVERY, spec_of
 from lab.generator.full_disks import with_real_full_disks
@@ -40,6 +43,9 @@ PACE_S: Final = (0.5, 2.5)
 """The limits of a run's pace: the time that its faults typically last."""
 MESSAGE_BYTES: Final = (100, 100, 4_000, 30_000, 100_000)
 RATE: Final = 25
+CLIENTS: Final = 12
+CLIENTS_FOR_TAIL: Final = 36
+"""A leader that is cut off stores only one send of each client in each timeout."""
 BYTES_PER_S: Final = 1_500_000
 ELECTIONS_PER_RUN: Final = 3
 LOAD_S: Final = (45, 120)
@@ -55,22 +61,27 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
     rng = random_stream(seed, "search")
     named = narrowed(base).nemesis.faults
     pace = Duration.seconds(round(log_uniform(rng, *PACE_S), 1))
-    faults = with_real_full_disks(drawn_families(envelope, seed, named), seed)
+    operations = drawn_operations(envelope.operations, seed, named)
+    faults = _drawn_faults(envelope, seed, named, operations)
+    promotion = next((operation for operation in operations if operation.has_own_runs), None)
     restarts = any(effects_of(fault).has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) for fault in faults)
     nemesis = Nemesis(faults=faults, lasting=base.nemesis.lasting or pace, adaptive=True, skip_missed=True)
     if base.nemesis.restarted_leads or (restarts and not named and "transfer" in envelope.reach):
         nemesis = replace(nemesis, restarted_leads=True)
     corrupts = any(effects_of(fault).has(Effect.CORRUPTS_STORE) for fault in faults)
     sizes: Sequence[int] = MESSAGE_BYTES[-2:] if corrupts else MESSAGE_BYTES  # files must fill and grow old
-    milestone = drawn_milestone(base, signs, seed, restarts=restarts)
+    if promotion is None:
+        milestone = drawn_milestone(base, signs, seed, restarts=restarts)
+    else:
+        milestone = milestone_for_copy(base, signs) if promotion.needs_old_store else base.aging.until
     if milestone in signs and not corrupts:
         sizes = fitting_sizes(base, milestone, signs[milestone], sizes, _rate_for)
-    load = _with_unset(base.load, Load(), message_bytes=rng.choice(sizes))
+    load = _with_unset(base.load, Load(), message_bytes=min(sizes) if promotion else rng.choice(sizes))
     load = _with_unset(
         load,
         Load(),
         rate=_rate_for(load.message_bytes),
-        clients=12,
+        clients=CLIENTS_FOR_TAIL if promotion else CLIENTS,
         operation_timeout=Duration.seconds(3),
         bodies=Load().bodies if load.client == "java" else NOISE,
         **({"route_poll": Duration.seconds(1)} if topology_of(base).namesrvs else {}),
@@ -79,6 +90,7 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
     plan = replace(
         _with_unset(base, Plan(), time_limit=Duration.seconds(round(load_s))),
         seed=seed,
+        cluster=promoting_cluster(base.cluster, promotion.returns) if promotion else base.cluster,
         fault=(),
         nemesis=nemesis,
         load=load,
@@ -88,18 +100,36 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
     return aged(plan, milestone, signs[milestone]) if milestone in signs else plan
 
 
+def _drawn_faults(
+    envelope: Envelope, seed: int, named: Sequence[str], operations: Sequence[Operation]
+) -> tuple[str, ...]:
+    """Return the entries of ``nemesis.faults``: the seed's families of faults, and then its operations."""
+    named_faults = [word for word in named if not is_operation(word)]
+    needs_no_faults = any(operation.has_own_runs for operation in operations)
+    families: tuple[str, ...] = ()
+    if named_faults or not needs_no_faults:
+        families = with_real_full_disks(drawn_families(envelope, seed, named_faults), seed)
+    if named:
+        return (*families, *filter(is_operation, named))
+    corrupts = any(effects_of(fault).has(Effect.CORRUPTS_STORE) for fault in families)
+    fitting = (operation for operation in operations if not (corrupts and operation.needs_sound_stores))
+    return (*families, *(word for operation in fitting for word in operation.words))
+
+
 def _rate_for(message_bytes: int) -> int:
     return max(1, min(RATE, BYTES_PER_S // message_bytes))
 
 
 def narrowed(base: Plan) -> Plan:
     """Return a plan that names faults as the adaptive plan of all of them, so that checking it checks what a search may
-    draw. Any other plan is returned as it is. An idle step is no fault, and narrows nothing."""
+    draw. Any other plan is returned as it is. A listed idle step is no fault, and narrows nothing."""
     listed = (spec for spec in map(spec_of, base.fault) if not effects_of(spec).has(Effect.STOPS_LOAD))
     words = (word.partition(EVERY)[0] for word in (*base.nemesis.faults, *listed))
     if not (named := tuple(dict.fromkeys(words))):
         return base
     nemesis = Nemesis(faults=named, lasting=base.nemesis.lasting, adaptive=True)
+    if any(effects_of(word).has(Effect.PROMOTES) for word in named):
+        base = replace(base, cluster=promoting_cluster(base.cluster))
     return replace(base, fault=(), nemesis=replace(nemesis, restarted_leads=base.nemesis.restarted_leads))
 
 

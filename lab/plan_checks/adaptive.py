@@ -5,16 +5,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from lab.generator.admin_operations import is_operation
 from lab.generator.aiming import FaultWord
-from lab.generator.envelope import Reach, family_of
+from lab.generator.envelope import Envelope, Reach, family_of
 from lab.generator.faults import EVERY
 from lab.generator.search_plans import drawn_families
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import Plan
+from lab.plans.plan import SAME, Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
 from nemesis.catalogue import effects_of, kind_of
-from nemesis.effects import Effect
+from nemesis.effects import Effect, Need
 
 ADAPTIVE: Final = ("nemesis", "adaptive")
 SPARE_TARGETS: Final = ("", "one", "follower", "slave", "isolate-one", "isolate-follower", "isolate-slave")
@@ -52,12 +53,11 @@ def outside_envelope(plan: Plan) -> Iterator[Mistake]:
     for number, word in enumerate(plan.nemesis.faults):
         kind, target = family_of(word), FaultWord.parse(word).target
         reach = envelope.reach.get(kind)
-        if effects_of(word).has(Effect.STOPS_LOAD):
-            text = f"adaptive faults wait for sends, so they cannot draw {word}; list it as a [[fault]]"
-            yield Mistake(text, ("nemesis", "faults", number))
-            continue
-        if reach is None:
-            reason = envelope.left_out.get(kind, "adaptive faults leave the members and their roles to the system")
+        if is_operation(word):
+            if not (reason := _why_no_operation(word, plan, envelope)):
+                continue
+        elif reach is None:
+            reason = envelope.left_out.get(kind, "adaptive faults leave the groups and their features as they are")
         elif reach is not Reach.ANY and target not in SPARE_TARGETS and not FaultWord.parse(word).holds_only_clients:
             reason = f"it may hit {reach.value}, so write {kind_of(word)} without a target"
         elif target and effects_of(word).changes_members:
@@ -66,6 +66,22 @@ def outside_envelope(plan: Plan) -> Iterator[Mistake]:
             continue
         words = f"{word} is more than the system promises to survive: {reason}. {' '.join(envelope.premises)}"
         yield Mistake(words, ("nemesis", "faults", number))
+
+
+def _why_no_operation(word: str, plan: Plan, envelope: Envelope) -> str:
+    """Return why adaptive faults cannot draw a word that belongs to an operation; empty if they can."""
+    from lab.systems import product_of
+
+    kind, effects = kind_of(word), effects_of(word)
+    for operation, reason in envelope.refused_operations.items():
+        if kind in operation.kinds:
+            return reason
+    if word != kind and effects.has(Need.PROMOTION, Need.MEMBERSHIP):
+        return f"its node and its time depend on the state of the cluster, so write {kind} without target and options"
+    claims = product_of(plan).claims(plan)
+    if effects.has(Effect.PROMOTES) and claims.to_copy_after_promotion != claims.to_copy:
+        return f'a promoted follower would acknowledge alone, so set cluster.promote_as = "{SAME}"'
+    return ""
 
 
 def with_adaptive_defaults(plan: Plan) -> Plan:

@@ -60,6 +60,9 @@ class AgingSign:
     part: tuple[int, int] | None = None
     """Of a checkpoint's file: begin and end of the bytes that count, if others change more often."""
     is_replaced: bool = False  # of a log: it rolls when a new file takes the name of the old one
+    smaller_files: Mapping[str, str] = field(default_factory=dict)
+    """Further settings, with which the store's other files roll early, too, such as indexes. They change no promise.
+    `lab search` uses those that the plan does not set."""
 
 
 AgingSigns = Mapping[str, AgingSign]

@@ -268,7 +268,9 @@ def _faults(plan: Plan, *members: Effect | Need) -> tuple[int, int]:
 def _spares_needed(plan: Plan) -> int:
     """Return how many spare nodes the plan's faults may need, to replace destroyed nodes and to add new ones."""
     listed, drawn = _faults(plan, Need.SPARE_NODE)
-    return listed + (max(SPARES_MAX, plan.nemesis.count) if drawn and not plan.nemesis.adaptive else 0)
+    if plan.nemesis.adaptive:  # destroyed nodes rejoin, and one member is added at most
+        return listed + has_effect(plan, Need.MEMBERSHIP)
+    return listed + (max(SPARES_MAX, plan.nemesis.count) if drawn else 0)
 
 
 def majority(members: int) -> int:

@@ -1,7 +1,7 @@
 """Carries out adaptive faults: one episode after the other, each drawn when the cluster is ready for it.
 
 Drawing ends at the time limit, or if the cluster does not recover although all is healed: further faults would hide
-that. What was injected is returned as an ordinary plan.
+that. Promotions and changes of members follow the faults. What was injected is returned as an ordinary plan.
 """
 
 import asyncio
@@ -14,13 +14,14 @@ from lab.generator.aiming import Aim, Aiming, Step
 from lab.generator.episodes import Episode, Episodes
 from lab.generator.faults import FaultPlan
 from lab.generator.log_lines import line_pattern
+from lab.generator.operation_episodes import OperationEpisodes
 from lab.generator.recorded_schedule import InjectedFault, schedule_plan
 from lab.plans.plan import Plan
 from lab.plans.topology import Group
 from lab.recording.randomness import random_stream
 from lab.run.fault_scheduler import Course, FaultScheduler
 from lab.run.node_watch import USUAL_LOG_FILES
-from lab.run.overtime import LONGEST_S, needed_sends
+from lab.run.overtime import COUNT_LAG_S, LONGEST_S, needed_sends
 from lab.run.present_state import PresentState
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
@@ -69,6 +70,7 @@ class AdaptiveFaults:
         self._envelope = envelope = envelope_of(plan)
         self._rng = random_stream(plan.seed or 0, "aiming")
         self._episodes = Episodes(plan, envelope, plan.seed or 0)
+        self._operations = OperationEpisodes(plan, envelope, plan.seed or 0)
         self._aiming = Aiming(envelope, self._rng)
         self._state = PresentState(cluster)
         self._recover_s = min(cluster.system.declaration.recover_s, LONGEST_S)
@@ -99,7 +101,7 @@ class AdaptiveFaults:
             is_hasty = not (is_hasty and self._acknowledged() < goal) and not episode.needs_service  # never twice
             if not await self._await_start(episode, 0 if is_hasty else goal, needs_level or episode.needs_level):
                 break
-            await self._run_episode(episode)
+            await self._run_episode(self._operations.accompanied(episode))
             goal = max(self._warm_sends, self._acknowledged() + SERVED)
             needs_level = episode.needs_level and episode.steps[0].word.family in self._envelope.alone
         for fault, begun_ns in self._lasting:
@@ -111,10 +113,31 @@ class AdaptiveFaults:
         for last in self._episodes.last():
             if await self._await(self._state.is_level, max(self._envelope.election_s, LEVEL_S)):
                 await self._run_episode(last)
+        await self._run_closing_operations()
 
-    async def _run_episode(self, episode: Episode) -> None:
+    async def _run_closing_operations(self) -> None:
+        """Carry out the last operations in one group. They end if the cluster does not become safe for the next."""
+        episodes = self._operations.closing()
+        group = self._rng.choice(self._cluster.topology.groups) if episodes else None
+        for episode in episodes:
+            is_safe = await self._await_safety() and await self._clock.rest(episode.rest_s)
+            if not (is_safe and await self._await(self._state.is_level, self._recover_s)):
+                return
+            await self._run_episode(episode, group)
+
+    async def _await_safety(self) -> bool:
+        """Wait until sends are acknowledged and all replicas are level; return whether that came in time."""
+        await self._clock.rest(COUNT_LAG_S)  # earlier acknowledgements may not be counted yet
+        goal = max(self._warm_sends, self._acknowledged() + SERVED)
+        longest_s = max(self._recover_s, LEVEL_S)
+        if not await self._await(lambda: self._acknowledged() >= goal, longest_s):
+            return False
+        self._state.forget_answers(())  # the replicas must reach the leader's present end
+        return await self._await(self._state.is_level, longest_s)
+
+    async def _run_episode(self, episode: Episode, group: Group | None = None) -> None:
         self._read_tails()
-        group = self._rng.choice(self._cluster.topology.groups)
+        group = group or self._rng.choice(self._cluster.topology.groups)
         steps = [_Progress() for _ in episode.steps]
         await asyncio.gather(*(self._run_step(*pair, steps, group) for pair in zip(episode.steps, steps, strict=True)))
 
@@ -137,22 +160,33 @@ class AdaptiveFaults:
         return True
 
     async def _run_step(self, step: Step, progress: _Progress, steps: Sequence[_Progress], group: Group) -> None:
+        outlasted = [steps[position].course for position in step.outlasts]
         try:
             if step.after is None and step.during is None:
                 key, fault_id, since_ns = self._last_over
-                await self._inject_and_heal(step, progress, group, (), key, fault_id, since_ns)
+                await self._inject_and_heal(step, progress, outlasted, group, (), key, fault_id, since_ns)
                 return
             key, position = ("after", step.after) if step.during is None else ("during", step.during)
             earlier = steps[position or 0]
             stage = earlier.course.over if key == "after" else earlier.course.begun
             await stage.reached.wait()
             if earlier.fault_id and await stage.then(int(step.delay_s * 1e9), self._clock):
-                await self._inject_and_heal(step, progress, group, earlier.nodes, key, earlier.fault_id, stage.at_ns)
+                await self._inject_and_heal(
+                    step, progress, outlasted, group, earlier.nodes, key, earlier.fault_id, stage.at_ns
+                )
         finally:
             progress.course.end(self._clock.now())
 
     async def _inject_and_heal(
-        self, step: Step, progress: _Progress, group: Group, earlier: Sequence[str], key: str, of: str, since_ns: int
+        self,
+        step: Step,
+        progress: _Progress,
+        outlasted: Sequence[Course],
+        group: Group,
+        earlier: Sequence[str],
+        key: str,
+        of: str,
+        since_ns: int,
     ) -> None:
         """Carry out a step that is due; ``key`` and ``of`` name the event at ``since_ns`` that it has waited for."""
         clock, state = self._clock, self._state
@@ -189,6 +223,10 @@ class AdaptiveFaults:
             if holds_nodes and step.aim is not Aim.AS_WRITTEN:
                 state.hold(injected.id, progress.nodes)
             await self._await_failover(step, led, group)
+            for course in outlasted:
+                await course.over.reached.wait()
+            if step.awaits_followers:
+                await self._await(lambda: state.has_followers(group), max(self._recover_s, LEVEL_S))
             if await clock.until(begun_ns + int(step.lasting_s * 1e9)):
                 injected.lasting_s = (clock.now() - begun_ns) / 1e9
                 self._follow_logs(step.word.kind, progress.nodes)

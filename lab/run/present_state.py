@@ -60,6 +60,12 @@ class PresentState:
         the last fault."""
         return all([self._is_level(group) for group in self._cluster.roles.used_groups()])  # noqa: C419 - each sets a goal
 
+    def has_followers(self, group: Group) -> bool:
+        """Return whether a group is level, and its leader says that every follower has confirmed its whole log. That
+        holds only while no messages arrive. A leader that does not tell is believed."""
+        confirmed = [view.followers_caught_up for view in self._views(group) if view.leads]
+        return self._is_level(group) and confirmed in ([None], [len(self._cluster.members(group)) - 1])
+
     def _is_level(self, group: Group) -> bool:
         views = self._views(group)
         if len(views) < len(self._cluster.members(group)) or any(view.gave_up or not view.serves for view in views):

@@ -51,7 +51,8 @@ SHORTEST_TEXT: Final = 8
 def hits_stores(plan: Plan) -> bool:
     """Return whether a fault of the plan acts on a store, as a roll does on an ephemeral one."""
     is_emptied = plan.cluster.has_ephemeral_stores and has_effect(plan, Effect.RESTARTS_PROCESS)
-    return is_emptied or has_effect(plan, *STORE_EFFECTS)
+    tests_promotion = plan.nemesis.adaptive and has_effect(plan, Effect.PROMOTES)  # by the loss of a store
+    return is_emptied or tests_promotion or has_effect(plan, *STORE_EFFECTS)
 
 
 async def store_evidence(cluster: TestCluster, run: str) -> dict[str, Any]:

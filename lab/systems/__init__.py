@@ -13,7 +13,8 @@ if TYPE_CHECKING:  # help texts import the registry, and must not wait for more
 
 
 def envelope_of(plan: Plan) -> Envelope:
-    """Return the faults that the system of a checked plan promises to survive with the plan's settings."""
-    from lab.generator.envelope import envelope_for
+    """Return the faults and operations that the system of a checked plan promises to survive with its settings."""
+    from lab.generator.envelope import envelope_for, with_operations
 
-    return envelope_for(product_of(plan).claims(plan))
+    claims = product_of(plan).claims(plan)
+    return with_operations(envelope_for(claims), plan, claims)

@@ -33,6 +33,7 @@ from lab.stored.settings import stored_plan
 LOSSES: Final = ("lost", "vanished")
 SHOWN_EVIDENCE: Final = 8
 WHOLE_TOPIC: Final = "whole-topic"
+NOT_PROMOTED: Final = "the lab could not promote a follower, so the faults may have exceeded the promise"
 CONFIGURATION_SUFFIXES: Final = (".conf", ".config", ".properties")
 CONFIGURATION_BYTES: Final = 4000
 
@@ -138,6 +139,9 @@ def examine(outcome: Outcome) -> Outcome:
         for store in folder.nodes.glob(f"*/{STORE}"):
             shutil.rmtree(store, ignore_errors=True)
         return ExaminedRun(**known, doubts=_doubts(outcome, verdict))
+    if any(fault.is_failed_promotion for fault in faults) and stored_plan(folder).nemesis.adaptive:
+        known.update(verdict="unknown")
+        return ExaminedRun(**known, doubts={NOT_PROMOTED: clipped(outcome.reason)})
     symptom, evidence = _symptom(verdict.records, outcome)
     return ExaminedRun(
         **known,

@@ -17,7 +17,8 @@ from lab.batch.real_search.examined_run import Category, ExaminedRun, FaultEvent
 from lab.batch.real_search.findings import Group
 from lab.batch.real_search.search_runs import SearchRun
 from lab.errors import ExitCode
-from lab.generator.envelope import Envelope
+from lab.generator.admin_operations import operations_among
+from lab.generator.envelope import Envelope, Reach
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_short_plan
 from lab.plans.system_names import is_system_file
@@ -100,6 +101,7 @@ class Tried(msgspec.Struct, frozen=True, kw_only=True):
     doubts: tuple[Doubt, ...]
     log_line_kinds: int
     last_new_log_line: int  # the number of the last run that logged a new kind
+    operations: dict[str, int] = {}  # by name: the runs in which each was proven
 
 
 class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -154,7 +156,11 @@ def _assumptions(group: Group, envelope: Envelope | None) -> tuple[str, ...]:
     if envelope is None:
         return ()
     reach = {kind: nodes for kind, nodes in envelope.reach.items() if kind in group.fault_kinds}
-    return dataclasses.replace(envelope, reach=reach, left_out={}).assumptions
+    operations = tuple(operations_among(group.fault_kinds, group.plan.cluster.returns))
+    if any(operation.has_own_runs for operation in operations):  # its rule says what may happen to the leaders
+        reach = {kind: nodes for kind, nodes in reach.items() if nodes is Reach.ANY}
+    used = dataclasses.replace(envelope, reach=reach, left_out={}, operations=operations, refused_operations={})
+    return used.assumptions
 
 
 def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions: tuple[str, ...]) -> Finding:
@@ -248,6 +254,7 @@ def _tried(all_runs: Sequence[SearchRun]) -> Tried:
         doubts=_doubts(runs),
         log_line_kinds=len(kinds),
         last_new_log_line=last_new,
+        operations=dict(Counter(name for run in runs for name in run.operations).most_common()),
     )
 
 

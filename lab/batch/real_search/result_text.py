@@ -147,12 +147,14 @@ def tried_rows(tried: Tried) -> list[tuple[str, str]]:
     by_kind = f" ({_counted(tried.proven_by_kind)})" if tried.proven_by_kind else ""
     rate = f"{tried.proven_a_minute} a minute for each cluster, start and drain included"
     combinations = [f"{kinds} ({count})" for kinds, count in tried.runs_by_kinds.items()]
+    operations = [f"{name} in {many(count, 'run')}" for name, count in tried.operations.items()]
     more = len(combinations) - SHOWN_COMBINATIONS
     last_new = f"; the last new one came in run {tried.last_new_log_line}" if tried.log_line_kinds else ""
     return [
         ("runs", f"{_counted(tried.verdicts) or 'none'}{repetitions}"),
         ("messages", f"{tried.acknowledged:,} acknowledged"),
         ("faults", f"{tried.proven_faults:,} proven{by_kind}: {rate}"),
+        ("operations", ", ".join(operations) or "none"),
         ("skipped", f"{many(tried.skipped_faults, 'fault')} that found no target, or whose moment never came"),
         ("in one run", ", ".join([*combinations[:SHOWN_COMBINATIONS], *[f"{more} more"] * (more > 0)]) or "no fault"),
         ("log lines", f"{many(tried.log_line_kinds, 'kind')}{last_new}"),

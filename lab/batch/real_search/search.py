@@ -22,6 +22,7 @@ from lab.batch.same_failure import Ending
 from lab.batch.shrinking import Shrinking, TimeIsUpError
 from lab.batch.smaller_plans import around, smaller
 from lab.errors import UnprovenError
+from lab.generator.admin_operations import keeps_operations_whole, needs_pauses
 from lab.generator.envelope import Envelope
 from lab.plans.duration import Duration
 from lab.plans.plan import Plan
@@ -154,9 +155,10 @@ class Search:
 
         The load stays as well: it is light already, and a lighter one may make the failure rarer.
         """
-        keeps_pauses = any(kind_of(step.kind) in self._envelope.alone for step in plan.fault)
+        keeps_pauses = any(kind_of(step.kind) in self._envelope.alone for step in plan.fault) or needs_pauses(plan)
         candidates = chain(around(plan, suspects), smaller(plan, keeps_pauses=keeps_pauses))
-        return (less for less in candidates if (less.cluster, less.load) == (plan.cluster, plan.load))
+        whole = (less for less in candidates if keeps_operations_whole(plan, less))
+        return (less for less in whole if (less.cluster, less.load) == (plan.cluster, plan.load))
 
     def _note(self, run: SearchRun) -> None:
         outcome = run.outcome

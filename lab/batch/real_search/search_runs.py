@@ -15,6 +15,7 @@ from lab.batch.executors import Executor
 from lab.batch.real_search.examined_run import ExaminedRun, not_run
 from lab.batch.result_file import ResultFile
 from lab.errors import LabBugError, LabError
+from lab.generator.admin_operations import operations_among
 from lab.plans.plan import Plan
 from lab.stored.outcome import Outcome
 
@@ -33,6 +34,7 @@ class SearchRun(msgspec.Struct, frozen=True, kw_only=True):
     ended_s: float  # since the search began, without the time for which it was interrupted
     took_s: float
     outcome: ExaminedRun
+    operations: tuple[str, ...] = ()  # the names of those that were proven
 
 
 class SearchRuns:
@@ -99,6 +101,7 @@ class SearchRuns:
             ended_s=round(self.elapsed_s, 1),
             took_s=round(self.elapsed_s - began_s, 1),
             outcome=outcome,
+            operations=tuple(one.name for one in operations_among(outcome.proven, plan.cluster.returns)),
         )
         self._results.add(run)
         self._made(run)

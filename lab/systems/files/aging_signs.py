@@ -28,4 +28,4 @@ def _is_sign(sign: object) -> bool:
     is_inside = bool(sign.files) and not sign.files.startswith("/") and ".." not in sign.files
     has_numbers = all(isinstance(number, int | float) for number in (sign.file_bytes, sign.period_s))
     has_part = sign.part is None or (isinstance(sign.part, tuple) and [*map(type, sign.part)] == [int, int])
-    return is_inside and has_numbers and has_part
+    return is_inside and has_numbers and has_part and isinstance(sign.smaller_files, Mapping)

@@ -25,12 +25,13 @@ from lab.systems.kafka.protocol import active_controller, controlling_broker, co
 from lab.systems.kafka.read_back import reported_settings
 from lab.systems.kafka.servers import server_program
 from lab.systems.kafka.setting_checks import check_settings
-from lab.systems.kafka.settings import DECLARED, JAVA, PORTS, ZOOKEEPER
+from lab.systems.kafka.settings import DECLARED, JAVA, PORTS, ZOOKEEPER, has_zookeeper
 from lab.systems.kafka.tools import tools
 from lab.systems.kafka.transactions import Transactor
 from lab.systems.kafka.voters import voters_of
 
 SMALL_SEGMENT_BYTES = 1 << 20  # the least that Kafka 4 accepts
+FREQUENT_SNAPSHOTS = {"metadata.log.max.record.bytes.between.snapshots": "4096"}
 
 
 class System:
@@ -104,11 +105,15 @@ class System:
         return coordinator(node, group) == node_id(node)
 
     def aging_signs(self, settings: Settings) -> dict[str, AgingSign]:
-        """The checkpoint is that of the high watermarks, from which a restarted broker begins."""
+        """The checkpoint is that of the high watermarks, from which a restarted broker begins. The indexes of a segment
+        roll with it, and KRaft's metadata goes on in a new snapshot."""
         period_ms = settings.get("replica.high.watermark.checkpoint.interval.ms", "5000")
         small = {"log.segment.bytes": str(SMALL_SEGMENT_BYTES)}
+        snapshots = {} if has_zookeeper(settings.resolved(DECLARED)) else FREQUENT_SNAPSHOTS
         return {
-            ROLLED_FILE: AgingSign(f"**/{settings.topic}-[0-9]*/*.log", small, file_bytes=SMALL_SEGMENT_BYTES),
+            ROLLED_FILE: AgingSign(
+                f"**/{settings.topic}-[0-9]*/*.log", small, file_bytes=SMALL_SEGMENT_BYTES, smaller_files=snapshots
+            ),
             CHECKPOINT: AgingSign(
                 "**/replication-offset-checkpoint", period_s=int(period_ms) / 1000 if period_ms.isdecimal() else 0.0
             ),

@@ -46,6 +46,7 @@ from lab.systems.servers import server_folder
 EVALUATE_S = 5.0
 RETURN_LOOKS = 50
 SMALL_WAL_BYTES = 2 << 20
+SMALL_SEGMENTS = {"raft.segment_max_entries": "128"}
 
 
 class System:
@@ -157,7 +158,9 @@ class System:
         if not is_quorum(self.values(settings)):
             return {}
         small = {"raft.wal_max_size_bytes": str(SMALL_WAL_BYTES)}
-        return {ROLLED_FILE: AgingSign("**/quorum/*/*.wal", small, file_bytes=SMALL_WAL_BYTES)}
+        return {
+            ROLLED_FILE: AgingSign("**/quorum/*/*.wal", small, file_bytes=SMALL_WAL_BYTES, smaller_files=SMALL_SEGMENTS)
+        }
 
     def hand_over(self, leader: Node, node: Node, topic: str) -> None:
         successor = erlang.binary(str(self.ask(node, "atom_to_binary(node(), utf8)")))

@@ -6,6 +6,8 @@ from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign, AgingSigns
 from lab.plans.plan import DLEDGER, ROCKETMQ, Plan
 
 SMALL_FILE_BYTES: Final = 2 << 20
+SMALL_QUEUE_FILES: Final = {"mappedFileSizeConsumeQueue": "1000"}  # 50 entries
+SMALL_INDEX_FILES: Final = {"maxIndexNum": "500", "maxHashSlotNum": "100"}  # our own nodes have no such files
 CHECKPOINT_PERIOD: Final = "flushConsumeQueueThoroughInterval"
 DEFAULT_PERIOD_MS: Final = 60_000
 OF_QUEUES: Final = (8, 16)
@@ -16,7 +18,12 @@ def aging_signs(plan: Plan) -> AgingSigns:
     """Return the signs of a plan's brokers. Our own nodes write a checkpoint only every 64 MB, and have none for it."""
     is_release = plan.cluster.system == ROCKETMQ
     log = "dledger-*/data/*" if is_release and plan.cluster.mode == DLEDGER else "commitlog/*"
-    rolled = AgingSign(log, {"mappedFileSizeCommitLog": str(SMALL_FILE_BYTES)}, file_bytes=SMALL_FILE_BYTES)
+    rolled = AgingSign(
+        log,
+        {"mappedFileSizeCommitLog": str(SMALL_FILE_BYTES)},
+        file_bytes=SMALL_FILE_BYTES,
+        smaller_files=SMALL_QUEUE_FILES | (SMALL_INDEX_FILES if is_release else {}),
+    )
     if not is_release:
         return {ROLLED_FILE: rolled}
     checkpoint = AgingSign(

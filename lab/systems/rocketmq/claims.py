@@ -12,6 +12,8 @@ from lab.systems.rocketmq.migration import brokers_after_move
 from lab.systems.rocketmq.promise import send_ok_promise
 from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
 from lab.systems.rocketmq.setting_values import settings_of, values_of
+from nemesis.effects import Need
+from nemesis.vocabulary import kinds_with
 
 VENDOR_ADVICE: Final = {
     "flushDiskType": "RocketMQ's manual recommends ASYNC_FLUSH for its speed, and relies on replication for safety."
@@ -20,6 +22,9 @@ CLIENT_EXPIRY: Final = "channelExpiredTimeout"
 DEFAULT_CLIENT_EXPIRY_MS: Final = 120_000
 REBALANCE_S: Final = 30.0
 """A broker looks for silent clients every 10 s, and consumers share their queues anew every 20 s."""
+TOPIC_COPY_S: Final = 65.0
+"""A slave of 5.x copies its master's topics once a minute."""
+FIXED_MEMBERS: Final = "the lab cannot change the members of a group of Apache's brokers"
 EMPTIED: Final = (
     "The lab emptied the old master's store before it returned as a slave, since the end of its log may differ from "
     "the new master's. That is safe only while the commit log has one file, so copy the store in production "
@@ -33,6 +38,8 @@ def claims_of(plan: Plan) -> Claims:
     promise = send_ok_promise(plan, settings)
     may_acknowledge_alone = bool(promise.to_copy_despite_lag)
     to_copy = _with_drawback(plan, promise.to_copy)
+    is_release = plan.cluster.system == ROCKETMQ
+    has_fixed_members = is_release and mode != MASTER_SLAVE
     hours = settings_of(plan, master=True).get("fileReservedTime", "")  # the default of days excuses no loss
     return Claims(
         abilities=_abilities(plan),
@@ -53,6 +60,9 @@ def claims_of(plan: Plan) -> Claims:
         vendor_advice=dict(VENDOR_ADVICE),
         retention_setting="fileReservedTime",
         limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],
+        replaces_former_store=mode == MASTER_SLAVE,
+        topic_copy_s=TOPIC_COPY_S if is_release else 0.0,
+        untried_faults=dict.fromkeys(kinds_with(Need.MEMBERSHIP), FIXED_MEMBERS) if has_fixed_members else {},
         operated_faults={"promote": EMPTIED} if plan.cluster.returns == EMPTY else {},
         to_copy=_with_second_broker(plan, to_copy),
         to_copy_after_promotion=_after_promotion(plan, to_copy),

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any, Final
 
+from lab.generator.envelope import Reach
 from lab.generator.fault_combinations import (
     FOR_CONSUMERS,
     FOR_COPIES,
@@ -20,6 +21,7 @@ from lab.generator.fault_combinations import (
 )
 from lab.plans.plan import DLEDGER, MASTER_SLAVE, POP, SAME, SWITCH, TIMERS, TRANSACTIONS, Judge, Nemesis, Plan
 from lab.recording.randomness import random_stream
+from lab.systems import envelope_of
 from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
 from lab.systems.rocketmq.setting_values import settings_of, values_of
 from nemesis.catalogue import effects_of
@@ -72,6 +74,9 @@ SYNC_FLUSH_FAULTS: Final = (
 WITH_HOLDS: Final = ("hold:clients", "hold:client", "hold:leader", "hold:all", "kill:leader", "pause:leader")
 """The faults of one seed in `HOLDS_EVERY`. They last for twice the clients' timeout at least."""
 HOLDS_EVERY: Final = 12
+OPERATIONS_EVERY: Final = 4
+"""One seed in so many has an operation, and adaptive faults as in a search on real servers."""
+BESIDE_OPERATIONS: Final = ("kill", "pause", "partition")
 
 Choices = Mapping[str, Sequence[Any]]
 LOAD: Final[Choices] = {
@@ -118,7 +123,9 @@ SIMULATION: Final[Choices] = {
     "slower_polls": (4,),  # at the usual rate, the polls take a quarter of a seed's time
 }
 DLEDGER_REPLICAS: Final = (3, 3, 3, 3, 5)
-PROMOTION: Final[Choices] = {"promote_as": (SAME,), "promote_by": (SWITCH, "call", "restart")}
+AFTER_FAILURE: Final = ("call", "restart")
+"""The promotions that need no answer from the master."""
+PROMOTION: Final[Choices] = {"promote_as": (SAME,), "promote_by": (SWITCH, *AFTER_FAILURE)}
 DLEDGER_BROKER: Final[Choices] = {"minElectTimeIntervalMs": (300, 500)}
 ELECTION_KEYS: Final = ("heartBeatTimeIntervalMs", "maxElectTimeIntervalMs")
 """If the plan sets one of them, a drawn election timer could contradict it."""
@@ -165,13 +172,38 @@ def variant(tables: Mapping[str, Any], plan: Plan, seed: int, attempt: int = 0) 
     if not plan.fault and not plan.nemesis.faults:
         if elects and not plan.sites.hosts:
             draw("cluster", {"replicas": DLEDGER_REPLICAS})
-        if _is_pair(plan):
-            draw("cluster", PROMOTION if _slave_has_all(plan) else {**PROMOTION, "promote_by": (SWITCH,)})
+        has_operation = seed % OPERATIONS_EVERY == OPERATIONS_EVERY - 1 and plan.nemesis == Nemesis()
+        draw("cluster", _promotions(plan, has_operation=has_operation))
+        if has_operation:
+            _draw_operation(drawn, plan, seed)
+            return drawn
         _draw_faults(drawn, plan, seed, attempt)
     if drawn.get("nemesis", {}).get("faults"):
         long_enough = [ms for ms in FAULT_MS if ms * plan.load.rate >= SENDS_IN_FAULT * 1000] or [max(FAULT_MS)]
         draw("nemesis", {"count": FAULT_COUNTS, "lasting": [f"{ms}ms" for ms in long_enough]})
     return drawn
+
+
+def _promotions(plan: Plan, *, has_operation: bool) -> Choices:
+    """Return the ways to promote the plan's slave without a loss; none unless the cluster is a pair."""
+    if not _is_pair(plan):
+        return {}
+    if not _slave_has_all(plan):
+        return {**PROMOTION, "promote_by": (SWITCH,)}
+    return {**PROMOTION, "promote_by": AFTER_FAILURE} if has_operation else PROMOTION
+
+
+def _draw_operation(drawn: dict[str, Any], plan: Plan, seed: int) -> None:
+    """Add one operation to the drawn tables of a plan without faults. Those that the plan allows take turns."""
+    envelope = envelope_of(plan)
+    may_promote = _safe_promotion(plan, drawn.get("cluster", {})) in AFTER_FAILURE
+    allowed = [operation for operation in envelope.operations if may_promote or not operation.has_own_runs]
+    operation = allowed[seed // OPERATIONS_EVERY % len(allowed)]
+    faults = [kind for kind in BESIDE_OPERATIONS if envelope.reach.get(kind) is Reach.ANY]
+    if operation.has_own_runs:
+        drawn["cluster"].setdefault("returns", operation.returns)
+        faults = []
+    drawn.setdefault("nemesis", {}).update(adaptive=True, faults=[*faults, *operation.words])
 
 
 def _draw_faults(drawn: dict[str, Any], plan: Plan, seed: int, attempt: int) -> None:

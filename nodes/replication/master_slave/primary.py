@@ -372,7 +372,7 @@ class PrimaryMachine:
         first = session.acked is None
         session.acked = ack.end
         copy = self._copies[session.key]
-        copy.end = ack.end
+        copy.end = max(ack.end, copy.hello.end) if Flaw.STALE_ACK_OFFSET in self._flaws else ack.end
         if first:
             fields: dict[str, object] = {"broker_id": copy.hello.broker_id, "peer": session.peer, "ack": ack.end}
             return [LogEvent("replica-following", fields), Acked()]

@@ -106,6 +106,7 @@ def test_a_system_file_is_not_asked_for_what_it_cannot_do(tmp_path):
 def test_consecutive_seeds_try_every_family_and_each_has_few():
     base = build_plan(DLEDGER, "test")
     envelope = envelope_of(base)
+    envelope = dataclasses.replace(envelope, operations=())
     plans = [check_plan(search_plan(base, envelope, seed)).plan for seed in range(100, 100 + len(envelope.kinds))]
     assert {kind_of(word) for plan in plans for word in plan.nemesis.faults} == set(envelope.kinds)
     assert all(1 <= len(plan.nemesis.faults) <= 3 and plan.load.bodies == "noise" for plan in plans)
@@ -146,7 +147,7 @@ KILL = {"kind": "kill", "at": "1s", "for": "1s"}
     ("tables", "words"),
     [
         ({"nemesis": {"adaptive": True, "faults": ["power:all"]}}, "more than the system promises to survive: it may"),
-        ({"nemesis": {"adaptive": True, "faults": ["promote"]}}, "leave the members and their roles to the system"),
+        ({"nemesis": {"adaptive": True, "faults": ["promote"]}}, "may lack acknowledged messages"),
         ({"nemesis": {"adaptive": True, "count": 3}}, "nemesis.count has no effect"),
         ({"nemesis": {"adaptive": True}, "fault": [KILL]}, "an adaptive plan draws all its faults"),
         ({"nemesis": {"first_leader": "broker-a-7"}}, "is not a broker"),

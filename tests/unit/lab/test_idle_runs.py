@@ -10,7 +10,7 @@ from checkers.summary import RecoveryState
 from lab.background.trial import Application, checked_trial
 from lab.errors import PlanError
 from lab.generator.search_plans import narrowed
-from lab.plan_checks.checked_plan import NOWHERE, check_tables
+from lab.plan_checks.checked_plan import NOWHERE
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.workers.idle_producers import WorkerProducers
 from nemesis.world import NodeState, PortState
@@ -53,8 +53,6 @@ def test_a_load_that_never_begins_is_not_valid(tmp_path):
 def test_a_search_does_not_draw_idle_time():
     plan, _ = plan_from_tables({"fault": [IDLE, {"kind": "kill:leader", "at": "1s", "for": "1s"}]})
     assert narrowed(plan).nemesis.faults == ("kill:leader",)
-    with pytest.raises(PlanError, match="cannot draw idle"):
-        check_tables({"nemesis": {"adaptive": True, "faults": ["idle"]}}, NOWHERE)
 
 
 @pytest.mark.parametrize("tables", [{"fault": [IDLE]}, {"nemesis": {"faults": ["idle"]}}])

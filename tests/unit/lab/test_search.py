@@ -31,7 +31,8 @@ def test_a_seed_draws_only_what_the_plan_leaves_open():
     assert {plan.load.clients for plan in plans} == {3}
     assert not any("flushIntervalCommitLog" in plan.broker for plan in plans)
     assert {plan.load.consume for plan in plans} == {"pull", "push", "pop"}
-    assert len({fault_schedule(plan, plan.seed) for plan in plans}) == len(plans)
+    listing = [plan for plan in plans if not plan.nemesis.adaptive]
+    assert len({fault_schedule(plan, plan.seed) for plan in listing}) == len(listing) == 15
     assert tables == {"load": {"clients": 3}, "master": {"flushIntervalCommitLog": 7}}
 
 

@@ -1,0 +1,216 @@
+"""The operations that a search draws beside its faults: what operators do to a working cluster. Pure.
+
+Each is one that vendors document or operators commonly use, and is drawn only where the system's claims say that it
+loses nothing. Its steps are in `lab.generator.operation_episodes`. A further kind is one more entry of `OPERATIONS`.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from msgspec.structs import replace
+
+from checkers.claims import Claims
+from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, SAME, Cluster, Plan
+from nemesis.catalogue import effects_of, kind_of
+from nemesis.effects import Effect
+
+ROUND: Final = 11
+"""The operations take turns in rounds of so many seeds. It is a prime above the number of kinds of faults that take
+turns, so that each kind meets each operation, and also has seeds without it."""
+WITH_STORE: Final = Cluster().returns
+PROMOTE: Final = "promote"
+ADD: Final = "add"
+REMOVE: Final = "remove"
+IDLE: Final = "idle"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Operation:
+    """One operation of a search.
+
+    Promotions and changes of members follow the faults of a run. Any other operation accompanies some of its episodes.
+    """
+
+    name: str  # in results
+    words: tuple[str, ...]  # its entries of `nemesis.faults`
+    plural: str  # the kind in a sentence
+    rule: str  # a sentence that says when and how it is carried out
+    refusal: Callable[[Plan, Claims], str]  # why a cluster does not get it; empty if it does
+    turns: tuple[int, ...]  # the seeds of each `ROUND` that draw it
+    returns: str = ""  # of a promotion: the value of `cluster.returns`
+    needs_sound_stores: bool = False  # it joins no run that flips bits
+
+    @property
+    def kinds(self) -> frozenset[str]:
+        """The kinds of its words."""
+        return frozenset(map(kind_of, self.words))
+
+    @property
+    def has_own_runs(self) -> bool:
+        """Whether its runs have no other faults than those that test it, since these take long enough."""
+        return PROMOTE in self.kinds
+
+    @property
+    def needs_old_store(self) -> bool:
+        """Whether a node has to copy a whole store, which shows little while that has a single file."""
+        return self.returns in (EMPTY, COPIED)
+
+
+def _untried(claims: Claims, *kinds: str) -> str:
+    return next((claims.untried_faults[kind] for kind in kinds if kind in claims.untried_faults), "")
+
+
+def _why_no_promotion(plan: Plan, claims: Claims) -> str:
+    """A promoted follower has every acknowledged message only if each acknowledgement has waited for all followers."""
+    if claims.successor != "by-hand" or claims.replicas < 2:
+        return "no operator chooses another leader"
+    if claims.copies < claims.replicas:
+        return "the promoted follower may lack acknowledged messages"
+    if not claims.written or claims.ephemeral or claims.followers_restart_empty:
+        return "a node that restarts may lose its copy"
+    if plan.cluster.returns == AS_IT_WAS:
+        return "the former leader would return as a second leader"
+    return _untried(claims, PROMOTE, "kill")
+
+
+def _why_no_return_with_store(plan: Plan, claims: Claims) -> str:
+    return _why_no_promotion(plan, claims) or _why_other_return(plan, WITH_STORE)
+
+
+def _why_no_empty_return(plan: Plan, claims: Claims) -> str:
+    if reason := _why_no_promotion(plan, claims):
+        return reason
+    if not claims.replaces_former_store:
+        return "the lab cannot empty the store of a former leader"
+    return _why_other_return(plan, WITH_STORE, EMPTY)
+
+
+def _why_no_return_with_copy(plan: Plan, claims: Claims) -> str:
+    if reason := _why_no_promotion(plan, claims):
+        return reason
+    if not claims.replaces_former_store:
+        return "the lab cannot replace the store of a former leader"
+    return _why_other_return(plan, COPIED)
+
+
+def _why_other_return(plan: Plan, *fitting: str) -> str:
+    return "" if plan.cluster.returns in fitting else f"the plan has cluster.returns = {plan.cluster.returns}"
+
+
+def _why_no_member_change(plan: Plan, claims: Claims) -> str:
+    if not claims.successor_has_all:
+        return "the next leader may lack messages" if claims.fails_over else "the system elects no leader"
+    if not claims.written or claims.ephemeral:
+        return "a node that restarts may lose its copy"
+    if plan.cluster.services:
+        return "a compose file has no spare node"
+    if plan.cluster.nodes != (claims.replicas,):
+        return "not every broker holds the same messages"
+    return _untried(claims, ADD, REMOVE, "kill")
+
+
+_PROMOTION_RULE: Final = (
+    "When the leader has ended, an operator promotes a follower, and the former leader returns as a follower {}. "
+    "The new leader may fail, also with its disk, once sends are acknowledged and all replicas are level."
+)
+OPERATIONS: Final = (
+    Operation(
+        name="promotion-and-return-with-store",
+        words=(PROMOTE,),
+        plural="promotions",
+        rule=_PROMOTION_RULE.format("with its store"),
+        refusal=_why_no_return_with_store,
+        turns=(0, 4, 8),
+        returns=WITH_STORE,
+    ),
+    Operation(
+        name="promotion-and-empty-return",
+        words=(PROMOTE,),
+        plural="promotions",
+        rule=_PROMOTION_RULE.format("with an empty store"),
+        refusal=_why_no_empty_return,
+        turns=(2, 6, 10),
+        returns=EMPTY,
+    ),
+    Operation(
+        name="promotion-and-return-with-copy",
+        words=(PROMOTE,),
+        plural="promotions",
+        rule=(
+            "When the leader has ended, an operator promotes a follower, and the former leader returns with a copy of "
+            "its store. The new leader may end once sends are acknowledged and all replicas are level."
+        ),
+        refusal=_why_no_return_with_copy,
+        turns=(0, 2, 4, 6, 8, 10),
+        returns=COPIED,
+    ),
+    Operation(
+        name="member-change",
+        words=(ADD, REMOVE),
+        plural="changes of members",
+        rule="An operator adds an empty member, and later removes one, each while all replicas are level.",
+        refusal=_why_no_member_change,
+        turns=(1, 4, 7, 10),
+        needs_sound_stores=True,
+    ),
+    Operation(
+        name="idle-phase",
+        words=(IDLE,),
+        plural="idle phases",
+        rule="The producers may be idle at any time, also during faults.",
+        refusal=lambda _, claims: _untried(claims, IDLE),
+        turns=(0, 3, 5, 9),
+    ),
+)
+"""All operations. Any four consecutive seeds have a turn of each."""
+
+
+def is_operation(fault: str) -> bool:
+    """Return whether a fault, as a plan writes it, is part of an operation."""
+    return any(kind_of(fault) in operation.kinds for operation in OPERATIONS)
+
+
+def drawn_operations(allowed: Sequence[Operation], seed: int, named: Collection[str] = ()) -> list[Operation]:
+    """Return the operations of a seed. If a plan has ``named`` faults, every seed has the operations among them, and
+    the ways in which a former leader returns alternate."""
+    if not named:
+        due = [operation for operation in allowed if seed % ROUND in operation.turns]
+        return [operation for operation in due if operation.has_own_runs][:1] or due
+    wanted = [operation for operation in allowed if not operation.kinds.isdisjoint(map(kind_of, named))]
+    ways = [operation for operation in wanted if operation.returns]
+    return [operation for operation in wanted if not operation.returns or operation is ways[seed % len(ways)]]
+
+
+def operations_among(kinds: Iterable[str], returns: str) -> list[Operation]:
+    """Return the operations of a run that has these kinds of faults, and this value of ``cluster.returns``."""
+    present = set(kinds)
+    return [operation for operation in OPERATIONS if operation.kinds & present and operation.returns in ("", returns)]
+
+
+def promoting_cluster(cluster: Cluster, returns: str = "") -> Cluster:
+    """Return the cluster with the procedure of a promotion, where it has the defaults: the follower restarts with the
+    settings of a leader, so that its acknowledgements promise the same."""
+    usual = Cluster()
+    return replace(
+        cluster,
+        promote_as=SAME if cluster.promote_as == usual.promote_as else cluster.promote_as,
+        promote_by="restart" if cluster.promote_by == usual.promote_by else cluster.promote_by,
+        returns=returns or cluster.returns,
+    )
+
+
+def needs_pauses(plan: Plan) -> bool:
+    """Return whether a plan lists an operation after which the cluster must have recovered before the next fault."""
+    return any(kind_of(step.kind) in (PROMOTE, ADD, REMOVE) for step in plan.fault)
+
+
+def keeps_operations_whole(plan: Plan, smaller: Plan) -> bool:
+    """Return whether a plan with fewer faults has no half of an operation, which no system promises to survive: the
+    loss of a leader without its promotion or the reverse, or the removal of a member without the addition before it."""
+    kept = {step.id for step in smaller.fault}
+    for step in plan.fault:
+        if step.during and effects_of(step.kind).has(Effect.PROMOTES) and (step.id in kept) != (step.during in kept):
+            return False
+    kinds, kept_kinds = ({kind_of(step.kind) for step in one.fault} for one in (plan, smaller))
+    return not (ADD in kinds - kept_kinds and REMOVE in kept_kinds)

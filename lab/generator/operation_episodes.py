@@ -1,0 +1,116 @@
+"""Draws the steps of a run's operations (`lab.generator.admin_operations`). Pure and seeded.
+
+An operation that has gone wrong seldom loses a message at once: it leaves fewer copies than the system believes. So
+each is followed by the failure that makes clients depend on its result.
+"""
+
+from dataclasses import replace
+from typing import Final
+
+from lab.generator.admin_operations import ADD, IDLE, PROMOTE, REMOVE, WITH_STORE, is_operation
+from lab.generator.aiming import Aim, FaultWord, Step
+from lab.generator.envelope import Envelope
+from lab.generator.episodes import Episode
+from lab.generator.search_plans import log_uniform
+from lab.plans.plan import COPIED, EMPTY, Plan
+from lab.recording.randomness import random_stream
+
+TAIL_TIMEOUTS: Final = 4
+"""A leader is cut off for so many of the clients' timeouts, in each of which every client leaves it one more send."""
+TAIL_S: Final = (4.0, 15.0)  # the limits of that time
+OPERATOR_S: Final = (0.3, 1.5)  # from the end of a leader to the promotion
+SERVING_S: Final = (1.5, 2.5)
+"""For so long a changed group acknowledges sends before the next step."""
+DOWN_S: Final = 1.0
+LEAD_S: Final = (0.5, 6.0)  # by so much an operation precedes the faults that it accompanies
+ACCOMPANIED_SHARE: Final = 0.25  # of the episodes, once each accompanying operation has had one
+_KILL: Final = FaultWord.parse("kill,signal=KILL")
+_KILL_AFTER_WINDOW: Final = FaultWord.parse("kill,signal=KILL,window=replication")
+_DESTRUCTION: Final = FaultWord.parse("destroy,rejoin=yes,window=replication")
+_CUT: Final = FaultWord.parse("partition:replication")
+_TRANSFER: Final = FaultWord.parse("transfer")
+_CLOSING_KINDS: Final = (PROMOTE, ADD, REMOVE)
+
+
+class OperationEpisodes:
+    """The operations of one run, from the words that its plan names."""
+
+    def __init__(self, plan: Plan, envelope: Envelope, seed: int) -> None:
+        self._rng = random_stream(seed, "operations")
+        self._envelope = envelope
+        self._returns = plan.cluster.returns
+        self._tail_s = min(max(TAIL_S[0], TAIL_TIMEOUTS * plan.load.operation_timeout.s), TAIL_S[1])
+        words = [FaultWord.parse(text) for text in plan.nemesis.faults if is_operation(text)]
+        self._kinds = {word.kind for word in words}
+        self._accompanying = [word for word in words if word.kind not in _CLOSING_KINDS]
+        self._untried = self._rng.sample(self._accompanying, len(self._accompanying))
+
+    def accompanied(self, episode: Episode) -> Episode:
+        """Return an episode of faults, at times with an operation that begins before them and lasts until they are
+        over. The operations that the run has not had come first."""
+        needs_sends = any(step.moment or step.word.kind in ("hold", "corrupt") for step in episode.steps)
+        if needs_sends or not self._accompanying:
+            return episode
+        if not self._untried and self._rng.random() >= ACCOMPANIED_SHARE:
+            return episode
+        word = self._untried.pop() if self._untried else self._rng.choice(self._accompanying)
+        position, lead_s = len(episode.steps), log_uniform(self._rng, *LEAD_S)
+        steps = [
+            replace(step, during=position, delay_s=lead_s) if step.after is None and step.during is None else step
+            for step in episode.steps
+        ]
+        operation = Step(word, Aim.AS_WRITTEN, lead_s, outlasts=tuple(range(position)))
+        return replace(episode, steps=(*steps, operation))
+
+    def closing(self) -> list[Episode]:
+        """Return the episodes that follow all faults of the run. Each may begin only if the cluster has acknowledged
+        sends since the one before, and all its replicas are level: an operator then takes it for safe."""
+        episodes = [Episode((Step(word, Aim.AS_WRITTEN, log_uniform(self._rng, *LEAD_S)),)) for word in self._untried]
+        if PROMOTE in self._kinds:
+            episodes += self._failover_and_failback()
+        if not self._kinds.isdisjoint((ADD, REMOVE)):
+            episodes += self._member_change()
+        return episodes
+
+    def _failover_and_failback(self) -> list[Episode]:
+        """The second failover leaves only what the former leader has got since its return."""
+        has_tail = self._returns == WITH_STORE and _CUT.family in self._envelope.reach
+        first = self._failover_with_tail() if has_tail else self._failover(_KILL_AFTER_WINDOW)
+        may_lose_disk = self._returns != COPIED and _DESTRUCTION.family in self._envelope.reach
+        second = self._failover(_DESTRUCTION if may_lose_disk else _KILL_AFTER_WINDOW)
+        copying_s = self._envelope.topic_copy_s if self._returns == EMPTY else 0.0
+        return [Episode(first), Episode(second, max(copying_s, self._serving_s()))]
+
+    def _failover(self, failure: FaultWord) -> tuple[Step, ...]:
+        """The leader's last sends reach no follower, so it must not have acknowledged them."""
+        return Step(failure, Aim.LEADER, DOWN_S, outlasts=(1,)), self._promotion(during=0)
+
+    def _failover_with_tail(self) -> tuple[Step, ...]:
+        """The leader stores sends that no follower gets, and ends. The producers pause until it follows its successor,
+        so that its log is still the longer one then."""
+        return (
+            Step(_CUT, Aim.AS_WRITTEN, self._tail_s, outlasts=(3,)),
+            Step(_KILL, Aim.LEADER, DOWN_S, during=0, delay_s=self._tail_s, outlasts=(0, 3)),
+            Step(FaultWord.parse(IDLE), Aim.AS_WRITTEN, DOWN_S, during=1, outlasts=(1,), awaits_followers=True),
+            self._promotion(during=1),
+        )
+
+    def _promotion(self, during: int) -> Step:
+        return Step(FaultWord.parse(PROMOTE), Aim.FOLLOWER, None, during=during, delay_s=self._rng.uniform(*OPERATOR_S))
+
+    def _member_change(self) -> list[Episode]:
+        """A member joins, and the larger group has to elect a leader. After a removal the newest member is made the
+        leader, so that clients read what it has copied. No fault follows the removal, since the removed node may
+        still count in another quorum."""
+        steps = [
+            Step(FaultWord.parse(ADD), Aim.AS_WRITTEN, None),
+            Step(_KILL, Aim.LEADER, DOWN_S, outlasts_failover=True),
+        ]
+        if REMOVE in self._kinds:
+            steps.append(Step(FaultWord.parse(REMOVE), self._rng.choice((Aim.LEADER, Aim.FOLLOWER)), None))
+        if _TRANSFER.family in self._envelope.reach:
+            steps.append(Step(_TRANSFER, Aim.NEWEST, None))
+        return [Episode((step,), self._serving_s()) for step in steps]
+
+    def _serving_s(self) -> float:
+        return self._rng.uniform(*SERVING_S)
