@@ -246,10 +246,12 @@ DESCRIPTIONS: Final[Mapping[str, Description]] = {
         },
     ),
     "processes-healthy": Description(
-        "Did a node exit by itself, fail to start again, or log a line that it must never log?",
+        "Did a node exit by itself, fail to start again, lose a topic in a crash, or log a forbidden line?",
         "required",
         {
             "failed-start": "A node that had run was started again, and exited or did not answer.",
+            "vanished-topic": "After a crash, a node lacked the topic that it had had.",
+            "vanished-group": "After a crash, a node or the cluster lacked the consumer group that it had had.",
             "unexpected-exit": "A node exited although no fault killed it.",
             "log-pattern": "A node logged a known line, such as a stack trace; the line decides the severity.",
             "supervised-exit": "Note: a node that a supervisor restarts exited during or shortly after a fault.",

@@ -85,6 +85,23 @@ class Limit(msgspec.Struct, frozen=True, omit_defaults=True):
     age_s: float | None = None
 
 
+class Repair(msgspec.Struct, frozen=True, kw_only=True):
+    """A state in which a node refuses to start after a crash, and for which the vendor documents a repair."""
+
+    sign: str
+    """A part of the log line with which the node refuses."""
+    procedure: str
+    """What the operator has to do."""
+    source: str
+    """Where the vendor says so."""
+    after_kill: bool = False
+    """True if the vendor expects this state also after a kill, and not only after a power cut."""
+
+    def fits(self, line: str, *, has_lost_power: bool) -> bool:
+        """Return whether a node that has refused to start with this line is in that state."""
+        return self.sign in line and (has_lost_power or self.after_kill)
+
+
 class ConsumerTimer(msgspec.Struct, frozen=True):
     """The longest time until another consumer gets what a frozen one holds, and the setting for it, if known."""
 
@@ -154,6 +171,15 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """The setting that says when old messages are deleted."""
     limits: list[Limit] = msgspec.field(default_factory=list)
     """The limits that are set for the load's topic."""
+
+    # --- What a node has after a crash.
+    metadata_synced: bool | None = None
+    """Whether a node syncs its topics and the files that it needs to start, if it writes these apart from the messages
+    and whatever the settings say. None: they are only as durable as an acknowledged message."""
+    groups_expire: bool = False
+    """The server deletes a consumer group that was idle for some time."""
+    repairs: list[Repair] = msgspec.field(default_factory=list)
+    """A failed start that fits one of these is no finding."""
 
     # --- What to change after a loss. A remedy is empty if none is known, and None if the acknowledgement waits.
     to_copy: Remedy | None = None
@@ -252,9 +278,11 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         stored = msgspec.to_builtins(self)
         del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"], stored["consumer_timer"]
         del stored["replaces_former_store"], stored["topic_copy_s"]
-        for name in ("ephemeral", "may_split", "followers_restart_empty", "idle_limit"):
+        for name in ("ephemeral", "may_split", "followers_restart_empty", "idle_limit", "groups_expire", "repairs"):
             if not stored[name]:
                 del stored[name]
+        if self.metadata_synced is None:
+            del stored["metadata_synced"]
         if not self.min_in_sync:
             del stored["min_in_sync"], stored["to_copy_despite_lag"]
         return {**stored, **{name: dict(getattr(self, name)) for name in _FLAT_REMEDIES}}

@@ -1,4 +1,4 @@
-"""Adds to a verdict what the servers logged about its losses, and the known defects that this evidence matches."""
+"""Adds to a verdict what the servers logged about its losses and crashes, and the known defects that this matches."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from pathlib import Path
 from typing import Final
 
 from checkers.check_budget import crash_text
+from checkers.explanation.crash_reports import crash_findings, crash_report
 from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
-from checkers.explanation.loss_traces import loss_traces
+from checkers.explanation.loss_traces import loss_traces, trace_of_crash
 from checkers.facts.facts import Facts
 from checkers.node_logs.kinds import LINE_CHARS
 from checkers.node_logs.reading import LogEntry, log_files, node_entries
@@ -38,7 +39,9 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
     if verdict.valid is not Validity.INVALID or not verdict.told:
         return verdict
     try:
-        traces = loss_traces(facts, verdict, _log_reader(facts, folder))
+        read_logs = _log_reader(facts, folder)
+        of_crashes = _crash_traces(facts, verdict, folder, read_logs)
+        traces = [*loss_traces(facts, verdict, read_logs), *of_crashes]
         matches = [(trace, recognize(trace) if recognize else ()) for trace in traces]
         defects = [defect for _, matched in matches for defect in matched]
         lines = _quoted_lines(facts, folder, traces, defects)
@@ -51,7 +54,22 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
     named = [Sentence(SentenceKind.KNOWN_DEFECT, text) for text in _naming_texts(matches)]
     place = _end_of_loss_story(sentences)
     verdict = _with_sentences(verdict, (*sentences[:place], *named, *sentences[place:]))
-    return replace(verdict, logged=tuple(lines), known_losses=tuple(dict.fromkeys(defect.id for defect in defects)))
+    return replace(
+        verdict,
+        logged=tuple(lines),
+        known_losses=tuple(dict.fromkeys(defect.id for defect in defects)),
+        crashes=tuple(trace.crash for trace in of_crashes if trace.crash is not None),
+    )
+
+
+def _crash_traces(
+    facts: Facts, verdict: Verdict, folder: Path | None, read_logs: Callable[[str], Sequence[LogEntry]]
+) -> list[LossTrace]:
+    traces = []
+    for outcome in crash_findings(facts, verdict):
+        log, shown = read_logs(outcome.crash.node), functools.partial(_shown_text, secrets=secrets_of_run(folder))
+        traces.append(trace_of_crash(facts, outcome, crash_report(outcome, log, shown), log))
+    return traces
 
 
 def _log_reader(facts: Facts, folder: Path | None) -> Callable[[str], Sequence[LogEntry]]:

@@ -112,6 +112,41 @@ class LoggedKind:
         return f"{self.node}{when}, {self.count:,} × {self.text}"
 
 
+@dataclass(frozen=True, slots=True)
+class LeftFile:
+    """A file that a crashed node has left, by its path in the store, with its size in bytes."""
+
+    path: str
+    size: int
+
+
+@dataclass(frozen=True, slots=True)
+class CrashReport:
+    """The evidence of a `finding` after a crash: `failed-start`, `vanished-topic` or `vanished-group`.
+
+    `operation` is the call at which the node was held, with its file; it is empty if the `fault` waited for none.
+    `files` were listed before the node's next start: those beside that file, or else the newest of the store.
+    """
+
+    finding: str
+    node: str
+    fault: str
+    operation: str = ""
+    files: tuple[LeftFile, ...] = ()
+    last_lines: tuple[str, ...] = ()
+
+    def render(self) -> list[str]:
+        """Return it as lines of text: a heading, and indented ones."""
+        moment = f" before {self.operation}" if self.operation else ""
+        lines = [f"{self.node} crashed{moment} ({self.fault})."]
+        by_folder: dict[str, list[str]] = {}
+        for file in self.files:
+            folder, _, name = file.path.rpartition("/")
+            by_folder.setdefault(folder, []).append(f"{name} ({file.size:,} B)")
+        lines += [f"  left in {folder or 'its store'}: {', '.join(names)}" for folder, names in by_folder.items()]
+        return lines + [f"  logged: {line}" for line in self.last_lines]
+
+
 FORWARD: Final = "forward"
 BACK: Final = "back"
 
@@ -167,6 +202,7 @@ class Summary:
     sentences: tuple[Sentence, ...] = ()  # `why` with the kind of each sentence
     known_losses: tuple[str, ...] = ()  # the ids of the system's known defects that the evidence of a loss matches
     logged: tuple[LoggedKind, ...] = ()  # evidence first, then warnings
+    crashes: tuple[CrashReport, ...] = ()  # those after which a node did not start, or lacked a topic or a group
 
     def __post_init__(self) -> None:
         """Keep `sentences` in step with `why`, which a caller may give or replace alone."""
@@ -218,6 +254,7 @@ class Summary:
             **({"causes": [cause.to_json() for cause in self.causes]} if self.causes else {}),
             **({"known_losses": list(self.known_losses)} if self.known_losses else {}),
             **({"logged": [asdict(line) for line in self.logged]} if self.logged else {}),
+            **({"crashes": [asdict(report) for report in self.crashes]} if self.crashes else {}),
             **({"ways": [asdict(way) for way in self.ways]} if self.ways else {}),
             "interrupted": self.interrupted,
             "undecided_checks": list(self.undecided_checks),

@@ -16,7 +16,7 @@ import msgspec
 
 from checkers.check_names import code_of, name_of
 from checkers.reasons import Reason, ReasonKind, Sentence, json_of, texts_of
-from checkers.summary import VERDICT_EXIT, Cause, ExitCode, LoggedKind, Summary, Way, worst_recovery
+from checkers.summary import VERDICT_EXIT, Cause, CrashReport, ExitCode, LoggedKind, Summary, Way, worst_recovery
 from checkers.words import Words
 
 KEPT_PER_TYPE: Final = 32
@@ -316,6 +316,7 @@ class Verdict:
     sentences: tuple[Sentence, ...] = ()  # those of the summary, each with its kind
     known_losses: tuple[str, ...] = ()  # the ids of the system's known defects that the evidence of a loss matches
     logged: tuple[LoggedKind, ...] = ()  # evidence first, then warnings
+    crashes: tuple[CrashReport, ...] = ()  # those after which a node did not start, or lacked a topic or a group
 
     def __bool__(self) -> bool:
         """Tell whether the run is valid, so that `assert run("demo")` fails for an invalid or unknown run."""
@@ -356,6 +357,7 @@ class Verdict:
             causes=self.causes,
             known_losses=self.known_losses,
             logged=self.logged,
+            crashes=self.crashes,
             ways=self.ways,
             interrupted=self.interrupted,
             undecided_checks=self.undecided_checks,

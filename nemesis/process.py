@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.restarting import Restarts
 from nemesis.risk_window import RiskWindow, WindowRequest
 from nemesis.targets import TargetError, resolve
 from nemesis.waiting import poll, resolve_moments, roles_for
@@ -218,12 +219,27 @@ class Kill(ProcessFault):
     """kill -9; healed by starting the node again with the store it left."""
 
     kind = "kill"
+    _moment: object = None  # the evidence of what the fault has waited for
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """See `ProcessFault`."""
+        done = await super().inject(world, fault_id)
+        self._moment = done.evidence.get("moment")
+        return done
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         return await world.processes.kill(target.node, self._fault_id)
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
+        if world.restarts is not None:
+            self._report_crash(world, world.restarts, target.node)
         return await world.processes.start(target.node)
+
+    def _report_crash(self, world: World, restarts: Restarts, node: str) -> None:
+        moment = self._moment if isinstance(self._moment, Mapping) and self._moment.get("node") == node else {}
+        call, path = str(moment.get("call", "")), str(moment.get("path", ""))
+        is_only_fault = world.ledger.later_faults("", node) == [self._fault_id]  # another one may block its disk
+        restarts.report_crash(node, self._fault_id, may_read_disk=is_only_fault, call=call, path=path)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """The process is gone and its port refuses."""

@@ -138,6 +138,11 @@ class Restarts(Protocol):
         """Return the line since the node's last start that best tells what is wrong; empty if none tells."""
         ...
 
+    def report_crash(self, node: str, fault_id: str, *, may_read_disk: bool, call: str = "", path: str = "") -> None:
+        """Record that a fault has ended the node, with the files that it left. Call it just before its next start.
+        ``call`` and ``path`` are those of the file operation at which the node was held, if any."""
+        ...
+
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
         """Record that the node has ended after its last start, or does not answer; return sentences that say so.
         ``is_final`` says that nothing else was broken, so that further starts by a supervisor will not help."""

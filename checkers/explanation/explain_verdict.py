@@ -24,11 +24,13 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.reader_explanations import late_messages_texts
 from checkers.explanation.restart_explanations import (
+    excuse_texts,
     failure_texts,
     failures_found,
     messages_text,
     operator_restart_text,
     roll_texts,
+    vanished_texts,
 )
 from checkers.explanation.risk_explanations import riskless_fault_sentences
 from checkers.explanation.transaction_explanations import (
@@ -39,6 +41,7 @@ from checkers.explanation.transaction_explanations import (
 from checkers.explanation.undecided import is_covered_by_unknown_reasons, unknown_reasons
 from checkers.explanation.upgrade_answers import limit_texts, way_texts, ways_of
 from checkers.explanation.window_text import window_texts
+from checkers.facts.crashes import Missing
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.load_shortfall import shortfall_of
@@ -100,8 +103,13 @@ def explain(
     other_reasons = [pair for pair in other_reasons if not _has_own_explanation(*pair)]
     failures, ways = failures_found(facts, records), ways_of(facts, records, valid)
     result, about_starts = [_result_text(facts, records, valid, unhandled.count)], failure_texts(facts, failures)
-    if failures and not (len(facts.lost.lost) or len(facts.lost.vanished) or unhandled.count):
+    about_starts[2:2] = excuse_texts(facts, records)
+    about_vanished = list(vanished_texts(facts, records))
+    has_missing_messages = len(facts.lost.lost) or len(facts.lost.vanished) or unhandled.count
+    if failures and not has_missing_messages:
         result, about_starts = about_starts[:2], [*about_starts[2:], messages_text(facts)]
+    elif about_vanished and not has_missing_messages:
+        result, about_vanished = about_vanished, [messages_text(facts)]
     is_broken = are_transactions_broken(facts, records)
     of_transactions = [
         pair
@@ -126,6 +134,7 @@ def explain(
         *(check_sentence(record.name, reason) for record, reason in of_transactions),
         late_requests_text(facts, records),
         *about_starts,
+        *about_vanished,
         *roll_texts(facts, failures),
         *limit_texts(facts, ways),
         eviction_text(facts),
@@ -157,9 +166,9 @@ def explain(
 
 
 def _has_own_explanation(record: Record, reason: Reason) -> bool:
-    """Tell whether the sentences about unhandled messages or about failed starts replace a reason."""
+    """Tell whether the sentences about unhandled messages, failed starts or vanished topics replace a reason."""
     is_unhandled = record.checker == "delivery" and reason.finding in EXPLAINED_FINDINGS and not is_open(record, reason)
-    return is_unhandled or reason.finding == FAILED_START
+    return is_unhandled or reason.finding in (FAILED_START, *Missing)
 
 
 def names_of_undecided(reasons: Sequence[tuple[Record, Reason]]) -> tuple[str, ...]:

@@ -13,11 +13,13 @@ from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
 from checkers.explanation.consumer_explanations import causes_of_unhandled
 from checkers.explanation.loss_evidence import node_of
 from checkers.explanation.loss_faults import explained_losses
+from checkers.facts.crash_outcomes import CrashOutcome
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.history.columns import Int
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import (
+    AFTER_CRASH,
     LOST,
     NEVER_HANDLED,
     NOT_INDEXED,
@@ -27,6 +29,7 @@ from checkers.node_logs.traces import (
     StoredCopy,
     TracedFault,
 )
+from checkers.summary import CrashReport
 from checkers.verdict import Severity, Verdict
 
 TRACES_MAX: Final = 16
@@ -62,6 +65,26 @@ def loss_traces(facts: Facts, verdict: Verdict, read_logs: Callable[[str], Seque
     for group in _groups_never_recovered(verdict)[: TRACES_MAX - len(traces)]:
         traces += filter(None, [_trace_of_outage(facts, group, read_logs)])
     return traces
+
+
+def trace_of_crash(facts: Facts, outcome: CrashOutcome, report: CrashReport, log: Sequence[LogEntry]) -> LossTrace:
+    """Return the trace of a finding after a crash. `log` is that of the crashed node."""
+    node, started = outcome.crash.node, outcome.crash.time
+    return LossTrace(
+        outcome=AFTER_CRASH,
+        cause=report.finding,
+        first_sent=started,
+        last_ack=outcome.time,
+        claims=facts.history.meta.claims,
+        faults=tuple(
+            _traced(fault) for fault in facts.cluster_windows if fault.injected.holds and fault.touches([node])
+        ),
+        logs={node: log},
+        nodes=(node,),
+        begin=started,
+        end=min(started + AFTER_NS, facts.span.end),
+        crash=report,
+    )
 
 
 def _groups_never_recovered(verdict: Verdict) -> list[str]:

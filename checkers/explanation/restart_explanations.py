@@ -1,4 +1,4 @@
-"""Explains nodes that did not come back, rolls that stopped, and losses by a roll that did not wait."""
+"""Explains nodes that did not come back or lack their topic, rolls that stopped, and losses by impatient rolls."""
 
 from __future__ import annotations
 
@@ -8,6 +8,9 @@ from itertools import pairwise
 import numpy as np
 
 from checkers.explanation.loss_faults import blames
+from checkers.facts.crash_outcomes import crash_outcomes
+from checkers.facts.crash_texts import excuse_text, vanished_text
+from checkers.facts.crashes import Missing
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof
 from checkers.facts.restarts import FAILED_START, FailedStart, Roll, failed_starts, rolls
@@ -17,18 +20,36 @@ from checkers.verdict import Record, Severity
 
 def failures_found(facts: Facts, records: Sequence[Record]) -> list[FailedStart]:
     """Return the first failed start of each node that a check has found to matter."""
-    events = {
-        index
-        for record in records
-        for anomaly in record.anomalies
-        if anomaly.type == FAILED_START and anomaly.severity is not Severity.NOTE
-        for index in anomaly.ops
-    }
+    events = _events_of(records, FAILED_START, Severity.VIOLATION, Severity.UNDECIDED)
     first: dict[str, FailedStart] = {}
     for failure in failed_starts(facts.history):
         if failure.index in events:
             first.setdefault(failure.node, failure)
     return list(first.values())
+
+
+def _events_of(records: Sequence[Record], finding: str, *severities: Severity) -> set[int]:
+    return {
+        index
+        for record in records
+        for anomaly in record.anomalies
+        if anomaly.type == finding and anomaly.severity in severities
+        for index in anomaly.ops
+    }
+
+
+def vanished_texts(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
+    """Yield a sentence about the topic and one about the consumer group, if a check has found that it vanished."""
+    for missing in Missing:
+        events = _events_of(records, missing, Severity.VIOLATION)
+        if outcomes := [outcome for outcome in (crash_outcomes(facts) if events else ()) if outcome.index in events]:
+            yield vanished_text(outcomes, facts.history.meta.words)
+
+
+def excuse_texts(facts: Facts, records: Sequence[Record]) -> list[str]:
+    """Return why the failed starts that a check has left undecided are no findings, as far as they have an excuse."""
+    events = _events_of(records, FAILED_START, Severity.UNDECIDED)
+    return [excuse_text(outcome) for outcome in (crash_outcomes(facts) if events else ()) if outcome.index in events]
 
 
 def failure_texts(facts: Facts, failures: Sequence[FailedStart]) -> list[str]:

@@ -101,26 +101,29 @@ class Hang(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     time: int = 0
 
 
-Value = TypeVar("Value", FailedStart, Roll, Hang)
+Value = TypeVar("Value", bound=msgspec.Struct)
 
 
 def recorded_hangs(history: History) -> list[Hang]:
     """Return the groups for which the lab has restarted all nodes."""
-    return _values(history, HANG, Hang)
+    return recorded_values(history, HANG, Hang)
 
 
 def failed_starts(history: History) -> list[FailedStart]:
     """Return the starts that failed, in the order of time."""
-    return _values(history, FAILED_START, FailedStart)
+    return recorded_values(history, FAILED_START, FailedStart)
 
 
 def rolls(history: History) -> list[Roll]:
     """Return the rolls that have ended, in the order of time."""
-    return _values(history, ROLL, Roll)
+    return recorded_values(history, ROLL, Roll)
 
 
-def _values(history: History, f: str, kind: type[Value]) -> list[Value]:
-    """Leaves out events of another form. A roll then counts as missing, and an exit as unexpected."""
+def recorded_values(history: History, f: str, kind: type[Value]) -> list[Value]:
+    """Return the values of the lab's events ``f``, each with its index and time.
+
+    Events of another form are left out. A roll then counts as missing, and an exit as unexpected.
+    """
     values = []
     for event in history.lab(f):
         try:

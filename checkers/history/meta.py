@@ -169,6 +169,8 @@ class Bounds(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Without it, no acknowledged message may stay unhandled."""
     redelivered: int | None = None
     timer_lateness_s: float | None = None
+    repairs: int | None = None
+    """How many nodes may fail to start after a crash although that is no finding in itself."""
     send_ms: dict[str, float] = msgspec.field(default_factory=dict)
     delivery_ms: dict[str, float] = msgspec.field(default_factory=dict)
 

@@ -9,6 +9,7 @@ from typing import Final
 
 from checkers.claims import Claims
 from checkers.node_logs.reading import LogEntry
+from checkers.summary import CrashReport
 
 LOST: Final = "lost"
 NEVER_HANDLED: Final = "never handled"
@@ -17,6 +18,9 @@ NOT_INDEXED: Final = "not indexed"
 UNREACHABLE: Final = "unreachable"
 """The group did not serve again after the healing, so its messages are out of reach. Such a trace has the times of the
 last fault in place of those of sends."""
+AFTER_CRASH: Final = "after crash"
+"""A crashed node did not start, or lacked its topic or a consumer group. The cause of such a trace is the name of that
+finding, and its times are those of the node's start and of the finding."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +71,7 @@ class LossTrace:
     nodes: tuple[str, ...] = ()  # the affected ones, whose lines from `begin` to `end` are quoted
     begin: int = 0
     end: int = 0
+    crash: CrashReport | None = None  # only with the outcome `AFTER_CRASH`
 
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
         """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern."""

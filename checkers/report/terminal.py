@@ -34,6 +34,7 @@ def render_text(verdict: Verdict, *, width: int = WIDTH) -> str:
     lines: list[str] = []
     lines += _render_promises(verdict)
     lines += _render_faults(verdict, width)
+    lines += _render_crashes(verdict, width)
     lines += _render_logged(verdict, width)
     lines += _render_tables(verdict, width)
     lines += _render_checks(verdict, width)
@@ -153,6 +154,16 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
             ]
         )
     return ["Faults", *_render_table(["fault", "on", "when", "proof", "outage (RTO)", "lost"], rows), ""]
+
+
+def _render_crashes(verdict: Verdict, width: int) -> list[str]:
+    rows = [
+        row
+        for report in verdict.crashes
+        for line in report.render()
+        for row in _wrap(visible_line(line.lstrip()), width, "    " if line.startswith(" ") else "  ", "      ")
+    ]
+    return ["What the crashes left", *rows, ""] if rows else []
 
 
 def _render_logged(verdict: Verdict, width: int) -> list[str]:

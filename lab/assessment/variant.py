@@ -205,6 +205,8 @@ class Variant:
 
     def _checked_plan(self, name: str, text: str, steps: Sequence[Step], load: Mapping[str, Any], **keys: Any) -> Plan:
         tables = {**self._tables, "name": name, "text": text, "seed": SEED, "time_limit": time_limit_for(steps), **keys}
+        judge = tables.get("judge", {})  # a node that needs a repair fails its row, whatever the vendor documents
+        tables["judge"] = {**judge, "bounds": {"repairs": 0, **judge.get("bounds", {})}}
         return check_tables(tables | {"load": {**tables["load"], **load}, "fault": list(steps)}, self._source).plan
 
 

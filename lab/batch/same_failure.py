@@ -14,6 +14,7 @@ from lab.stored.outcome import SURVIVAL, Outcome, read_outcome
 
 STALL_CHECKS: Final = (CheckCode.RECOVERY_TIME, CheckCode.PROGRESS_WITH_QUORUM, CheckCode.LATENCY)
 """The checks of how soon a cluster serves. They say nothing about its data."""
+HEALTH: Final = CheckCode.PROCESSES_HEALTHY
 
 
 class Ending(StrEnum):
@@ -27,12 +28,13 @@ class Ending(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """How a run failed: the codes of its checks, the ids of the known defects that its evidence matched, and the names
-    of the proven causes of its missing messages."""
+    """How a run failed: the codes of its checks, the ids of the known defects that its evidence matched, the names
+    of the proven causes of its missing messages, and its findings after crashes."""
 
     checks: frozenset[str]
     defects: frozenset[str] = frozenset()
     causes: frozenset[str] = frozenset()
+    after_crashes: frozenset[str] = frozenset()
 
     def ending(self, outcome: Outcome) -> Ending:
         """Classify a run. It passes if its faults happened and `checks` are valid, even if its verdict is unknown."""
@@ -42,9 +44,12 @@ class Failure:
         return Ending.PASSES if set(verdicts.values()) == {"valid"} else Ending.OTHERWISE
 
     def _has_same_reason(self, outcome: Outcome) -> bool:
-        """A known defect must show again. Without one, only proven causes that all differ tell two failures apart."""
+        """A known defect must show again. So must a finding after a crash, unless messages were lost. Otherwise only
+        proven causes that all differ tell two failures apart."""
         if self.defects:
             return not self.defects.isdisjoint(outcome.known_losses)
+        if self.after_crashes and HEALTH in self.checks:
+            return not self.after_crashes.isdisjoint(_findings_after_crashes(outcome))
         causes = _proven_causes(outcome)
         return not (self.causes and causes and self.causes.isdisjoint(causes))
 
@@ -52,15 +57,15 @@ class Failure:
     def text(self) -> str:
         """The checks by their names, with the defects or else the causes."""
         checks = listed(map(name_of, sorted(self.checks)))
-        reasons = listed(sorted(self.defects or self.causes))
+        reasons = listed(sorted(self.defects or self.causes or self.after_crashes))
         return f"{checks} ({reasons})" if reasons else checks
 
 
 def failure_of(folder: RunDir) -> Failure:
     """Return the failure of a stored run. Raises PlanError if it has none.
 
-    Its checks are the invalid ones, without those that report consequences: beside lost messages all others, and beside
-    any other violation those of stalls.
+    Its checks are the invalid ones, without those that report consequences: beside lost messages and beside the
+    damage by a crash all others, and beside any other violation those of stalls.
     """
     try:
         outcome = read_outcome(folder.verdict)
@@ -70,8 +75,14 @@ def failure_of(folder: RunDir) -> Failure:
     failed = frozenset(record.checker for record in outcome.records if record.valid is False)
     if not failed:
         raise PlanError(f"{folder.path} did not fail: its verdict is {outcome.verdict}")
-    checks = failed & {SURVIVAL} or failed.difference(STALL_CHECKS) or failed
-    return Failure(checks, frozenset(outcome.known_losses), _proven_causes(outcome))
+    after_crashes = _findings_after_crashes(outcome)
+    of_crashes = failed & {HEALTH} if after_crashes else frozenset()
+    checks = failed & {SURVIVAL} or of_crashes or failed.difference(STALL_CHECKS) or failed
+    return Failure(checks, frozenset(outcome.known_losses), _proven_causes(outcome), after_crashes)
+
+
+def _findings_after_crashes(outcome: Outcome) -> frozenset[str]:
+    return frozenset(report.finding for report in outcome.crashes)
 
 
 def _proven_causes(outcome: Outcome) -> frozenset[str]:

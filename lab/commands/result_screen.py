@@ -10,7 +10,7 @@ import shutil
 import textwrap
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 import click
@@ -19,6 +19,7 @@ from checkers.explanation.explain_verdict import LOSSES_EXPLAINED
 from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.facts.earlier_faults import effects_by_name
 from checkers.facts.fault_effects import TAKES_COPIES
+from checkers.facts.restarts import FAILED_START
 from checkers.reasons import SentenceKind, texts_of
 from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, own_nodes_text, render_check, render_text
 from checkers.risk import NO_RISK_CELL
@@ -44,6 +45,7 @@ FAULTS_SHOWN: Final = 10
 FAULT_ROWS_RESERVED: Final = 3
 """The reasons leave room for so many faults on the screen."""
 TARGETS_NAMED: Final = 3
+CRASH_ROWS: Final = 2
 LOGGED_ROWS: Final = 3
 PROMPT: Final = 1
 PROMISE_ROWS: Final = 7  # the longest promise that the settings of a release have
@@ -117,6 +119,7 @@ def render_screen(
     defects = texts_of(summary.sentences_of(SentenceKind.KNOWN_DEFECT))
     why = [sentence for sentence in why if sentence not in defects]
     evidence = [*(screen.wrapped(" ".join(defects)) if defects else ()), *_quoted_lines(summary, screen)]
+    evidence += _crash_lines(summary, screen)
     free = ROWS - PROMPT - sum(screen.rows(part) + 1 for part in (head, evidence, advice, footer) if part) + 1
     table = min(len(verdict.faults), FAULT_ROWS_RESERVED) + 2 if verdict.faults else 0
     causes = min(len({cause.name for cause in summary.causes}), LOSSES_EXPLAINED)
@@ -138,6 +141,18 @@ def _quoted_lines(summary: Summary, screen: Screen) -> list[str]:
     lines = summary.logged[:LOGGED_ROWS] if _are_logs_quoted(summary) else ()
     texts = [f"  {visible_line(line.render())}" for line in lines]
     return [_cut(text, screen.columns) for text in texts]
+
+
+def _crash_lines(summary: Summary, screen: Screen) -> list[str]:
+    """Render the evidence of the first finding after a crash, with a part of its files and lines if they are many."""
+    if not summary.crashes:
+        return []
+    report = summary.crashes[0]
+    heading, *files = replace(report, last_lines=()).render()
+    _, *logged = replace(report, files=()).render()
+    logged = logged[-CRASH_ROWS:] if report.finding == FAILED_START else logged[:CRASH_ROWS]
+    rows = [row for line in files for row in screen.wrapped(visible_line(line.lstrip()))][: CRASH_ROWS + 1]
+    return [*screen.wrapped(visible_line(heading)), *rows, *(_cut(visible_line(one), screen.columns) for one in logged)]
 
 
 def _logged_text(summary: Summary) -> str | None:

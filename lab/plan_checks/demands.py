@@ -15,6 +15,7 @@ CHECK_OF_BOUND: Final[Mapping[str, str]] = {
     "rpo_s": "loss-per-fault",
     "lost_weak": "loss-per-fault",
     "detect_s": "monitoring-notices",
+    "repairs": "processes-healthy",
     "never_handled": "delivery",
     "redelivered": "delivery",
     "timer_lateness_s": "received-until-acknowledged",

@@ -18,8 +18,8 @@ from nemesis.flaws import LeverFlaw
 from nodes.flaws import Flaw
 
 GROUP_PUNCTUATION = "%|_-"  # RocketMQ class Validators
-COUNTS = ("rpo_count", "lost_weak", "never_handled", "redelivered")
-"""Bounds that are a number of messages."""
+COUNTS = {**dict.fromkeys(("rpo_count", "lost_weak", "never_handled", "redelivered"), "messages"), "repairs": "nodes"}
+"""The bounds that are counts, each with what it counts."""
 
 
 def unusable_plan_name(plan: Plan) -> Iterator[Mistake]:
@@ -84,7 +84,7 @@ def wrong_limits(plan: Plan) -> Iterator[Mistake]:
             elif not 0 <= value < math.inf:
                 yield Mistake(f"{key} = {value} in [judge.{table}]: a number from 0 on", place)
             elif key in COUNTS and value != int(value):
-                yield Mistake(f"{key} = {value} in [judge.{table}]: a whole number of messages", place)
+                yield Mistake(f"{key} = {value} in [judge.{table}]: a whole number of {COUNTS[key]}", place)
 
 
 def wrong_times(plan: Plan) -> Iterator[Mistake]:

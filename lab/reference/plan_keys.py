@@ -22,6 +22,7 @@ BOUNDS: Final = {
     "never_handled": "acknowledged messages that a consumer group never handled; 0 unless it is set",
     "redelivered": "deliveries of a message to a consumer group that had received it before",
     "timer_lateness_s": "seconds from the time of a timer message to its first delivery",
+    "repairs": "nodes that do not start after a crash, where the claims or the plan excuse that",
 }
 GATES: Final = {
     "send_ok": "at least so many acknowledged sends in the whole run",

@@ -29,7 +29,7 @@ PROTOCOLS: Final[Mapping[str, type]] = {
 VALUES: Final = (
     api.Node, api.Settings, api.Program, api.Promise, api.Limit, api.Status, api.Role, api.Words, api.Delivery,
     api.Mode, api.Stored, api.Pending, ProgramGuide, Habit, Remedy, Declarations, Setting, Scope, Deviation, ByVersion,
-    Resolved, AgingSign,
+    Resolved, AgingSign, api.Repair,
 )  # fmt: skip
 EXCEPTIONS: Final = (api.NotStored, api.NoSuchTopic, api.NeverComplete)
 

@@ -154,10 +154,12 @@ class AdaptiveFaults:
 
     async def _await(self, holds: Callable[[], bool], longest_s: float) -> bool:
         deadline_ns = self._clock.now() + int(longest_s * 1e9)
-        while not holds():
+        while not self._cluster.restarts.failed_after_crash():  # further faults would hide the cause of that
+            if holds():
+                return True
             if self._clock.now() >= deadline_ns or not await self._clock.rest(POLL_S):
-                return False
-        return True
+                break
+        return False
 
     async def _run_step(self, step: Step, progress: _Progress, steps: Sequence[_Progress], group: Group) -> None:
         outlasted = [steps[position].course for position in step.outlasts]

@@ -73,7 +73,8 @@ class DrainPhase:
     ``held_back`` returns why messages that a leader has stored may still appear in their topic. A group is not Ready
     until there is no such reason. With ``consuming_removes`` the consumers are suspended while the queues are read.
     ``limits`` are the settings by which the topic removes old messages. With ``recovery``, the time before the drain
-    counts too, and a cluster that has not recovered is restarted and read again.
+    counts too, and a cluster that has not recovered is restarted and read again. ``record_vanished`` records what
+    crashed nodes still lack at a time of the monotonic clock; it is called if all is healed and runs.
     """
 
     def __init__(
@@ -92,6 +93,7 @@ class DrainPhase:
         waits: Waits | None = None,
         poll_s: float = READY_POLL_S,
         recovery: Recovery | None = None,
+        record_vanished: Callable[[float], Awaitable[None]] | None = None,
     ) -> None:
         self._topology = topology
         self._bounds = bounds
@@ -106,6 +108,8 @@ class DrainPhase:
         self._waits = waits or Waits(clock)
         self._poll_s = poll_s
         self._recovery = recovery
+        self._record_vanished = record_vanished
+        self._is_whole = False  # all faults are healed, and all nodes run
         self._counter = 0
         self._turn = 0  # how often the reading of everything has begun
         self._is_catching_up = False  # whether a replica made progress when the last wait for readiness ended
@@ -117,7 +121,9 @@ class DrainPhase:
         self._step(DrainRule.LOAD_STOPPED, *await self._clients.stop_load())
         is_healed, healing = await self._cluster.heal_all()
         self._step(DrainRule.HEALED, is_healed, healing)
-        self._step(DrainRule.ALL_RUNNING, *await self._cluster.revive())
+        are_running, revival = await self._cluster.revive()
+        self._step(DrainRule.ALL_RUNNING, are_running, revival)
+        self._is_whole = is_healed and are_running
         deadline_ns = self._clock.monotonic_ns() + self._bounds.consume_within.ns
         is_late = self._consuming_removes and not await self._clients.suspend_consumers(deadline_ns)
         if is_late and not await self._suspend_late_consumers():
@@ -182,7 +188,10 @@ class DrainPhase:
     async def _read_back(self, outcome: Outcome, limits_s: Mapping[str, float]) -> None:
         """Carry out D4 to D7. Each group has its limit to become Ready, and as long again for its sentinels."""
         self._turn += 1
+        recovered_by_s = self._clock.monotonic() + max(limits_s.values())
         outcome.ready = await self._wait_until_ready(limits_s)
+        if self._turn == 1 and self._is_whole and self._record_vanished is not None:
+            await self._record_vanished(recovered_by_s)
         is_gone = not any(outcome.ready.values()) and self._lacks_topic(await self._cluster.views())
         budget = min(self._bounds.budget, LAST_TRY) if is_gone else self._bounds.budget
         now_ns = self._clock.monotonic_ns()
@@ -396,7 +405,8 @@ class DrainPhase:
     async def _consume(self, outcome: Outcome, *, is_late: bool) -> None:
         if not self._consumes:
             return
-        deadline_ns = self._clock.monotonic_ns() + self._bounds.consume_within.ns
+        is_in_vain = not outcome.sentinels and await self._has_nothing_to_consume()
+        deadline_ns = self._clock.monotonic_ns() + (0 if is_in_vain else self._bounds.consume_within.ns)
         goal = {queue: (sentinel.offset or 0) + 1 for queue, sentinel in outcome.sentinels.items()}
         self._waits.note("the consumers have not handled everything", deadline_ns)
         settled, description = await self._cluster.settle(goal, deadline_ns)
@@ -408,6 +418,12 @@ class DrainPhase:
             ok = lag == 0 and queue in goal
             detail = "consumed and committed" if ok else f"the consumer group lacks {lag}" if lag else "no end marker"
             self._record.step(DrainRule.CONSUMED, str(queue), ok, detail, self._cluster.excluded())
+
+    async def _has_nothing_to_consume(self) -> bool:
+        """Return whether no member of any group has started, or none has the topic."""
+        members = {node for group in self._topology.groups for node in self._cluster.members(group)}
+        failed = self._cluster.failed()
+        return (bool(failed) and members.issubset(failed)) or self._lacks_topic(await self._cluster.views())
 
     def _retention(self, views: Mapping[str, Views]) -> None:
         trimmed = [text for answers in views.values() for view in answers.values() for text in view.trimmed]

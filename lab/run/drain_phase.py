@@ -63,6 +63,7 @@ async def _read_back(load: LoadPhase) -> Outcome:
         clock=cluster.clock,
         waits=load.waits,
         recovery=load.limits,
+        record_vanished=load.holdings.record_vanished,
         poll_s=plan.poll_pause_s(READY_POLL_S),
     )
     return await rules.run()

@@ -21,6 +21,8 @@ from nemesis.fault import Verified
 from nemesis.world import LeverError, NodeState, PortState
 
 ANSWER_POLL_S: Final = 0.1
+FINAL_EXITS: Final = 3
+"""After so many exits in a row, further starts by a supervisor will not help."""
 STOP_GRACE_S: Final = 10.0
 """How long a node of a cluster that hangs gets to end by itself, as with `docker stop`."""
 
@@ -67,7 +69,10 @@ class DrainTarget:
         done += await cluster.operator.demote_strays()
         silent = [node for node in cluster.running_nodes() if not await self._answers(node)]
         silent += [node for node in started if node not in silent and not await self._answers(node)]
-        failed += [self._why_silent(node) for node in silent]
+        is_alone = len(silent) == 1 and not failed and not self.excluded()  # it waits for no other node
+        for node in silent:
+            is_final = is_alone and cluster.restarts.has_crashed(node) and await self._exits_again(node)
+            failed.append(self._why_silent(node, is_final=is_final))
         excluded = self.excluded()
         if excluded:
             done.append(f"excluded, because the plan destroyed or removed them: {', '.join(excluded)}")
@@ -180,11 +185,25 @@ class DrainTarget:
         assert groups is not None, "a plan with consumers is refused for a system without consumer groups"
         return await groups.settle(self._cluster, goal, deadline_ns)
 
-    def _why_silent(self, node: str) -> str:
+    async def _exits_again(self, node: str) -> bool:
+        """Return whether a silent node that its supervisor has started several times ends once more without an answer.
+        It is dead then."""
+        cluster, supervisor = self._cluster, self._cluster.supervisor
+        exits = [ended for ended in supervisor.exits if ended.node == node][-FINAL_EXITS:]
+        if not cluster.is_supervised(node) or sum(not ended.expected for ended in exits) < FINAL_EXITS:
+            return False
+        deadline = cluster.clock.monotonic() + cluster.system.declaration.patience.start_s
+        while supervisor.state(node) is NodeState.RUNNING and cluster.clock.monotonic() < deadline:
+            if await supervisor.port(node, cluster.system.declaration.patience.ask_s) is PortState.ANSWERS:
+                return False
+            await asyncio.sleep(ANSWER_POLL_S)
+        return supervisor.state(node) is NodeState.DEAD
+
+    def _why_silent(self, node: str, *, is_final: bool = False) -> str:
         """Return that a node does not answer. If it has had a restart, record that as a failed start."""
         if self._cluster.supervisor.incarnation(node) < 2:
             return f"{node} does not answer"
-        return f"{node} does not answer: {self._cluster.restarts.report_failed_start(node, '')}"
+        return f"{node} does not answer: {self._cluster.restarts.report_failed_start(node, '', is_final=is_final)}"
 
     async def _answers(self, node: str) -> bool:
         """Return whether the node answers within its time limit. It is asked at least once, even if the lab itself was

@@ -11,6 +11,7 @@ from typing import Final
 from lab.errors import SetupError
 from lab.generator.threads import threads_of
 from lab.run.fault_scheduler import FaultScheduler
+from lab.run.holdings_watch import HoldingsWatch
 from lab.run.live_state import live_table
 from lab.run.observers import Observers, name_server_addresses
 from lab.run.overtime import Overtime
@@ -96,6 +97,7 @@ class LoadPhase:
         self.threads = threads_of(cluster.plan, cluster.topology)
         self.observers = Observers(cluster, recording, show)
         self.waits = Waits(cluster.clock)
+        self.holdings = HoldingsWatch(cluster, recording.record.note, self.waits)
         self.clock = LoadClock(0, cluster.clock)
         self.gates: Mapping[str, float] = {}  # those of the meta event
         self.scheduler: FaultScheduler | None = None  # from `begin` on
@@ -133,6 +135,7 @@ class LoadPhase:
                     self.show.line(f"the consumers are not ready after {join_s:g} s; the load begins without them")
         except TimeoutError as error:
             raise SetupError(f"not ready: {error}") from None
+        await self.holdings.remember()
 
     def record_client_threads(self) -> None:
         """Record which client threads run on each host, so that the checks know whom a fault of a host has hit."""
@@ -240,6 +243,8 @@ class LoadPhase:
         if self.limits is not None and not self.clock.stopped.is_set():
             self.limits.note_progress(self.pool.progress.values(), is_idle=self.pool.is_idle())
             if self._is_recovering and self.limits.is_any_overdue():
+                self.stop()
+            if (self._is_recovering or self.cluster.plan.nemesis.adaptive) and self.limits.is_beyond_recovery():
                 self.stop()
         if not isinstance(self.show, Silent):
             self._show_progress()

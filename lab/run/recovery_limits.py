@@ -4,14 +4,18 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from lab.plans.topology import Queue
+from lab.plans.drain_table import Drain
+from lab.plans.topology import Group, Queue
 from lab.run.testcluster import TestCluster
 from lab.workers.messages import Progress
+from nemesis.world import NodeState
 
 MARGIN_S: Final = 10.0
 """The time beyond a system's longest timer in which a group must show that it serves."""
 JOINING_SHARE: Final = 1 / 3
 """Nodes that answer after a restart get this share of their time for a recovery to form their groups again."""
+LONE_NODE_S: Final = 5.0
+"""How long the only node of a cluster may deny its topic after a crash, since no other one can give that back."""
 
 
 class RecoveryLimits:
@@ -28,9 +32,13 @@ class RecoveryLimits:
         self._healed_ns = healed_ns
         self._acknowledged: Counter[str] = Counter()
         self._served_ns: dict[str, int] = {}
+        self._denial: tuple[int, int] | None = (
+            None  # the incarnation of a lone node that lacks its topic, and since when
+        )
         self._first_starts = {node: len(starts) for node, starts in cluster.supervisor.starts.items()}
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
         self._timers_s = max(claims.recovery_s, claims.election_s, claims.lag_s) + MARGIN_S
+        self._needs_majority = claims.successor == "majority"
 
     @property
     def joining_s(self) -> float:
@@ -48,6 +56,7 @@ class RecoveryLimits:
             if is_idle or not self._acknowledged or counts[group.name] != self._acknowledged[group.name]:
                 self._served_ns[group.name] = self._now_ns()
         self._acknowledged = counts
+        self._note_denial()
 
     def waited_s(self, group: str) -> float:
         """Return the time since the last healing, start of a node, or acknowledgement of the group under load."""
@@ -56,6 +65,8 @@ class RecoveryLimits:
     def remaining_s(self, group: str) -> float:
         """Return how much of the group's time is left; negative if it is over."""
         cluster = self._cluster
+        if (denied_s := self._denied_s()) is not None:
+            return LONE_NODE_S - denied_s
         by_timers_s = max(cluster.plan.drain.recover_within.s, self._timers_s) - self._silent_s(group)
         by_start_s = max(cluster.system.declaration.recover_s, self._timers_s) - self._since_start_s()
         return max(by_timers_s, by_start_s)
@@ -67,6 +78,42 @@ class RecoveryLimits:
     def is_any_overdue(self) -> bool:
         """Return whether a group that has the topic has acknowledged nothing in its time."""
         return any(self.remaining_s(group.name) <= 0 for group in self._cluster.roles.used_groups())
+
+    def is_beyond_recovery(self) -> bool:
+        """Return whether crashes have left no group that could serve again without an operator."""
+        if (denied_s := self._denied_s()) is not None:
+            return denied_s >= LONE_NODE_S
+        failed = self._cluster.restarts.failed_after_crash()
+        return bool(failed) and not any(self._can_serve(group, failed) for group in self._cluster.roles.used_groups())
+
+    def _can_serve(self, group: Group, failed: set[str]) -> bool:
+        members = self._cluster.members(group)
+        others = set(members) - failed
+        return 2 * len(others) > len(members) if self._needs_majority else bool(others)
+
+    def _note_denial(self) -> None:
+        """A plan that has changed `recover_within` gets that time."""
+        cluster = self._cluster
+        node, *others = cluster.topology.nodes
+        if (
+            others
+            or not cluster.restarts.has_crashed(node)
+            or cluster.plan.drain.recover_within != Drain().recover_within
+        ):
+            return
+        incarnation = cluster.supervisor.incarnation(node)
+        is_answering = cluster.supervisor.state(node) is NodeState.RUNNING and cluster.roles.has_answered.get(node)
+        if not is_answering or not any(view.lacks_topic for view in cluster.roles.last.get(node, {}).values()):
+            self._denial = None
+        elif self._denial is None or self._denial[0] != incarnation:
+            self._denial = incarnation, self._now_ns()
+
+    def _denied_s(self) -> float | None:
+        """Return for how long the only node has said that it lacks the topic; None if it does not say so."""
+        cluster = self._cluster
+        if self._denial is None or self._denial[0] != cluster.supervisor.incarnation(cluster.topology.nodes[0]):
+            return None
+        return (self._now_ns() - self._denial[1]) / 1e9
 
     def _silent_s(self, group: str) -> float:
         now_ns = self._now_ns()

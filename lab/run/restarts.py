@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from checkers.facts.crashes import CRASH, Crash
 from checkers.facts.restarts import FAILED_START, FailedStart
 from checkers.text.passwords import masked_line, masked_text, secrets_in
 from lab.errors import LabError
@@ -15,6 +16,7 @@ from lab.plans.plan import Plan
 from lab.plans.planfile import plan_tables
 from lab.plans.topology import ephemeral_nodes
 from lab.recording.rundir import RunDir
+from lab.run.left_files import left_files
 from lab.run.members import Members
 from lab.run.node_watch import USUAL_LOG_FILES
 from lab.run.readiness import reasons_not_level
@@ -62,6 +64,7 @@ class NodeRestarts:
         self._left_versions: set[str] = set()  # those with which some node has run before a change
         self._closed_versions: set[str] = set()  # those of them that were left before the upgrade was finalized
         self._failed: dict[str, int] = {}  # by node: the incarnation that did not come back
+        self._crashed: set[str] = set()  # the nodes that were started after a crash with the store that they had left
 
     @property
     def down_s(self) -> float:
@@ -275,6 +278,27 @@ class NodeRestarts:
         has_exited = self._cluster.supervisor.state(node) is NodeState.DEAD
         cause = cause_since(self._folder.node(node), self._log_files(), sizes, has_exited=has_exited)
         return masked_line(masked_text(cause, secrets))
+
+    def report_crash(self, node: str, fault_id: str, *, may_read_disk: bool, call: str = "", path: str = "") -> None:
+        """See `Restarts`."""
+        cluster = self._cluster
+        if node not in cluster.topology.nodes:
+            return
+        if cluster.supervisor.state(node) is NodeState.DESTROYED:
+            self._crashed.discard(node)
+        else:
+            self._crashed.add(node)
+        files = left_files(cluster.system.store_of(node), path) if may_read_disk else ()
+        crash = Crash(node=node, fault=fault_id, operation=f"{call} {path}".strip(), files=files)
+        self.record(CRASH, msgspec.to_builtins(crash))
+
+    def has_crashed(self, node: str) -> bool:
+        """Return whether the node was started after a crash, and no fault has destroyed its store since."""
+        return node in self._crashed
+
+    def failed_after_crash(self) -> set[str]:
+        """Return the nodes that have crashed, and for which `has_failed` holds."""
+        return set(filter(self.has_failed, self._crashed))
 
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
         """See `Restarts`."""

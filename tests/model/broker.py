@@ -6,8 +6,23 @@ from math import inf
 from lab.recording.randomness import random_stream
 from tests.model.group import Group
 from tests.model.partition import Partition
-from tests.model.record import HOLD, KILL, POWER, Hit, Message, Period, Record
-from tests.model.scenario import COPY, DROP, HANG, LATE, LATE_COPY, LATE_SYNC, SILENCE, STALL, TIMEOUT_S, UNREADABLE
+from tests.model.record import HOLD, KILL, POWER, Fate, Hit, Message, Period, Record
+from tests.model.scenario import (
+    COPY,
+    DROP,
+    FORGET_GROUP,
+    HANG,
+    HIDE_GROUP,
+    HIDE_TOPIC,
+    LATE,
+    LATE_COPY,
+    LATE_SYNC,
+    OF_CRASHES,
+    SILENCE,
+    STALL,
+    TIMEOUT_S,
+    UNREADABLE,
+)
 
 STEP_S = 0.1
 LATE_S = 0.4
@@ -39,7 +54,7 @@ class Broker:
     # --- who works
 
     def works(self, node):
-        return node in self.running and node not in self._paused
+        return node in self.running and node not in self._paused and not self.is_damaged(HIDE_TOPIC, node)
 
     def can_sync(self, node):
         return self._machine.can_sync(node)
@@ -110,6 +125,10 @@ class Broker:
         self.record.defects.setdefault(kind, Period(self.now)).end_s = self.now
         return True
 
+    def is_damaged(self, kind, node):
+        """Tell whether a crash has left a node with a defect that still acts."""
+        return (kind, node) in self.record.damaged and self.acts(kind, None)
+
     def _stalls(self, partition):
         return self.acts(STALL, partition) or self.acts(HANG, partition)
 
@@ -131,6 +150,10 @@ class Broker:
         hit = self._hit(kind, [host])
         self.running.discard(host)
         self.group.lose_host(host, hit)
+        for defect in OF_CRASHES if host in self.nodes and self.now < self.record.load.end_s else ():
+            if self.acts(defect, None):
+                self.record.damaged.setdefault((defect, host), hit)
+                self.group.exists &= defect != FORGET_GROUP
         for partition in self.partitions if host in self.nodes else ():
             partition.stop(host)
             if kind == "power" or not self.scenario.behaviour.is_written:
@@ -214,7 +237,15 @@ class Broker:
 
     def finish(self):
         """Record what the logs hold in the end, and return the record."""
+        for kind, node in list(self.record.damaged):
+            if kind in (HIDE_TOPIC, HIDE_GROUP) and not self.is_damaged(kind, node):
+                del self.record.damaged[kind, node]
+        hiding = [self.record.damaged.get((HIDE_TOPIC, node)) for node in self.nodes]
         for partition in self.partitions:
+            if all(hiding):
+                for entry in partition.entries:
+                    entry.message.taken = Fate(frozenset([KILL]), hiding[-1].at_s, frozenset(hiding))
+                continue
             for entry in partition.replicas[partition.leader].log:
                 if not entry.is_dropped:
                     entry.message.copies, entry.message.taken = entry.message.copies + 1, None

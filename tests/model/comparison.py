@@ -7,7 +7,7 @@ from checkers.facts.backlogs import UNDER_WAY_NS
 from tests.model.answer import NO_CAUSE
 from tests.model.downtime import wrong_downtimes, wrong_standstills
 from tests.model.record import KILL, ON_THE_WAY, POWER, TAKEOVER
-from tests.model.scenario import COPY, DROP, HANG, LATE, SKIP, STALL, STALL_S, STANDSTILL
+from tests.model.scenario import COPY, DROP, HANG, HIDE_TOPIC, LATE, SKIP, STALL, STALL_S, STANDSTILL
 from tests.model.truth import EXPIRED, LOST, UNHANDLED
 
 MEANINGS = {
@@ -43,12 +43,15 @@ def _is_founded(truth, finding):
     record = truth.record
     defects = {kind for kind, period in record.defects.items() if kind not in (STALL, STANDSTILL)}
     defects |= {kind for kind, period in record.defects.items() if period.length_s > STALL_S}
+    if finding.check == "processes-healthy":
+        return any(finding.kind == name for name, _ in truth.findings_after_crashes)
     if finding.check == "progress-with-quorum":
-        return bool(defects & ({STANDSTILL} if "delivered" in finding.text else {STALL, HANG}))
+        return bool(defects & ({STANDSTILL} if "delivered" in finding.text else {STALL, HANG, HIDE_TOPIC}))
     if finding.check == "delivery":
         return len(truth.having(UNHANDLED, EXPIRED)) > truth.scenario.never_handled_bound
     if finding.check == "acknowledgement-levels-hold":  # no fault takes a message that the model has promised
-        return any(_causes(message) & {DROP, SKIP, ON_THE_WAY} for message in truth.having(LOST))
+        is_dropped = any(_causes(message) & {DROP, SKIP, ON_THE_WAY} for message in truth.having(LOST))
+        return is_dropped or HIDE_TOPIC in defects
     if finding.kind in ("lost", "vanished"):
         return bool(truth.having(LOST))
     if "duplicate" in finding.kind:
@@ -57,6 +60,13 @@ def _is_founded(truth, finding):
         is_missing = any(not message.copies for message in record.acknowledged)
         return is_missing or bool(defects & {DROP, SKIP, COPY, LATE}) or record.had_two_leaders
     return False
+
+
+def wrong_findings_after_crashes(truth, answer):
+    """The verdict must report each damage by a crash with its node, and no other."""
+    reported = {(report.finding, report.node) for report in answer.summary.crashes}
+    yield from ((f"false {name}", node) for name, node in sorted(reported - truth.findings_after_crashes))
+    yield from ((f"missed {name}", node) for name, node in sorted(truth.findings_after_crashes - reported))
 
 
 def wrong_losses(truth, answer):
@@ -170,6 +180,7 @@ def wrong_pauses(truth, answer):
 COMPARISONS = (
     wrong_verdict,
     wrong_violations,
+    wrong_findings_after_crashes,
     wrong_losses,
     wrong_causes,
     wrong_table_of_losses,

@@ -8,15 +8,18 @@ class Group:
     def __init__(self, broker):
         self._broker, self._scenario = broker, broker.scenario
         self._has_started = False
+        self.exists = False
         self._held = {}  # by member: the entries on their way to it or in its hands
 
     def join(self):
-        """Let a member join. The first one of a group that starts at the end passes all that is there."""
+        """Let a member join, and return whether it had to create the group. The first one of a group that starts at the
+        end passes all that is there."""
         if not self._has_started and self._scenario.settings["start"] == "latest":
             for partition in self._broker.partitions:
                 for entry in partition.readable(partition.leader):
                     entry.is_consumed, entry.message.passed = True, Fate(frozenset([LATE_START]), self._broker.now)
-        self._has_started = True
+        self._has_started, existed, self.exists = True, self.exists, True
+        return not existed
 
     def reachable(self, host):
         """Return the partitions whose leader serves consumers on this host."""

@@ -8,6 +8,7 @@ from lab.simulation.processes import SimulatedProcesses
 from lab.simulation.scheduler import BOOT_S
 from nemesis.world import NodeState, PortState
 from tests.model.broker import STEP_S, Broker
+from tests.model.scenario import NO_START
 from tests.model.transactions import TransactionalBroker
 
 
@@ -77,6 +78,8 @@ class ModelProcesses(SimulatedProcesses):
             await self.run_program(spec, process.stop)
             return
         spec.store.mkdir(exist_ok=True)
+        if (NO_START, spec.name) in self.broker.record.damaged:
+            raise OSError("the model cannot read its store")
         self.broker.start(spec.name)
         await process.stop.wait()
         self.broker.stop(spec.name)

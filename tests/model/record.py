@@ -87,13 +87,15 @@ class Period:
 @dataclass
 class Record:
     """`down` has for each partition the periods in which it would have served no producer, and `impaired` those in
-    which it would have failed some. `defects` has when each kind of defect acted."""
+    which it would have failed some. `defects` has when each kind of defect acted. In the end `damaged` has only the
+    damage by crashes that has stayed."""
 
     messages: dict[str, Message] = field(default_factory=dict)
     hits: list[Hit] = field(default_factory=list)
     down: dict[int, list[Period]] = field(default_factory=dict)
     impaired: dict[int, list[Period]] = field(default_factory=dict)
     defects: dict[str, Period] = field(default_factory=dict)
+    damaged: dict[tuple[str, str], Hit] = field(default_factory=dict)  # the crash, by its defect and node
     load: Period = field(default_factory=lambda: Period(inf))
     brokers: frozenset[str] = frozenset()
     consumer_hosts: set[str] = field(default_factory=set)

@@ -16,6 +16,8 @@ STALL, STANDSTILL, HANG, SILENCE = "stall", "standstill", "hang", "silence"
 LOSE, SHOW, TEAR, FORGET, WITHHOLD = "lose commit", "show aborted", "tear", "forget progress", "withhold outputs"
 DIRTY, REWIND = "show open", "rewind progress"
 LATE_SYNC, LATE_COPY, UNREADABLE = "late sync", "late copy", "unreadable"
+NO_START, HIDE_TOPIC, HIDE_GROUP, FORGET_GROUP = "no start", "hide topic", "hide group", "forget group"
+OF_CRASHES = (NO_START, HIDE_TOPIC, HIDE_GROUP, FORGET_GROUP)
 FAR_LIMIT = 100_000
 TRANSACTIONS_EVERY, TRANSACTIONS_REMAINDER = 12, 7
 IDLE_EVERY, IDLE_REMAINDERS = 11, (4, 9)
@@ -83,6 +85,10 @@ class Defect:
     with `ends_at_restart`, only until the lab has asked all brokers to end after the load.
     `unreadable` lets all reads fail from then on. `late sync` and `late copy` hold for the whole run: the broker syncs
     or replicates a moment after the acknowledgement, although its settings promise that it does so before.
+
+    These act on a broker that crashes. With `no start` it exits at each start. With `hide topic` it takes no part in
+    the topic and denies that, and with `hide group` it denies the consumer group, both until the defect's time is over.
+    With `forget group` the next member that joins has to create the group, whose progress stays.
 
     These act on the ends of transactions. `lose commit` confirms a commit and aborts, `show aborted` commits
     for an abort, and `tear` commits the first message alone. In a pipeline `forget progress` commits only the outputs,

@@ -4,9 +4,9 @@ import asyncio
 from contextvars import ContextVar
 from dataclasses import replace
 
-from brokerlab.system import Delivery, Limit, NotStored, Pending, Program, Promise, Status
+from brokerlab.system import Delivery, Limit, NoSuchTopic, NotStored, Pending, Program, Promise, Status
 from tests.model.record import Period
-from tests.model.scenario import ELECTION_S, STALL_S, TIMEOUT_S, UNREADABLE
+from tests.model.scenario import ELECTION_S, HIDE_GROUP, HIDE_TOPIC, STALL_S, TIMEOUT_S, UNREADABLE
 
 RETRY_S = 0.1
 
@@ -68,6 +68,8 @@ class ModelSystem:
     async def status(self, node, topic):
         broker = BROKER.get()
         await _wait_under_load(broker, broker.scenario.behaviour.status_s)
+        if node.name in broker.running and broker.is_damaged(HIDE_TOPIC, node.name):
+            raise NoSuchTopic(topic)
         await _until(lambda: broker.works(node.name) or node.name not in broker.running, TIMEOUT_S)
         if node.name not in broker.running:
             raise ConnectionRefusedError
@@ -106,7 +108,7 @@ class ModelSystem:
         broker.record.consumer_hosts.add(consumer.host)
         await asyncio.sleep(broker.scenario.behaviour.join_s)
         await _until(lambda: broker.group.reachable(consumer.host), TIMEOUT_S)
-        broker.group.join()
+        consumer.has_created_group = broker.group.join()
         return consumer
 
 
@@ -114,7 +116,8 @@ def _status(broker, partition, node):
     replica = partition.replicas[node]
     follows = partition.replicas[partition.leader].leads and broker.connects(node, partition.leader)
     leader = node if replica.leads else partition.leader if follows and replica.term == partition.term else None
-    return Status(leader, replica.term, position=partition.end(node))
+    groups = int(broker.group.exists and not broker.is_damaged(HIDE_GROUP, node))
+    return Status(leader, replica.term, position=partition.end(node), consumer_groups=groups)
 
 
 async def _wait_under_load(broker, seconds):
@@ -218,6 +221,8 @@ class Consumer(_Connection):
 
     async def receive(self, timeout_s):
         broker, group = self.broker, self.broker.group
+        if not group.exists:
+            raise ConnectionResetError
         try:
             partition, entries = await _until(self._next, timeout_s)
         except TimeoutError:

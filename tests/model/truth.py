@@ -9,10 +9,30 @@ from functools import cached_property
 from math import inf
 
 from tests.model.record import ON_THE_WAY, Record
-from tests.model.scenario import COPY, HANG, SILENCE, STALL, STALL_S, STANDSTILL, TIMEOUT_S, UNREADABLE, Scenario
+from tests.model.scenario import (
+    COPY,
+    FORGET_GROUP,
+    HANG,
+    HIDE_GROUP,
+    HIDE_TOPIC,
+    NO_START,
+    SILENCE,
+    STALL,
+    STALL_S,
+    STANDSTILL,
+    TIMEOUT_S,
+    UNREADABLE,
+    Scenario,
+)
 
 KEPT, LOST, UNHANDLED, EXPIRED = "kept", "lost", "never handled", "expired unhandled"
 NO_RISK = "every fault of a broker met an empty queue"
+FINDINGS_AFTER_CRASHES = {
+    NO_START: "failed-start",
+    HIDE_TOPIC: "vanished-topic",
+    HIDE_GROUP: "vanished-group",
+    FORGET_GROUP: "vanished-group",
+}
 
 GRACE_S = STALL_S + 3 + TIMEOUT_S
 """After its start and each fault a system gets its claimed timers, 3 s for clients to reconnect, and a timeout."""
@@ -114,6 +134,19 @@ class Truth:
     def having_only(self, *outcomes):
         return [message for message, right in self.outcomes.items() if right.issubset(outcomes)]
 
+    @cached_property
+    def findings_after_crashes(self):
+        """Return the name and the node of each damage by a crash that the settings do not allow."""
+        is_synced = self.scenario.settings["sync"] == "true"
+        is_written = is_synced or self.scenario.behaviour.is_written
+        is_copied = self.scenario.shape.replicas == 1 or self.scenario.copies > 1
+        return {
+            (FINDINGS_AFTER_CRASHES[kind], node)
+            for (kind, node), crash in self.record.damaged.items()
+            if is_synced or crash.kind != "power"
+            if kind == NO_START or (is_written and is_copied)
+        }
+
     def why_not_valid(self):
         """Return the reasons for which the run must not be called valid."""
         record, scenario = self.record, self.scenario
@@ -130,6 +163,7 @@ class Truth:
             "many sends got no answer without a fault": SILENCE in record.defects
             and self._silent_share() > SILENT_SHARE,
             "the messages could not be read back": UNREADABLE in record.defects,
+            "a node does not start": NO_START in record.defects,
             NO_RISK: self.met_only_empty_queues(),
         }
         return [reason for reason, holds in reasons.items() if holds]
@@ -145,7 +179,7 @@ class Truth:
 
     @property
     def can_be_read_back(self):
-        return not self.record.defects.keys() & {HANG, UNREADABLE}
+        return not self.record.defects.keys() & {HANG, UNREADABLE, NO_START}
 
     def loaded_s(self, begin_s, end_s):
         """Return how much of a time of the run was not idle; negative if it ends before it begins."""

@@ -14,7 +14,7 @@ from lab.plans.planfile import write_plan
 from lab.recording.rundir import RunDir
 from lab.run.planned_run import Run
 from lab.show import Silent
-from lab.systems.files.api import NotStored
+from lab.systems.files.api import NoSuchTopic, NotStored
 from lab.workloads.handling import handle
 from nemesis.effects import Need
 from nemesis.vocabulary import kinds_with
@@ -105,7 +105,8 @@ class InlineCalls:
             result = call()
             return await result if inspect.iscoroutine(result) else result
         except Exception as error:
-            if not isinstance(error, OSError | NotStored | AttributeError) or getattr(error, "obj", None) is not None:
+            is_meant = isinstance(error, OSError | NotStored | NoSuchTopic | AttributeError)
+            if not is_meant or getattr(error, "obj", None) is not None:
                 self._errors.append(error)
             raise
 

@@ -1,13 +1,15 @@
-"""C20, processes-healthy: did a process exit that nobody had stopped, did a node fail to start again, and did one log a
-line that it must never log?"""
+"""C20, processes-healthy: did a process exit that nobody had stopped, did a node fail to start again, did a crash take
+a topic or a consumer group, and did a node log a line that it must never log?"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from checkers.check_names import CheckCode
 from checkers.facts.commands import ONSET_NS
+from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes
+from checkers.facts.crash_texts import excuse_text, vanished_text
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_MACHINE, Effect
 from checkers.facts.restarts import FAILED_START, FailedStart, failed_starts
@@ -70,8 +72,13 @@ def check_process_health(facts: Facts) -> Record:
             text += " (SIGKILL came from another process, or from the kernel when memory ran out)"
         kind, severity = ("exit-of-a-hurt-node", Severity.NOTE) if harmed else ("unexpected-exit", Severity.VIOLATION)
         findings.found(Anomaly(kind, severity, text, scope=node, ops=(event.index,), core=(event.index,)))
+    outcomes = crash_outcomes(facts)
+    excuses = _excuses_of_starts(facts, outcomes)
     for failure in failures.values():
-        findings.found(_failed_start(facts, failure))
+        findings.found(_failed_start(facts, failure, excuses.get(failure.index, "")))
+    for outcome in outcomes:
+        if outcome.finding != FAILED_START:
+            findings.found(_vanished(facts, outcome))
     for event in facts.history.lab("log-pattern"):
         value = event.value if isinstance(event.value, dict) else {}
         severity = SEVERITIES.get(str(value.get("severity", "")).lower(), Severity.UNDECIDED)
@@ -85,12 +92,31 @@ def check_process_health(facts: Facts) -> Record:
     return findings.record()
 
 
-def _failed_start(facts: Facts, failure: FailedStart) -> Anomaly:
+def _excuses_of_starts(facts: Facts, outcomes: Sequence[CrashOutcome]) -> dict[int, str]:
+    """Return why failed starts are no findings, by their events; nothing if they exceed the plan's bound."""
+    excused = [outcome for outcome in outcomes if outcome.finding == FAILED_START and outcome.excuse is not None]
+    bound = facts.history.meta.bounds.repairs
+    if bound is not None and len({outcome.crash.node for outcome in excused}) > bound:
+        return {}
+    return {outcome.index: excuse_text(outcome) for outcome in excused}
+
+
+def _vanished(facts: Facts, outcome: CrashOutcome) -> Anomaly:
+    severity, ops = Severity.VIOLATION if outcome.excuse is None else Severity.NOTE, (outcome.index,)
+    text = f"{vanished_text([outcome], facts.history.meta.words)} {excuse_text(outcome)}".rstrip()
+    return Anomaly(
+        str(outcome.finding), severity, text, outcome.crash.node, ops=ops, core=ops, fault=outcome.crash.fault
+    )
+
+
+def _failed_start(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
     """Return the finding about a node that did not come back. One that still runs may only be slow, and one that a
-    supervisor restarts may only have waited for another node."""
-    is_proven = bool(failure.ending) and (failure.is_final or failure.node not in facts.history.meta.supervised)
+    supervisor restarts may only have waited for another node. With an `excuse` it is undecided, too, since nobody can
+    read what the node has kept."""
+    is_final = failure.is_final or failure.node not in facts.history.meta.supervised
+    is_proven = bool(failure.ending) and is_final and not excuse
     severity, ops = Severity.VIOLATION if is_proven or failure.awaited else Severity.UNDECIDED, (failure.index,)
-    text = f"{failure.sentence} {failure.quotation}"
+    text = f"{failure.sentence} {failure.quotation} {excuse}".rstrip()
     return Anomaly(FAILED_START, severity, text, failure.node, ops=ops, core=ops, fault=failure.fault or None)
 
 

@@ -22,7 +22,7 @@ from checkers.summary import ENDLESS_STALLS
 from checkers.text.escaping import clipped
 from lab.batch.real_search.log_lines import log_kinds
 from lab.batch.repeatable_plans import injections, repeatable_plan
-from lab.batch.same_failure import STALL_CHECKS
+from lab.batch.same_failure import HEALTH, STALL_CHECKS
 from lab.errors import PlanError
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
@@ -42,6 +42,7 @@ class Category(StrEnum):
     """What kind of promise a run broke, the worst first."""
 
     LOSS = "loss"
+    CRASH_DAMAGE = "crash-damage"  # a crashed node does not start, or lacks its topic or a consumer group
     VIOLATION = "violation"
     STALL = "stall"
 
@@ -181,7 +182,8 @@ def _schedule(folder: RunDir) -> Plan:
 def _symptom(records: Sequence[_Record], outcome: Outcome) -> tuple[Symptom, tuple[str, ...]]:
     """Return the worst failure of an invalid run, from which the others often follow, and what the checks say."""
     failed = [record for record in records if record.valid is False]
-    record = min(failed, key=lambda record: (record.checker != SURVIVAL, record.checker in STALL_CHECKS))
+    first_checks = (SURVIVAL, HEALTH) if outcome.crashes else (SURVIVAL,)
+    record = min(failed, key=lambda record: (record.checker not in first_checks, record.checker in STALL_CHECKS))
     anomalies = sorted({anomaly.type for anomaly in record.anomalies_of("violation")})
     check, known_loss = name_of(record.checker), next(iter(outcome.known_losses), "")
     evidence = tuple(
@@ -193,6 +195,8 @@ def _symptom(records: Sequence[_Record], outcome: Outcome) -> tuple[Symptom, tup
     if record.checker == SURVIVAL and set(anomalies) & set(LOSSES):
         is_whole = bool(outcome.sentences_of(SentenceKind.TOPIC_GONE))
         return Symptom(Category.LOSS, check, WHOLE_TOPIC if is_whole else "", known_loss), evidence
+    if outcome.crashes:
+        return Symptom(Category.CRASH_DAMAGE, name_of(HEALTH), outcome.crashes[0].finding, known_loss), evidence
     category = Category.STALL if record.checker in STALL_CHECKS else Category.VIOLATION
     return Symptom(category, check, next(iter(anomalies), ""), known_loss), evidence
 

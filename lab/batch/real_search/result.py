@@ -221,13 +221,14 @@ def _with_system_beside(plan: Plan) -> Plan:
 
 
 def _explanation(run: ExaminedRun, category: Category) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the sentences that explain a finding, and the remaining evidence. Only a loss has an explanation of its
-    own; of another finding the first piece of evidence takes that place."""
+    """Return the sentences that explain a finding, and the remaining evidence. A loss and the damage by a crash
+    have their own; of another finding the first piece of evidence takes that place."""
     about_checks = (SentenceKind.CHECK, SentenceKind.CONSEQUENCES, SentenceKind.UNDECIDED_CHECKS)
     why = [sentence.text for sentence in run.sentences if sentence.kind not in about_checks]
-    taken = 0 if category is Category.LOSS else 1
+    taken = 0 if category in (Category.LOSS, Category.CRASH_DAMAGE) else 1
     sentences = (sentence if sentence.endswith(".") else f"{sentence}." for sentence in (*why, *run.evidence[:taken]))
-    return tuple(sentences), run.evidence[taken:]
+    of_crashes = [line.strip() for report in run.crashes[:1] for line in report.render()]
+    return tuple(sentences), (*of_crashes, *run.evidence[taken:])
 
 
 def _tried(all_runs: Sequence[SearchRun]) -> Tried:

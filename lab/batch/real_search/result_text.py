@@ -4,6 +4,8 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from checkers.facts.crashes import Missing
+from checkers.facts.restarts import FAILED_START
 from checkers.text.escaping import clipped, visible_line
 from checkers.text.formatting import many
 from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category, FaultEvent
@@ -67,12 +69,20 @@ def render_caveats(result: RealSearchResult) -> Iterator[str]:
         yield "These runs are a sample: other seeds, faults or settings may still lose messages."
 
 
+CRASH_DAMAGES: Final = {
+    FAILED_START: "a node does not start again",
+    Missing.TOPIC.value: "a node loses its topic",
+    Missing.GROUP.value: "a consumer group vanishes",
+}
+
+
 def render_title(finding: Finding) -> str:
     """Render what went wrong after which faults, as the title of a bug report."""
     what = {
         Category.LOSS: "all messages are lost with their topic or stream"
         if finding.anomaly == WHOLE_TOPIC
         else "acknowledged messages are lost",
+        Category.CRASH_DAMAGE: CRASH_DAMAGES.get(finding.anomaly, finding.anomaly),
         Category.VIOLATION: f"the check {finding.check} fails ({finding.anomaly or 'violation'})",
         Category.STALL: "the cluster does not recover"
         if finding.anomaly == "never-recovered"
@@ -103,6 +113,7 @@ def render_expected(finding: Finding) -> str:
     """Render what should have happened."""
     expected = {
         Category.LOSS: "Every acknowledged message can be read after these faults.",
+        Category.CRASH_DAMAGE: "A crashed node starts again, with its topics and consumer groups.",
         Category.VIOLATION: f"The check {finding.check} holds after these faults.",
         Category.STALL: "The cluster serves whenever enough of its nodes run and reach each other.",
     }[finding.category]

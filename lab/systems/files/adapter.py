@@ -11,6 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.claims import Claims
+from checkers.facts.crashes import Missing
 from checkers.text.formatting import plural
 from lab.cluster.networking.port_probe import probe_port
 from lab.errors import PlanError, SetupError
@@ -42,6 +43,7 @@ from lab.systems.files.transactors import write_inputs
 from lab.systems.interface.contract import (
     Abilities,
     Declaration,
+    Holdings,
     NodeRole,
     ReplicaDump,
     RunningCluster,
@@ -104,6 +106,7 @@ class SystemOfFile:
             step_down=changes.step_down if file.has("step_down") else None,
             coordinates=self._coordinates if file.has("coordinates") and plan.load.consumes else None,
             checkpoint=self._checkpoint if file.has("begin_checkpoint") else None,
+            holdings=self._holdings,
             consumer_groups=self._group_progress(folder) if plan.load.consumes else None,
             consuming_removes=self.promise.consuming_removes,
             has_topic_kinds=file.declared.topic_kind is not None,
@@ -312,6 +315,13 @@ class SystemOfFile:
         except CallFailedError:
             return False
 
+    async def _holdings(self, node: str) -> Holdings | None:
+        if not (views := await self.observe(node, self._plan.load.topic)):
+            return None
+        counts = [view.consumer_groups for view in views.values() if view.consumer_groups is not None]
+        has_group = any(counts) if counts and self._plan.load.consumes else None
+        return Holdings(has_topic=not any(view.lacks_topic for view in views.values()), has_group=has_group)
+
     async def _checkpoint(self, node: str) -> str:
         try:
             return str(await self._call(node, "begin_checkpoint", STATUS_S) or "")
@@ -420,7 +430,9 @@ class SystemOfFile:
         try:
             answer = await self._call(node, "status", STATUS_S, topic)
         except NoSuchTopic:
-            return {name: replace(self._view(node, Status(None), True), lacks_topic=True) for name in self._partitions}
+            view = self._view(node, Status(None), True)
+            view = replace(view, lacks_topic=True, event={**view.event, "lacks": [Missing.TOPIC.value]})
+            return dict.fromkeys(self._partitions, view)
         statuses = answer if self.file.is_partitioned else [answer]
         expected = "a Status with whole numbers as term, end and position"
         if not isinstance(statuses, list | tuple) or not statuses or not all(map(_is_status, statuses)):
@@ -439,6 +451,7 @@ class SystemOfFile:
         if leader:
             self._has_named_leader, self._is_leaderless = True, not self.file.has_leaders
         leads = leader == node
+        groups = status.consumer_groups if type(status.consumer_groups) is int else None
         event = {
             "role": "leader" if leads else "follower",
             "serving": leads,
@@ -447,10 +460,12 @@ class SystemOfFile:
             "leader": leader or None,
             "end": status.end if status.position is None else status.position,
             **({"evictions": status.evictions} if type(status.evictions) is int and status.evictions else {}),
+            **({"lacks": [Missing.GROUP.value]} if groups == 0 and self._plan.load.consumes else {}),
         }
         return View(
             node, leads, True, leader, status.term, end=status.position, amount=status.end,
             voters=tuple(map(self._name_of, status.members)) or None, gave_up=bool(status.gave_up), event=event,
+            consumer_groups=groups,
         )  # fmt: skip
 
     async def _leads_hosted_role(self, broker: str) -> bool:

@@ -12,6 +12,7 @@ from signal import Signals
 from types import MappingProxyType
 from typing import Any, Final, Protocol
 
+from checkers.claims import Repair as Repair
 from checkers.remedy import Remedy as Remedy
 from lab.container_spec import Container
 from lab.settings.assignments import Assignment, Layer, Origin
@@ -244,6 +245,10 @@ class Promise:
     not excuse it."""
     redelivery_setting: str = ""
     """The setting that decides `redelivery_s`. The event pause-consumer names it."""
+    repairs: Sequence[Repair] = ()
+    """The states after a crash for which the vendor documents a repair. A failed start in one of them is no finding."""
+    groups_expire: bool = False
+    """True if the server deletes an idle consumer group, so that a missing one is no finding."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -259,6 +264,7 @@ class Status:
     position: int | None = None  # one more than the last position that this node holds; healthy replicas reach the same
     gave_up: bool = False  # the node runs, and serves no more, as after a disk error; the healing restarts it
     evictions: int = 0  # how often the node has dropped data of any age for lack of memory, since it was started
+    consumer_groups: int | None = None  # how many the topic has on this node; a crash must not take the load's group
 
 
 @dataclass(frozen=True, slots=True)
@@ -306,7 +312,7 @@ class NeverComplete(Exception):
 
 class NoSuchTopic(Exception):
     """Raised by `MessageSystem.status`: the node runs, and answers that it does not have the topic. If all replicas do
-    so at the end, its messages are lost."""
+    so at the end, its messages are lost. If one does so after a crash, that is the finding ``vanished-topic``."""
 
 
 class Client(Protocol):
@@ -350,6 +356,9 @@ class Consumer(Protocol):
     message of each partition, and either all other messages too, or every member has got nothing for
     `Promise.redelivery_s` plus 3 s. If that takes longer than drain.consume_within plus twice this time, the run is
     unknown.
+
+    A member that had to create the group in order to join it sets its attribute ``has_created_group`` to True. After a
+    crash, that is the finding ``vanished-group``.
     """
 
     def receive(self, timeout_s: float) -> Iterable[Delivery] | Awaitable[Iterable[Delivery]]:

@@ -98,6 +98,8 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         to_keep_progress=_table(promise.to_keep_progress if consumes else {}),
         to_stop_eviction=_table(promise.to_stop_eviction),
         operated_faults=_texts(promise.operated_faults),
+        repairs=list(promise.repairs),
+        groups_expire=bool(promise.groups_expire),
     )
 
 

@@ -6,10 +6,13 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
+import msgspec
+
+from checkers.facts.crashes import GROUP_CREATED, GroupCreation
 from lab.errors import SetupError
 from lab.plans.plan import Load
 from lab.plans.topology import Queue
-from lab.recording.event import fault_text
+from lab.recording.event import LAB, fault_text
 from lab.systems.files.api import Consumer, Delivery, Node
 from lab.systems.files.call_thread import CallsInLoop, CallThread, NoReturnError
 from lab.systems.files.connection import CLOSE_S, CONNECT_S, READ_S, as_list, is_position
@@ -25,7 +28,10 @@ FAILURE_PAUSE_S: Final = 0.2
 
 
 class Member:
-    """One consumer of a system file in a thread of its own. All methods but `close` raise CallFailedError."""
+    """One consumer of a system file in a thread of its own. All methods but `close` raise CallFailedError.
+
+    ``on_creation`` is called if the consumer says that it had to create its group.
+    """
 
     def __init__(
         self,
@@ -35,8 +41,10 @@ class Member:
         load: Load,
         name: str,
         enter: Callable[[], None] | None = None,
+        on_creation: Callable[[], None] = lambda: None,
     ) -> None:
         self.name = name
+        self._on_creation = on_creation
         self._file = file
         first %= len(nodes)  # the number of the node that the consumer tries first
         self._nodes = (*nodes[first:], *nodes[:first])
@@ -87,6 +95,8 @@ class Member:
             if mistakes := self._file.method_mistakes(consumer, CONSUMER_METHODS, {}):
                 raise CallFailedError("; ".join(mistakes), is_mistake=True)
             self._consumer = consumer
+            if getattr(consumer, "has_created_group", False) is True:
+                self._on_creation()
         assert self._consumer is not None
         return self._consumer
 
@@ -177,7 +187,14 @@ class FileConsumer:
     def _new_member(self) -> Member:
         self._joins += 1
         name = f"consumer-{self._process.number}-{self._joins}"
-        return Member(self._file, self._nodes, self._process.thread + self._joins, self._load, name)
+        journal = self._process.context.journal
+        creation = msgspec.to_builtins(GroupCreation(group=self._load.group, t_asked=journal.now()))
+
+        def record_creation() -> None:
+            journal.write(LAB, "info", GROUP_CREATED, creation)
+
+        first = self._process.thread + self._joins
+        return Member(self._file, self._nodes, first, self._load, name, on_creation=record_creation)
 
     async def _receive(self, member: Member) -> list[Delivery] | None:
         """Return the next messages; None if the server could not be asked."""

@@ -16,6 +16,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, TypeVar
 
+from checkers.claims import Repair
 from checkers.remedy import MODE, Remedy
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_text, secrets_in
@@ -379,6 +380,7 @@ class SystemFile:
         if not isinstance(promise.limits, list | tuple) or not all(map(_is_limit, promise.limits)):
             expected = "a list of Limit is expected, each with one of messages, size and age_s, which is not negative"
             raise PlanError(f"{place} says limits={short(promise.limits)}; {expected}")
+        _check_repairs(promise.repairs, place)
         for_consumers = (promise.to_acknowledge_late, promise.to_keep_progress)
         for advice in (promise.to_sync, promise.to_write, promise.to_copy, promise.to_stop_eviction, *for_consumers):
             if not isinstance(advice, Mapping) or not self._takes(advice, settings):
@@ -569,6 +571,16 @@ def short(value: object) -> str:
     except Exception:  # its own __repr__ has failed, or it is a number with too many digits
         text = f"a value of the type {type(value).__name__}"
     return text if len(text) <= 80 else f"{text[:80]}…"
+
+
+def _check_repairs(repairs: object, place: str) -> None:
+    if not isinstance(repairs, list | tuple) or not all(map(_is_repair, repairs)):
+        raise PlanError(f"{place} says repairs={short(repairs)}; a list of Repair with texts is expected")
+
+
+def _is_repair(repair: object) -> bool:
+    texts = (repair.sign, repair.procedure, repair.source) if isinstance(repair, Repair) else (None,)
+    return all(isinstance(text, str) and text for text in texts)
 
 
 def _is_limit(limit: object) -> bool:

@@ -99,9 +99,19 @@ class View:
     detail: Any = None  # for the system's own abilities
     stray_followers: tuple[tuple[str, str], ...] = ()  # of a leader: who copies from another node, and from which
     leads_hosted_role: bool = False  # the broker is the active one of `Topology.hosted_role`
+    consumer_groups: int | None = None  # how many of them it has for the topic
 
 
 Views = Mapping[str, View]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Holdings:
+    """What one broker has of the things that the load needs."""
+
+    has_topic: bool
+    has_group: bool | None = None  # the consumer group; None if the broker does not tell
+    topic_creations: int = 0  # how often a client's send has made the broker create the topic, in all its incarnations
 
 
 class RunningCluster(Protocol):
@@ -404,6 +414,8 @@ class Abilities:
     has ended, the system also deals with their exits. Raises NodeNotReadyError and SetupError."""
     coordinates: Callable[[str], Awaitable[bool]] | None = None
     """Returns whether a broker says that it coordinates the consumer group of the load."""
+    holdings: Callable[[str], Awaitable[Holdings | None]] | None = None
+    """Asks one broker what it has; returns None if it does not tell."""
     checkpoint: Callable[[str], Awaitable[str]] | None = None
     """Has a broker begin a periodic write early; returns its name, or nothing if it has none. Raises LeverError."""
 

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import hashlib
 from collections.abc import Awaitable, Callable, Sequence
+from datetime import UTC, datetime
 from typing import Any, Final
 
 import nats
@@ -110,6 +111,8 @@ class Client:
 class Consumer:
     """See `lab.systems.files.api.Consumer`. ``subscribe`` binds a connection to the durable consumer."""
 
+    has_created_group = False
+
     def __init__(
         self, connector: Connector, subscribe: Callable[[Connection], Awaitable[Any]], batch: int, *, acknowledges: bool
     ) -> None:
@@ -153,7 +156,8 @@ async def join_group(nodes: Sequence[Node], topic: str, group: str) -> Consumer:
     values = nodes[0].settings.resolved(DECLARED)
     options = client_options(values)
     config = {name: options[name] for name in (*CONSUMER_FIELDS, "inactive_threshold")} | {"durable_name": group}
-    await request(
+    asked = datetime.now(UTC)
+    info = await request(
         nodes[0], f"CONSUMER.DURABLE.CREATE.{topic}.{group}", {"stream_name": topic, "config": config}, timeout_s=3
     )
 
@@ -162,5 +166,19 @@ async def join_group(nodes: Sequence[Node], topic: str, group: str) -> Consumer:
 
     connector = Connector(nodes, connect_arguments(values))
     consumer = Consumer(connector, subscribe, options["batch"], acknowledges=options["ack_policy"] != "none")
+    consumer.has_created_group = is_new_consumer(info, asked)
     await consumer.use(await connector.open())
     return consumer
+
+
+def is_new_consumer(info: Any, asked: datetime) -> bool:
+    """Return whether the request that was sent at this time and got this answer has created the consumer.
+
+    The server does not tell. Its time of creation alone is no proof, since a fault may have shifted its clock.
+    """
+    has_delivered = info.get("delivered", {}).get("consumer_seq") != 0
+    return (
+        not has_delivered
+        and "created" in info
+        and asked <= datetime.fromisoformat(info["created"]) <= datetime.now(UTC)
+    )

@@ -58,6 +58,7 @@ def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
         resends=client["retries"] > 0 and not client["message_ids"],
         why_no_replica=why_unreadable(values),
         limits=[*_limits(values, overhead_bytes(topic, has_message_id=client["message_ids"]))],
+        groups_expire=client["inactive_threshold"] > 0,
         idle_limit=_idle_limit(values, client["inactive_threshold"] / SECOND),
     )
 

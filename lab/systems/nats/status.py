@@ -23,8 +23,9 @@ def status_of(node: Node, topic: str) -> Status:
             return Status(None)  # it may still learn of the stream
         raise NoSuchTopic(topic)
     last, replicas = stream["state"]["last_seq"], stream["config"]["num_replicas"]
+    consumers = stream["state"].get("consumer_count")
     if replicas == 1:
-        return Status(node.name, end=last, members=[node.name], position=last + 1)
+        return Status(node.name, end=last, members=[node.name], position=last + 1, consumer_groups=consumers)
     term = 0
     if group := stream.get("stream_raft_group"):
         with contextlib.suppress(urllib.error.HTTPError):  # version 2.9 has no such page
@@ -36,7 +37,8 @@ def status_of(node: Node, topic: str) -> Status:
     leader = stream["cluster"].get("leader")
     if names == {leader}:  # a node that has started and not yet joined the Raft group names itself
         leader = None
-    return Status(leader, term, last, members if len(members) == replicas else [], position=last + 1)
+    members = members if len(members) == replicas else []
+    return Status(leader, term, last, members, position=last + 1, consumer_groups=consumers)
 
 
 def stream_state(node: Node, topic: str) -> Any:

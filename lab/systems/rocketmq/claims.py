@@ -50,6 +50,7 @@ def claims_of(plan: Plan) -> Claims:
         written=promise.written,
         synced=promise.synced,
         leader_synced=promise.leader_synced,
+        metadata_synced=plan.cluster.system != ROCKETMQ,  # no setting makes every release sync its tables
         ephemeral=plan.cluster.has_ephemeral_stores,
         successor=promise.successor,
         leads_after_restart=mode == MASTER_SLAVE,  # controllers elect as soon as its connection closes

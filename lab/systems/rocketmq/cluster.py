@@ -104,6 +104,7 @@ class RocketMQ:
             held_back=(lambda master: nodes.held_back(master.detail)) if plan.load.pops else None,
             not_yet_visible=self._not_yet_visible,
             leading_controller=getattr(nodes, "leading_controller", None),
+            holdings=None if plan.simulated else nodes.holdings,  # each request changes what a seed draws
             visit=None if plan.simulated else nodes.visit,
         )
 

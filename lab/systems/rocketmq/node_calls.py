@@ -5,16 +5,19 @@ The lab's own requests never use the experiment's network: each one is sent insi
 """
 
 import asyncio
+import contextlib
 import json
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Collection, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
+from lab.cluster.processes.log_tails import LogTails
 from lab.infrastructure import Hosts, NodeSpec
 from lab.plans.plan import Plan
 from lab.plans.topology import BROKER_PORT, NAMESRV, NAMESRV_PORT, Group, Topology
 from lab.recording.rundir import RunDir
+from lab.systems.interface.contract import Holdings
 from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.calls import Assigned, Listing, LogPattern, LogPiece, NodeStatus
 from lab.systems.rocketmq.dledger import listings
@@ -224,6 +227,30 @@ class RocketMQNodes(ABC):
         except CommandFailed as error:
             return f"{node}: {error.reason}"
         return ""
+
+    async def holdings(self, node: str) -> Holdings | None:
+        """Return whether a broker has the load's topic; None if it does not tell.
+
+        A send creates a missing topic at once, which only the broker's log shows. A consumer group is created by its
+        first request, too, and consists of its offsets, which the checks of consumers judge.
+        """
+        topic = self._plan.load.topic
+        try:
+            await self._admin(READ_TIMEOUT_S).topic_stats_at(node, topic)
+        except CommandFailed as error:
+            return Holdings(has_topic=False) if error.code == ResponseCode.TOPIC_NOT_EXIST else None
+        return Holdings(has_topic=True, topic_creations=self._count_logged(node, self._creation_line(topic)))
+
+    @abstractmethod
+    def _creation_line(self, topic: str) -> tuple[str, ...]:
+        """Return the parts of the line that a broker logs when a send has made it create the topic."""
+
+    def _count_logged(self, node: str, parts: Sequence[str]) -> int:
+        count, needles = 0, [part.encode() for part in parts]
+        with contextlib.closing(LogTails(self._folder.node(node), self.log_files, from_start=True)) as tails:
+            while lines := tails.fresh():
+                count += sum(all(needle in line for needle in needles) for line in lines)
+        return count
 
     async def create_group(self, node: str, group: str) -> str:
         """Send UPDATE_AND_CREATE_SUBSCRIPTIONGROUP to one master."""

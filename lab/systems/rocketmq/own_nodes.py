@@ -132,6 +132,9 @@ class PythonSystem(RocketMQNodes):
     def _ping(self, kind: str) -> Command:
         return request(RequestCode.GET_NAMESRV_CONFIG if kind == "namesrv" else RequestCode.LAB_STATUS)
 
+    def _creation_line(self, topic: str) -> tuple[str, ...]:
+        return '"event":"topic-created"', f'"topic":"{topic}"', '"by":"send"'
+
     def _compared_keys(self, node: str) -> set[str]:
         """Return the declared settings. Our nodes refuse to start with any other that they would not follow."""
         return set(read_back.declared_keys(resolved(self.plan_of(node)), self.role_of(node)))

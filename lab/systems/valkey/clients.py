@@ -148,6 +148,8 @@ class ListClient(MasterLink):
 class Consumer:
     """A member of a group. The server never delivers a message again by itself, so members claim the idle ones."""
 
+    has_created_group = False
+
     def __init__(self, server: Any, topic: str, group: str, name: str, values: Resolved) -> None:
         self.server, self.topic, self.group, self.name = server, topic, group, name
         self.count, self.idle_ms = number(values, "count"), number(values, "min-idle-time")

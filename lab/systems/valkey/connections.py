@@ -63,7 +63,8 @@ def topic_status(server: Any, topic: str, *, is_list: bool) -> Status:
     if kind == b"list" or (is_list and kind == b"none"):
         return Status(None, end=server.llen(topic), evictions=evictions)
     stream = stream_info(server, topic)
-    return Status(None, end=stream["length"], position=stream["entries-added"] + 1, evictions=evictions)
+    position, groups = stream["entries-added"] + 1, stream.get("groups")
+    return Status(None, end=stream["length"], position=position, evictions=evictions, consumer_groups=groups)
 
 
 def keys_of_type(server: Any, kind: str) -> list[str]:

@@ -8,6 +8,7 @@ from lab.systems.files.api import (
     REPLICA,
     Limit,
     Promise,
+    Repair,
 )
 from lab.systems.valkey.options import number
 from lab.systems.valkey.settings import (
@@ -33,6 +34,12 @@ VENDOR_ADVICE: Final = {
         "a message even then.",
     ),
 }
+REPAIRS: Final = tuple(
+    Repair(
+        sign=sign, procedure="run `valkey-check-aof --fix`", source="valkey.conf, aof-load-truncated; the server's log"
+    )
+    for sign in ("Bad file format reading the append only file", "Unexpected end of file reading the append only file")
+)
 
 
 def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Promise:
@@ -61,6 +68,7 @@ def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Pr
         pops_singly=pops,
         to_acknowledge_late=values.lacking({RECEIVE: BLMOVE} if pops else {"noack": "false"}),
         limits=[Limit(f"maxlen={values['maxlen']}", number(values, "maxlen"))] if values.get("maxlen") else [],
+        repairs=REPAIRS,
         to_stop_eviction={"maxmemory-policy": "noeviction"} if may_evict(values["maxmemory-policy"]) else {},
     )
 

@@ -238,13 +238,15 @@ class System:
             return PoppingWorker(server, topic)
         if values.has(RECEIVE, BLMOVE):
             return MovingWorker(server, topic, name, number(values, "min-idle-time"))
+        consumer = Consumer(server, topic, group, name, values)
         try:
             server.xgroup_create(topic, group, id="0", mkstream=True)
+            consumer.has_created_group = True
         except redis.RedisError as error:
             if "BUSYGROUP" not in str(error):  # that one means that the group exists
                 server.close()
                 raise
-        return Consumer(server, topic, group, name, values)
+        return consumer
 
 
 class WithoutSentinels(System):

@@ -189,6 +189,9 @@ class RocketMQSystem(RocketMQNodes):
 
     # --- requests
 
+    def _creation_line(self, topic: str) -> tuple[str, ...]:
+        return "Create new topic by default topic", f"[topicName={topic},"
+
     def _compared_keys(self, node: str) -> set[str]:
         """Return the declared settings and all keys of the node's file, since a release ignores a value that it cannot
         read."""

@@ -1,0 +1,64 @@
+"""Collects the evidence of each finding after a crash: the file operation, the files, and the server's last lines."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from checkers.check_names import CheckCode
+from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes
+from checkers.facts.facts import Facts
+from checkers.facts.restarts import FAILED_START
+from checkers.node_logs.kinds import is_warning
+from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.unusual import RESOLUTION_NS
+from checkers.summary import CrashReport, LeftFile
+from checkers.verdict import Severity, Verdict
+
+REPORTS_MAX: Final = 8
+LAST_LINES: Final = 5
+
+
+def crash_findings(facts: Facts, verdict: Verdict) -> list[CrashOutcome]:
+    """Return the outcomes of crashes that are violations in a verdict, the first of each node and finding."""
+    record = verdict.record(CheckCode.PROCESSES_HEALTHY)
+    violations = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION] if record else []
+    events = {index for anomaly in violations for index in anomaly.ops}
+    first: dict[tuple[str, str], CrashOutcome] = {}
+    for outcome in crash_outcomes(facts):
+        if outcome.index in events:
+            first.setdefault((outcome.crash.node, outcome.finding), outcome)
+    return list(first.values())[:REPORTS_MAX]
+
+
+def crash_report(outcome: CrashOutcome, log: Sequence[LogEntry], shown: Callable[[str], str]) -> CrashReport:
+    """Return the report of an outcome. `log` is that of its node, and `shown` makes a node's text safe to show."""
+    crash = outcome.crash
+    return CrashReport(
+        finding=str(outcome.finding),
+        node=crash.node,
+        fault=crash.fault,
+        operation=shown(crash.operation),
+        files=tuple(LeftFile(shown(path), size) for path, size in crash.files),
+        last_lines=tuple(shown(entry.text) for entry in _last_entries(outcome, log)),
+    )
+
+
+def _last_entries(outcome: CrashOutcome, log: Sequence[LogEntry]) -> list[LogEntry]:
+    """Return the last lines from the start to the outcome. A node that goes on running has long left the line with the
+    cause behind, so of such a node the first warnings that are new since the crash come before them."""
+    started = outcome.crash.time - RESOLUTION_NS
+    timed = sorted((entry for entry in log if entry.time is not None), key=lambda entry: entry.time or 0)
+    since_start = [entry for entry in timed if started <= (entry.time or 0) <= outcome.time]
+    if not since_start:
+        return [entry for entry in log if entry.time is None][-LAST_LINES:]
+    if outcome.finding == FAILED_START:
+        return since_start[-LAST_LINES:]
+    usual = {entry.kind for entry in timed if (entry.time or 0) < started}
+    warnings: dict[str, LogEntry] = {}
+    for entry in since_start:
+        if is_warning(entry.text) and entry.kind not in usual:
+            warnings.setdefault(entry.kind, entry)
+    first_warnings = list(warnings.values())[: LAST_LINES - 1]
+    others = [entry for entry in since_start if entry not in first_warnings]
+    return [*first_warnings, *others[len(first_warnings) - LAST_LINES :]]

@@ -1,0 +1,194 @@
+"""Finds what went wrong after crashes: nodes that did not start, and topics and consumer groups that vanished.
+
+Each has an `Excuse` if the plan or the system's claims account for it. A run without events ``crash`` has none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+from checkers.claims import Repair
+from checkers.facts.commands import removing_commands
+from checkers.facts.crashes import Crash, Missing, Vanished, group_creations, recorded_crashes, recorded_vanishings
+from checkers.facts.fault_effects import TAKES_STORE, Effect
+from checkers.facts.fault_windows import Window
+from checkers.facts.restarts import FAILED_START, FailedStart, failed_starts
+from checkers.facts.run_facts import Facts
+from checkers.history.columns import OK, POLL
+
+DAMAGES_STORE: Final = (*TAKES_STORE, Effect.CORRUPTS_STORE, Effect.FAILS_DISK)
+MOVES_TOPICS: Final = (Effect.ADDS_MEMBER, Effect.REMOVES_GROUP)
+
+
+class Excuse(StrEnum):
+    """Why something that went wrong after a crash is no finding."""
+
+    PLAN = "plan"  # it has damaged, filled or emptied a disk, changed the members, or run a command that may delete
+    REPAIR = "repair"  # the vendor documents that an operator must repair the node
+    NO_SYNC = "no-sync"  # the power was cut, and the settings promise no sync
+    NOT_DURABLE = "not-durable"  # the settings let the system forget the topic or the group
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CrashOutcome:
+    """One thing that went wrong after a `crash`. `finding` is `FAILED_START` or a `Missing`.
+
+    `index` and `time` are those of the event that shows it.
+    """
+
+    finding: str
+    crash: Crash
+    index: int
+    time: int
+    name: str = ""  # of the topic or the consumer group
+    is_recreated: bool = False  # by a client
+    is_cluster_wide: bool = False  # a client has found it missing, whichever node it asked
+    excuse: Excuse | None = None
+    repair: Repair | None = None  # with `Excuse.REPAIR`
+
+
+def crash_outcomes(facts: Facts) -> list[CrashOutcome]:
+    """Return all that went wrong after the crashes of a run, in the order of time."""
+    if not (crashes := recorded_crashes(facts.history)):
+        return []
+    outcomes = [
+        *(_failed_start(facts, crashes, failure) for failure in failed_starts(facts.history)),
+        *(_vanished_from_node(facts, crashes, vanished) for vanished in recorded_vanishings(facts.history)),
+        *_recreated_groups(facts, crashes),
+    ]
+    return sorted(filter(None, outcomes), key=lambda outcome: outcome.index)
+
+
+def _failed_start(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> CrashOutcome | None:
+    if not (since := _unrecovered_crashes(facts, crashes, failure)):
+        return None
+    claims = facts.history.meta.claims
+    has_lost_power = _has_lost_power(facts, since)
+    repair = next((one for one in claims.repairs if one.fits(failure.line, has_lost_power=has_lost_power)), None)
+    excuse = None
+    if any(fault.has(*DAMAGES_STORE) and failure.node in fault.targets for fault in _faults_by(facts, failure.time)):
+        excuse = Excuse.PLAN
+    elif repair is not None:
+        excuse = Excuse.REPAIR
+    elif has_lost_power and not (claims.synced or claims.metadata_synced):
+        excuse = Excuse.NO_SYNC
+    return CrashOutcome(
+        finding=FAILED_START, crash=since[-1], index=failure.index, time=failure.time, excuse=excuse, repair=repair
+    )
+
+
+def _unrecovered_crashes(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> list[Crash]:
+    """Return the node's last crash before a failed start, after those from which it was still recovering then. There
+    are none if it has served since, or if a roll has started it."""
+    of_node = [crash for crash in crashes if crash.node == failure.node and crash.time <= failure.time]
+    if not of_node or failure.fault not in ("", of_node[-1].fault):
+        return []
+    last = of_node[-1]
+    ready = [status.asked for status in facts.answers.statuses(failure.node, -1, failure.time) if status.ready]
+    has_failed = any((one.node, one.fault) == (last.node, last.fault) for one in failed_starts(facts.history))
+    if not has_failed and any(asked > last.time for asked in ready):
+        return []
+    served = max((asked for asked in ready if asked < last.time), default=-1)
+    return [crash for crash in of_node if crash.time > served]
+
+
+def _vanished_from_node(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> CrashOutcome | None:
+    """Any crash of the node may have been the cause. That after which it first said so is blamed, or else the last."""
+    of_node = [crash for crash in crashes if crash.node == vanished.node and crash.time <= vanished.time]
+    if not of_node:
+        return None
+    lacking_since = _lacking_since(facts, vanished)
+    possible = [crash for crash in of_node if crash.time <= lacking_since] or of_node
+    earlier = [crash for crash in crashes if crash.time <= possible[-1].time]  # a node follows what others have lost
+    return CrashOutcome(
+        finding=vanished.missing,
+        crash=possible[-1],
+        index=vanished.index,
+        time=vanished.time,
+        name=vanished.name,
+        is_recreated=vanished.is_recreated,
+        excuse=_excuse_of_absence(facts, vanished.missing, earlier, vanished.time),
+    )
+
+
+def _lacking_since(facts: Facts, vanished: Vanished) -> int:
+    """Return the time of the first status with which the node reported the absence, and never took that back."""
+    since = vanished.time
+    for status in reversed(facts.history.lab("status")):
+        value = status.value if isinstance(status.value, dict) else {}
+        if status.time > vanished.time or value.get("node") != vanished.node or not value.get("answered"):
+            continue
+        if vanished.missing in value.get("lacks", ()):
+            since = status.time
+        elif value.get("ready"):
+            break
+    return since
+
+
+def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashOutcome]:
+    """Yield the groups that a member had to create after a crash of a broker, although they had existed before it."""
+    history, reads = facts.history, facts.history.reads
+    served = (reads.kind == POLL) & (reads.type == OK) & (reads.group >= 0)
+    asked, answered = (history.events.time[column[served]] for column in (reads.invoked, reads.returned))
+    of_brokers = [crash for crash in crashes if history.meta.group_of_node(crash.node)]
+    blamed: set[Crash] = set()
+    creations = group_creations(history)
+    for creation in creations:
+        earlier = [other.t_asked for other in creations if other.time < creation.t_asked]
+        existed = int(asked[answered < creation.t_asked].max(initial=max(earlier, default=-1)))
+        if existed < 0:
+            continue
+        faults = {fault.id for fault in _faults_by(facts, creation.time)}
+        since = [crash for crash in of_brokers if crash.time > existed and crash.fault in faults]
+        if not since or since[-1] in blamed:
+            continue
+        blamed.add(since[-1])
+        yield CrashOutcome(
+            finding=Missing.GROUP,
+            crash=next((crash for crash in reversed(since) if crash.operation), since[-1]),
+            index=creation.index,
+            time=creation.time,
+            name=creation.group,
+            is_recreated=True,
+            is_cluster_wide=True,
+            excuse=_excuse_of_absence(facts, Missing.GROUP, since, creation.time),
+        )
+
+
+def _excuse_of_absence(facts: Facts, missing: Missing, crashes: Sequence[Crash], time: int) -> Excuse | None:
+    """Nodes take topics and groups from each other, so a fault of any node counts."""
+    claims, faults = facts.history.meta.claims, _faults_by(facts, time)
+    is_group = missing is Missing.GROUP
+    commands = [fault for fault in faults if fault.is_command] if is_group else removing_commands(faults)
+    if commands or any(fault.has(*DAMAGES_STORE, *MOVES_TOPICS) for fault in faults):
+        return Excuse.PLAN
+    may_be_dropped = claims.idle_limit is not None or bool(claims.to_stop_eviction)
+    may_be_uncopied = claims.replicas > 1 and claims.copies == 1 and claims.metadata_synced is None
+    if may_be_dropped or may_be_uncopied or (is_group and claims.groups_expire):
+        return Excuse.NOT_DURABLE
+    if not claims.written and claims.metadata_synced is None:
+        return Excuse.NOT_DURABLE
+    is_synced = claims.synced if claims.metadata_synced is None else claims.metadata_synced
+    return Excuse.NO_SYNC if not is_synced and _has_lost_power(facts, crashes) else None
+
+
+def _faults_by(facts: Facts, time: int) -> list[Window]:
+    return [fault for fault in facts.cluster_windows if fault.has_hit and fault.inject_begin <= time]
+
+
+def _has_lost_power(facts: Facts, crashes: Sequence[Crash]) -> bool:
+    """Tell whether one of these crashes was a power cut, or came while a power cut kept its node down."""
+    return any(
+        cut.has(Effect.LOSES_UNSYNCED) and crash.node in cut.targets and _overlap(cut, fault)
+        for crash in crashes
+        for fault in facts.windows
+        if fault.id == crash.fault
+        for cut in facts.windows
+    )
+
+
+def _overlap(one: Window, other: Window) -> bool:
+    return one.inject_begin <= other.heal_begin and other.inject_begin <= one.heal_begin

@@ -1,0 +1,40 @@
+"""The sentences about what went wrong after a crash, and why that is no finding if it is none."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from checkers.facts.crash_outcomes import CrashOutcome, Excuse
+from checkers.facts.crashes import Missing
+from checkers.facts.restarts import FAILED_START
+from checkers.text.formatting import joined
+from checkers.words import Words
+
+
+def vanished_text(outcomes: Sequence[CrashOutcome], words: Words) -> str:
+    """Return that the topic or the consumer group of these outcomes, which have the same finding, has vanished."""
+    first = outcomes[0]
+    what = f"The {words.topic if first.finding == Missing.TOPIC else 'consumer group'} {first.name}"
+    nodes = joined(list(dict.fromkeys(outcome.crash.node for outcome in outcomes)))
+    if first.is_cluster_wide:
+        text = f"{what} vanished from the cluster after the crash of {first.crash.node} ({first.crash.fault})"
+    else:
+        text = f"{what} vanished from {nodes} after a crash ({first.crash.fault})"
+    return f"{text}, and a client created it again." if first.is_recreated else f"{text}."
+
+
+def excuse_text(outcome: CrashOutcome) -> str:
+    """Return why an outcome is no finding; empty if it is one."""
+    if outcome.excuse is None:
+        return ""
+    if outcome.excuse is Excuse.REPAIR and outcome.repair is not None:
+        reason = f"the vendor documents a repair for it: {outcome.repair.procedure} ({outcome.repair.source})"
+    elif outcome.excuse is Excuse.NO_SYNC:
+        reason = "the power was cut, and the settings promise no sync"
+    elif outcome.excuse is Excuse.NOT_DURABLE:
+        reason = "the settings do not promise to keep it"
+    elif outcome.finding == FAILED_START:
+        reason = "the plan had damaged, filled or emptied its disk"
+    else:
+        reason = "an earlier step of the plan may have removed it"
+    return f"That is no finding, since {reason}."

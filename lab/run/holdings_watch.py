@@ -1,0 +1,67 @@
+"""Finds out whether crashed brokers still have the topic and the consumer group that they had before the load."""
+
+import asyncio
+from collections.abc import Callable, Iterator
+from typing import Final
+
+import msgspec
+
+from checkers.facts.crashes import VANISHED, Missing, Vanished
+from lab.run.testcluster import TestCluster
+from lab.run.waits import Waits
+from lab.systems.interface.contract import Holdings
+
+POLL_S: Final = 0.5
+CONFIRM_S: Final = 1.0
+"""An absence counts only if the node reports it twice, with so much time between."""
+
+
+class HoldingsWatch:
+    """Call `remember` before the load, and `record_vanished` in the drain. ``record`` writes an event of the lab."""
+
+    def __init__(self, cluster: TestCluster, record: Callable[[str, object], object], waits: Waits) -> None:
+        self._cluster = cluster
+        self._record = record
+        self._waits = waits
+        self._before: dict[str, Holdings] = {}
+
+    async def remember(self) -> None:
+        """Ask each broker what it has. Only that can vanish from it later."""
+        for node in self._cluster.topology.brokers:
+            if (holdings := await self._ask(node)) is not None:
+                self._before[node] = holdings
+
+    async def record_vanished(self, deadline_s: float) -> None:
+        """Record what crashed members lack. Until the deadline, by the monotonic clock, others may give it back."""
+        clock = self._cluster.clock
+        if not (vanished := await self._vanished()):
+            return
+        deadline_s = max(deadline_s, clock.monotonic() + CONFIRM_S)
+        while any(not one.is_recreated for one in vanished) and clock.monotonic() < deadline_s:
+            self._waits.note(f"{vanished[0].node} does not have {vanished[0].name}", int(deadline_s * 1e9))
+            await asyncio.sleep(POLL_S)
+            vanished = await self._vanished()
+        self._waits.end()
+        for one in vanished:
+            self._record(VANISHED, msgspec.to_builtins(one))
+
+    async def _vanished(self) -> list[Vanished]:
+        cluster = self._cluster
+        members = {node for group in cluster.roles.used_groups() for node in cluster.members(group)}
+        vanished: list[Vanished] = []
+        for node, before in self._before.items():
+            if node in members and cluster.restarts.has_crashed(node) and (now := await self._ask(node)) is not None:
+                vanished += self._differences(node, before, now)
+        return vanished
+
+    def _differences(self, node: str, before: Holdings, now: Holdings) -> Iterator[Vanished]:
+        load = self._cluster.plan.load
+        is_recreated = now.topic_creations > before.topic_creations
+        if before.has_topic and (is_recreated or not now.has_topic):
+            yield Vanished(node=node, missing=Missing.TOPIC, name=load.topic, is_recreated=now.has_topic)
+        elif before.has_group and now.has_group is False:
+            yield Vanished(node=node, missing=Missing.GROUP, name=load.group)
+
+    async def _ask(self, node: str) -> Holdings | None:
+        ask = self._cluster.system.abilities.holdings
+        return None if ask is None else await ask(node)

@@ -1,0 +1,205 @@
+"""Which failed starts and vanished topics after a crash are findings, and what the verdict shows of them."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from checkers.claims import Claims, Limit, Repair
+from checkers.facts.crash_outcomes import Excuse, crash_outcomes
+from checkers.facts.facts import gather
+from checkers.judgement import judge
+from checkers.node_logs.traces import AFTER_CRASH, Recognized
+from checkers.report.terminal import render_text
+from checkers.summary import LeftFile
+from checkers.verdict import Severity
+from tests.unit.checkers.story import NODES, Story
+
+NODE, OTHER = NODES
+DURABLE = {"written": True, "synced": True}
+REPAIR = Repair(sign="bad tail", procedure="cut it", source="the manual")
+EFFECTS = {
+    "kill": ["ends-process"],
+    "power": ["ends-process", "loses-unsynced"],
+    "destroy": ["ends-process", "loses-store"],
+    "corrupt": ["corrupts-store"],
+    "disk": ["fails-disk"],
+    "pause": ["freezes-process"],
+    "command": ["runs-command"],
+}
+START = datetime(2026, 1, 1, tzinfo=UTC)
+
+
+def story_with(claims=DURABLE, **meta):
+    started = {"utc": START.isoformat()}
+    return Story(claims=Claims(**claims).to_json(), started=started, **meta).at(1)
+
+
+def fault(story, kind, node=NODE, *, is_recorded=True):
+    """Inject and heal a fault within two seconds, and return its id."""
+    name = f"f{len(story.events)}"
+    story.fault(name, kind, targets=[node])
+    story.events[-1].value["effects"] = EFFECTS[kind]
+    story.at(story.now / 1e9 + 1)
+    if "ends-process" in EFFECTS[kind] and is_recorded:
+        crash = {"node": node, "fault": name, "operation": "rename db/meta", "files": [["db/meta.tmp", 16]]}
+        story.add("lab", "info", "crash", crash)
+    story.fault(name, kind, action="heal", targets=[node])
+    story.at(story.now / 1e9 + 1)
+    return name
+
+
+def fail_to_start(story, name, line="cannot read"):
+    story.add("lab", "info", "node-exit", {"node": NODE, "pid": 5, "code": 1, "expected": False})
+    story.add("lab", "info", "failed-start", {"node": NODE, "pid": 5, "fault": name, "ending": "code 1", "line": line})
+
+
+def vanish(story, missing="vanished-topic"):
+    story.add("lab", "info", "vanished", {"node": NODE, "missing": missing, "name": "t"})
+
+
+def findings(story):
+    record = judge(story.finish().events).record("processes-healthy")
+    return {anomaly.type: anomaly.severity for anomaly in record.anomalies}
+
+
+def excuses(story):
+    return [outcome.excuse for outcome in crash_outcomes(gather(story.history()))]
+
+
+@pytest.mark.parametrize(
+    ("claims", "kinds", "line", "excuse"),
+    [
+        ({}, ["kill"], "", None),
+        ({}, ["power"], "", Excuse.NO_SYNC),
+        ({}, ["power", "kill"], "", Excuse.NO_SYNC),
+        (DURABLE, ["power"], "", None),
+        ({"metadata_synced": True}, ["power"], "", None),
+        (DURABLE | {"metadata_synced": False}, ["power"], "", None),
+        (DURABLE | {"repairs": [REPAIR]}, ["power"], "a bad tail", Excuse.REPAIR),
+        (DURABLE | {"repairs": [REPAIR]}, ["power"], "a bad head", None),
+        (DURABLE | {"repairs": [REPAIR]}, ["kill"], "a bad tail", None),
+        (DURABLE, ["corrupt", "kill"], "", Excuse.PLAN),
+        (DURABLE, ["disk", "kill"], "", Excuse.PLAN),
+        (DURABLE, ["destroy"], "", Excuse.PLAN),
+        (DURABLE, ["pause", "kill"], "", None),
+    ],
+)
+def test_a_failed_start_is_a_violation_unless_it_has_an_excuse(claims, kinds, line, excuse):
+    story = story_with(claims)
+    fail_to_start(story, [fault(story, kind) for kind in kinds][-1], line)
+    assert excuses(story) == [excuse]
+    assert findings(story) == {"failed-start": Severity.UNDECIDED if excuse else Severity.VIOLATION}
+
+
+def test_a_power_cut_from_which_the_node_has_recovered_excuses_nothing():
+    story = story_with({})
+    fault(story, "power")
+    status = {"node": NODE, "answered": True, "role": "leader", "ready": True, "t_asked": story.now}
+    story.add("lab", "info", "status", status)
+    fail_to_start(story, fault(story, "kill"))
+    assert excuses(story) == [None]
+
+
+def test_the_damaged_disk_of_another_node_excuses_no_failed_start():
+    story = story_with()
+    fault(story, "corrupt", OTHER)
+    fail_to_start(story, fault(story, "kill"))
+    assert excuses(story) == [None]
+
+
+@pytest.mark.parametrize(
+    ("meta", "is_recorded", "severity"),
+    [
+        ({"bounds": {"repairs": 0}}, True, Severity.VIOLATION),
+        ({"bounds": {"repairs": 1}}, True, Severity.UNDECIDED),
+        ({}, False, Severity.VIOLATION),
+    ],
+)
+def test_a_bound_and_a_run_of_an_earlier_release_take_no_excuse(meta, is_recorded, severity):
+    story = story_with({}, **meta)
+    fail_to_start(story, fault(story, "power", is_recorded=is_recorded))
+    assert findings(story) == {"failed-start": severity}
+
+
+@pytest.mark.parametrize(
+    ("claims", "kinds", "missing", "excuse"),
+    [
+        (DURABLE, ["kill"], "vanished-topic", None),
+        (DURABLE, ["power"], "vanished-group", None),
+        ({"written": True}, ["kill"], "vanished-topic", None),
+        ({"written": True}, ["power", "kill"], "vanished-topic", Excuse.NO_SYNC),
+        ({}, ["kill"], "vanished-topic", Excuse.NOT_DURABLE),
+        ({"metadata_synced": False}, ["kill"], "vanished-topic", None),
+        (DURABLE | {"metadata_synced": False}, ["power"], "vanished-topic", Excuse.NO_SYNC),
+        ({"metadata_synced": True}, ["power"], "vanished-topic", None),
+        (DURABLE | {"replicas": 3}, ["kill"], "vanished-group", Excuse.NOT_DURABLE),
+        (DURABLE | {"idle_limit": Limit("expires", age_s=1)}, ["kill"], "vanished-topic", Excuse.NOT_DURABLE),
+        (DURABLE | {"groups_expire": True}, ["kill"], "vanished-group", Excuse.NOT_DURABLE),
+        (DURABLE | {"groups_expire": True}, ["kill"], "vanished-topic", None),
+        (DURABLE, ["kill", "command"], "vanished-group", Excuse.PLAN),
+        (DURABLE, ["command", "kill"], "vanished-topic", None),
+        (DURABLE, ["kill", "corrupt"], "vanished-topic", Excuse.PLAN),
+    ],
+)
+def test_what_has_vanished_is_a_violation_unless_it_has_an_excuse(claims, kinds, missing, excuse):
+    story = story_with(claims)
+    for kind in kinds:
+        fault(story, kind)
+    vanish(story, missing)
+    assert excuses(story) == [excuse]
+    assert findings(story) == {missing: Severity.NOTE if excuse else Severity.VIOLATION}
+
+
+def test_the_crash_after_which_a_node_began_to_deny_its_topic_is_blamed():
+    story = story_with()
+    names = []
+    for lacks in ([], ["vanished-topic"], ["vanished-topic"]):
+        names.append(fault(story, "kill"))
+        story.add("lab", "info", "status", {"node": NODE, "answered": True, "ready": True, "lacks": lacks})
+    vanish(story)
+    assert [outcome.crash.fault for outcome in crash_outcomes(gather(story.history()))] == [names[1]]
+
+
+@pytest.mark.parametrize(
+    ("steps", "is_found"),
+    [
+        ("create poll kill create", True),
+        ("create kill create", True),
+        ("kill create poll", False),
+        ("create poll kill poll create", False),
+        ("create poll pause create", False),
+    ],
+)
+def test_a_group_has_vanished_if_it_existed_before_a_crash_and_had_to_be_created_after_it(steps, is_found):
+    story = story_with()
+    for step in steps.split():
+        story.at(story.now / 1e9 + 1)
+        if step == "create":
+            story.add("lab", "info", "group-created", {"group": "g", "t_asked": story.now})
+        elif step == "poll":
+            story.add(5, "invoke", "poll", None, mode="subscribe", group="g")
+            story.add(5, "ok", "poll", {story.queue: []}, mode="subscribe", group="g")
+        else:
+            fault(story, step)
+    assert findings(story) == ({"vanished-group": Severity.VIOLATION} if is_found else {})
+
+
+def test_the_verdict_has_the_operation_the_files_the_last_lines_and_the_known_defect(tmp_path):
+    story = story_with()
+    name = fault(story.at(5), "kill")
+    fail_to_start(story.at(9), name)
+    (folder := tmp_path / "nodes" / NODE).mkdir(parents=True)
+    lines = {1: "[INF] first start", 7: "[ERR] no size", 8: "[INF] exits", 50: "[INF] a later start"}
+    (folder / "stderr").write_text("".join(f"2026/01/01 00:00:{at:02} {text}\n" for at, text in lines.items()))
+
+    def recognize(trace):
+        is_known = trace.outcome == AFTER_CRASH and trace.crash.operation.startswith("rename")
+        return [Recognized("torn-meta", ("It is known.",))] if is_known else []
+
+    verdict = judge(story.at(10).finish().events, tmp_path, recognize=recognize)
+    (report,) = verdict.crashes
+    assert (report.finding, report.node, report.operation) == ("failed-start", NODE, "rename db/meta")
+    assert (report.files, report.last_lines) == ((LeftFile("db/meta.tmp", 16),), ("[ERR] no size", "[INF] exits"))
+    assert verdict.known_losses == ("torn-meta",)
+    assert verdict.to_json()["crashes"][0]["files"][0] == {"path": "db/meta.tmp", "size": 16}
+    assert all(part in render_text(verdict) for part in ("rename db/meta", "meta.tmp (16 B)", "[ERR] no size"))
