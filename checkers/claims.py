@@ -102,11 +102,32 @@ class Repair(msgspec.Struct, frozen=True, kw_only=True):
         return self.sign in line and (has_lost_power or self.after_kill)
 
 
+class Cleanup(msgspec.Struct, frozen=True):
+    """When nodes delete their oldest files, whatever the topic's limits are: from an age of `age_s` on, and at any age
+    if more than `disk_share` of their disk is used. Unlike a `Limit`, it only leaves a missing message undecided."""
+
+    age_s: float
+    disk_share: float | None = None
+
+
 class ConsumerTimer(msgspec.Struct, frozen=True):
     """The longest time until another consumer gets what a frozen one holds, and the setting for it, if known."""
 
     seconds: float
     setting: str = ""
+
+
+class ReturnProcedure(msgspec.Struct, frozen=True, kw_only=True):
+    """What an operator must do before a former leader returns, in a system whose nodes do not repair their logs."""
+
+    returns: str
+    """The value of a plan's ``cluster.returns`` that carries it out."""
+    done: str
+    """A sentence about what the lab then does, with the place in the manual."""
+    risk: str
+    """A sentence about what is known to happen without it."""
+    to_lengthen_tail: dict[str, str] = msgspec.field(default_factory=dict)
+    """Settings with which a leader without followers stores sends at their full rate. They change no promise."""
 
 
 class Claims(msgspec.Struct, frozen=True, kw_only=True):
@@ -171,6 +192,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """The setting that says when old messages are deleted."""
     limits: list[Limit] = msgspec.field(default_factory=list)
     """The limits that are set for the load's topic."""
+    cleanup: Cleanup | None = None
+    """What else deletes old messages. If it is None despite a `retention_setting`, that is not known."""
 
     # --- What a node has after a crash.
     metadata_synced: bool | None = None
@@ -226,6 +249,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """At a promotion the lab can empty the former leader's store, or give it a copy of its successor's."""
     topic_copy_s: float = 0.0
     """How long a follower that began empty may lack the topic although it has all messages, which no status shows."""
+    return_procedure: ReturnProcedure | None = None
+    """None if a former leader may return with its store."""
     outlook: Outlook = msgspec.field(default_factory=Outlook)
     """What forecasts need beyond all this."""
 
@@ -277,8 +302,9 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         """Return the claims as a history stores them."""
         stored = msgspec.to_builtins(self)
         del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"], stored["consumer_timer"]
-        del stored["replaces_former_store"], stored["topic_copy_s"]
-        for name in ("ephemeral", "may_split", "followers_restart_empty", "idle_limit", "groups_expire", "repairs"):
+        del stored["replaces_former_store"], stored["topic_copy_s"], stored["return_procedure"]
+        optional = ("ephemeral", "may_split", "followers_restart_empty", "idle_limit", "groups_expire", "repairs")
+        for name in (*optional, "cleanup"):
             if not stored[name]:
                 del stored[name]
         if self.metadata_synced is None:

@@ -39,7 +39,8 @@ class Clock(ResourceFault):
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """A program on the host reads a time that is wrong by as much, and the node reads the same clock."""
         wrong_s = await _clocks(world).told(target.node)
-        return wrong_s is not None and self._wrong.may_be(wrong_s), {"wrong_s": wrong_s}
+        seen: dict[str, object] = {"wrong_s": wrong_s, "step_s": self._wrong.step_s, "rate": self._wrong.rate}
+        return wrong_s is not None and self._wrong.may_be(wrong_s), seen
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """A program on the host reads the right time, or the wrong one of another active fault."""

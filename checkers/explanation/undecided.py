@@ -11,6 +11,7 @@ from checkers.check_names import CheckCode, name_of
 from checkers.checks.soundness.faults_proven import has_effective_fault
 from checkers.drain_rules import DrainRule
 from checkers.explanation.unmet_gates import unmet_gate_reasons
+from checkers.facts.cleanup import possible_cleanup
 from checkers.facts.commands import failure_text
 from checkers.facts.drain import split_queue, unhealed
 from checkers.facts.facts import Facts
@@ -147,9 +148,8 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
         elif not meta.consumer_groups:
             yield "No consumer shows that they were kept until then. A run with consumers or no limit decides."
     elif trimmed:
-        setting = f": {meta.claims.retention_setting}" if meta.claims.retention_setting else ""
-        remedy_text = f"A run that keeps them decides{setting}."
-        yield f"Retention may have deleted what is missing from {joined(trimmed, 3)}. {remedy_text}"
+        why = possible_cleanup(facts.history, facts.windows, facts.observed.of_group(split_queue(trimmed[0])[1]))
+        yield f"Retention may have deleted what is missing from {joined(trimmed, 3)}{why and f', since {why}'}."
     if short:
         (name, last_read, acknowledged), position = short[0], meta.words.position
         yield f"Every final read of {name} ended at {position} {last_read:,}, but {acknowledged:,} was acknowledged."

@@ -9,12 +9,12 @@ from pathlib import Path
 import numpy as np
 
 from checkers.drain_rules import DrainRule
+from checkers.facts.cleanup import possible_cleanup
 from checkers.facts.client_absences import cluster_faults
 from checkers.facts.deliveries_under_way import caught_by_fault_of_consumer
 from checkers.facts.drain import Doubt, Drain, judge_drain, promises, queue_scopes, split_queue
 from checkers.facts.fault_windows import Window, phases, windows
 from checkers.facts.hangs import facts_with_restart, history_before
-from checkers.facts.late_beginnings import has_only_uncopied_beginnings
 from checkers.facts.observations import Observed, observe
 from checkers.facts.queue_logs import QueueLogs, queue_logs
 from checkers.facts.replica_dumps import Replicas, load_replicas, values_on_replicas
@@ -66,6 +66,17 @@ def _handed_over(history: History, faults: Sequence[Window], queue: Int, answere
     return handed
 
 
+def _beyond_cleanup(history: History, drain: Drain, queue: Int) -> Mask:
+    """In queues whose only doubt is a deleted beginning (rule D10), mark the sends that are newer than a message which
+    the drain has read. Nodes delete the oldest messages first."""
+    is_newer = np.zeros(len(history.sends), dtype=bool)
+    for number in drain.doubts:
+        offsets = history.entries.offset[drain.entries[number]]
+        if drain.broken_rules(number) == {DrainRule.RETAINED} and len(offsets) and offsets.min() >= 0:
+            is_newer |= (queue == number) & (history.sends.offset >= offsets.min())
+    return is_newer
+
+
 def _losses(
     history: History,
     drain: Drain,
@@ -87,7 +98,7 @@ def _losses(
     load = sends.sentinel == 0
     sentinel_sent = np.where(known, drain.asked[queue] if len(drain.asked) else -1, -1)
     late = load & (sentinel_sent >= 0) & (sends.returned > sentinel_sent)
-    decided = decided.astype(bool) & ~late
+    decided = (decided.astype(bool) | _beyond_cleanup(history, drain, queue)) & ~late
     gone = ~kept & decided
     for number, held in by_replicas.items():
         dump_index = min(dump.index for dump in replicas.final[split_queue(history.queues[number])[1]])
@@ -120,14 +131,14 @@ def _with_explained_trimming(drain: Drain, queue: Int, removed: Mask, unexplaine
     return replace(drain, decided=decided, doubts=doubts)
 
 
-def _without_doubt_of_uncopied(history: History, drain: Drain, observed: Observed) -> Drain:
-    """Return the drain without the doubt that the nodes reported trimming (rule D10), for the queues of groups in which
-    no limit has removed anything: a log begins late there because its node never copied the rest."""
+def _without_impossible_cleanup(history: History, faults: Sequence[Window], drain: Drain, observed: Observed) -> Drain:
+    """Return the drain without the doubt that the lab has reported about retention (rule D10), for the queues of groups
+    in which no cleanup can have deleted anything. The topic's limits are compared with each message instead."""
     decided, doubts = drain.decided.copy(), dict(drain.doubts)
-    doubted = [number for number in doubts if DrainRule.RETAINED in drain.broken_rules(number)]
+    doubted = [n for n in doubts if drain.step(DrainRule.RETAINED, queue_scopes(history.queues[n])) is False]
     groups = {number: split_queue(history.queues[number])[1] for number in doubted}
-    uncopied = {group for group in set(groups.values()) if has_only_uncopied_beginnings(observed.of_group(group))}
-    for number in (number for number in doubted if groups[number] in uncopied):
+    whole = {group for group in set(groups.values()) if not possible_cleanup(history, faults, observed.of_group(group))}
+    for number in (number for number in doubted if groups[number] in whole):
         doubts[number] = tuple(doubt for doubt in doubts[number] if doubt.rule != DrainRule.RETAINED)
         if not doubts[number]:
             decided[number] = True
@@ -215,7 +226,7 @@ def _gathered(history: History, dumps: Path | None) -> Facts:
     removed = retention.removed[sends.value]
     drain = _with_explained_trimming(drain, queue, removed, promised & ~logs.drained[sends.value] & ~removed)
     observed = observe(history)
-    drain = _without_doubt_of_uncopied(history, drain, observed)
+    drain = _without_impossible_cleanup(history, faults, drain, observed)
     lost = _losses(history, drain, logs, replicas, retention, queue, promised, handed_over)
     return Facts(
         history=history,

@@ -53,6 +53,7 @@ class Status:
     ready: bool = False
     used: int | None = None
     log_bounds: tuple[int, int] | None = None  # where its log begins and ends; masters and slaves report only this
+    disk_used: float | None = None  # the share of the disk that holds its store
 
     @property
     def leads(self) -> bool:
@@ -194,7 +195,7 @@ def _status(history: History, event: Event) -> Status | None:
     role = value.get("role")
     if not isinstance(role, str):
         return None
-    serving = value.get("serving")
+    serving, disk_used = value.get("serving"), value.get("disk_used")
     # In older recordings a node that replays its log behind an open port could only say that it knows no leader.
     ready = history.meta.abilities.ready_when_answering or value.get("ready", role != "follower" or value.get("leader"))
     return Status(
@@ -212,6 +213,7 @@ def _status(history: History, event: Event) -> Status | None:
         queues=_queue_ranges(value.get("queues")),
         ready=bool(ready),
         log_bounds=_log_bounds(value),
+        disk_used=disk_used if isinstance(disk_used, int | float) else None,
     )  # fmt: skip
 
 

@@ -15,6 +15,7 @@ import numpy as np
 
 from checkers.claims import Limit
 from checkers.facts.client_absences import hits_only_clients
+from checkers.facts.clock_errors import largest_clock_error_ns
 from checkers.facts.commands import Removals, judge_removals, removing_commands
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.drain import Drain
@@ -193,7 +194,8 @@ class _Queue:
         if limit.messages is None:
             due = self.sent + int(min(LONGEST_NS, LONGEST_NS if limit.age_s is None else limit.age_s * 1e9))
             shifted = min((w.inject_begin for w in self.windows if w.has(Effect.SHIFTS_CLOCK)), default=NEVER)
-            return due, np.minimum(due, np.maximum(self.sent, shifted))
+            by_wrong_clock = np.maximum(due - largest_clock_error_ns(self.windows), np.maximum(self.sent, shifted))
+            return due, np.minimum(due, by_wrong_clock)
         newer = min(limit.messages, LONGEST_NS)
         if self.has_positions:
             places, rank = np.unique(self.place, return_inverse=True)

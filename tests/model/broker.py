@@ -21,6 +21,7 @@ from tests.model.scenario import (
     SILENCE,
     STALL,
     TIMEOUT_S,
+    TRIM,
     UNREADABLE,
 )
 
@@ -101,6 +102,8 @@ class Broker:
             partition.append(node, message, body)
         elif self.acts(LATE, number):
             entry.visible_s = self.now + LATE_S
+        if self.acts(TRIM, number):
+            partition.trim()
         partition.apply_limit()
         if self.scenario.has(LATE_SYNC) or self.scenario.has(LATE_COPY):
             self._machine.call_later(MOMENT_S, partition.catch_up)

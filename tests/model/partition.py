@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from math import inf
 
 from tests.model.record import DISK, KILL, POWER, TAKEOVER, Fate, Hit, Message
-from tests.model.scenario import DROP, ELECTION_S
+from tests.model.scenario import DROP, ELECTION_S, KEEPS_TAIL
 
 CATCH_UP_S = 0.15
 """A follower has the leader's log at most so long after the end of a fault, apart from its usual lag."""
@@ -156,6 +156,10 @@ class Partition:
             self._elect(followers[0])
             self.broker.record.handovers += 1
 
+    def promote(self, node):
+        """Let a follower lead with the log that it has."""
+        self._elect(node)
+
     def lose_disk(self, node, hit):
         self.replicas[node].synced = self.replicas[node].term = 0
         self.lose_unsynced(node, DISK, hit)
@@ -172,6 +176,8 @@ class Partition:
 
     def _successor(self):
         broker = self.broker
+        if self._scenario.shape.needs_operator:
+            return self.leader if broker.works(self.leader) and not self.replicas[self.leader].leads else None
         if not self._waits and broker.has_majority(self.leader):
             return self.leader  # it was started again before the others had given it up
         if broker.now < self._election_s or not (candidates := list(filter(broker.has_majority, self.replicas))):
@@ -256,12 +262,18 @@ class Partition:
                 continue
             if replica.term != self.term:
                 common = sum(ours is theirs for ours, theirs in zip(leader.log, replica.log, strict=False))
-                del replica.log[common:]
+                if not (len(replica.log) > common and broker.acts(KEEPS_TAIL, self.number)):
+                    del replica.log[common:]
                 replica.synced, replica.term, replica.leads = min(replica.synced, common), self.term, False
             replica.log += leader.log[len(replica.log) : count]
             replica.committed = min(leader.committed, len(replica.log))
             if self._is_synced:
                 self.sync(node)
+
+    def trim(self):
+        """Delete the oldest message that readers get."""
+        for entry in self.readable(self.leader)[:1]:
+            self.drop(entry)
 
     def drop(self, entry):
         entry.is_dropped, entry.message.taken = True, Fate(frozenset([DROP]), self.broker.now)

@@ -18,6 +18,7 @@ DIRTY, REWIND = "show open", "rewind progress"
 LATE_SYNC, LATE_COPY, UNREADABLE = "late sync", "late copy", "unreadable"
 NO_START, HIDE_TOPIC, HIDE_GROUP, FORGET_GROUP = "no start", "hide topic", "hide group", "forget group"
 OF_CRASHES = (NO_START, HIDE_TOPIC, HIDE_GROUP, FORGET_GROUP)
+KEEPS_TAIL, TRIM = "keeps tail", "trim"
 FAR_LIMIT = 100_000
 TRANSACTIONS_EVERY, TRANSACTIONS_REMAINDER = 12, 7
 IDLE_EVERY, IDLE_REMAINDERS = 11, (4, 9)
@@ -36,6 +37,7 @@ class Shape:
     hosts: int
     retention: int | None  # how many messages a partition keeps
     zones: int | None = field(default=None, compare=False)  # the nodes go to so many in turn
+    needs_operator: bool = field(default=False, repr=False)  # a follower leads only after its promotion
 
     @property
     def in_one_zone(self):
@@ -85,6 +87,8 @@ class Defect:
     with `ends_at_restart`, only until the lab has asked all brokers to end after the load.
     `unreadable` lets all reads fail from then on. `late sync` and `late copy` hold for the whole run: the broker syncs
     or replicates a moment after the acknowledgement, although its settings promise that it does so before.
+    So does `keeps tail`: a former leader keeps the end of its log, and copies only what follows that length. `trim`
+    deletes the oldest message with each new one, whatever the topic's limit says.
 
     These act on a broker that crashes. With `no start` it exits at each start. With `hide topic` it takes no part in
     the topic and denies that, and with `hide group` it denies the consumer group, both until the defect's time is over.

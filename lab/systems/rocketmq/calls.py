@@ -66,6 +66,7 @@ class NodeStatus:
     raw: Mapping[str, Any] = field(default_factory=dict)
     raft: RaftView | None = None  # only of members of groups that elect their leader
     indexed_end: int | None = None  # of a master or slave; with SYNC_FLUSH its queues list only what is synced
+    disk_used: float | None = None  # the share of the disk that holds its store; only Apache's brokers depend on it
 
 
 def queue_of(key: str) -> tuple[str, int]:

@@ -4,14 +4,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from checkers.claims import Abilities, Claims, ConsumerTimer, Limit, Remedy
+from checkers.claims import Abilities, Claims, ConsumerTimer, Limit, Remedy, ReturnProcedure
 from checkers.remedy import REPLICAS
-from lab.plans.plan import CONTROLLER, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, SAME, Plan
+from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, SAME, Plan
+from lab.systems.rocketmq.cleanup import cleanup_of
 from lab.systems.rocketmq.description import failover_s, recovery_s
 from lab.systems.rocketmq.migration import brokers_after_move
 from lab.systems.rocketmq.promise import send_ok_promise
 from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
-from lab.systems.rocketmq.setting_values import settings_of, values_of
+from lab.systems.rocketmq.setting_values import resolved, settings_of, values_of
 from nemesis.effects import Need
 from nemesis.vocabulary import kinds_with
 
@@ -30,6 +31,17 @@ EMPTIED: Final = (
     "the new master's. That is safe only while the commit log has one file, so copy the store in production "
     '(docs/rocketmq.md, "Failover and failback by hand").'
 )
+
+COPIED_STORE: Final = (
+    "Each former master returned with a copy of the promoted slave's store "
+    '(docs/rocketmq.md, "Failover and failback by hand").'
+)
+RISK_OF_OWN_STORE: Final = (
+    "A former master that returns with its own store or an empty one can lose messages with any settings, by the known "
+    "defects `returning-slave-ahead` and `emptied-slave-lacks-files`."
+)
+SHORT_WAIT_FOR_SLAVE: Final = {"slaveTimeout": "250"}
+FIRST_WITH_SLAVE_TIMEOUT: Final = (4, 9, 7)  # the oldest release on which the lab has used the setting
 
 
 def claims_of(plan: Plan) -> Claims:
@@ -64,12 +76,27 @@ def claims_of(plan: Plan) -> Claims:
         replaces_former_store=mode == MASTER_SLAVE,
         topic_copy_s=TOPIC_COPY_S if is_release else 0.0,
         untried_faults=dict.fromkeys(kinds_with(Need.MEMBERSHIP), FIXED_MEMBERS) if has_fixed_members else {},
+        cleanup=cleanup_of(plan),
         operated_faults={"promote": EMPTIED} if plan.cluster.returns == EMPTY else {},
+        return_procedure=_return_procedure(plan),
         to_copy=_with_second_broker(plan, to_copy),
         to_copy_after_promotion=_after_promotion(plan, to_copy),
         to_copy_despite_lag=promise.to_copy_despite_lag,
         to_sync=promise.to_sync,
         to_write=promise.to_write,
+    )
+
+
+def _return_procedure(plan: Plan) -> ReturnProcedure | None:
+    """Apache's slaves never compare their logs with their master's. Ours do."""
+    if (plan.cluster.system, plan.cluster.mode) != (ROCKETMQ, MASTER_SLAVE):
+        return None
+    is_too_old = resolved(plan).version < FIRST_WITH_SLAVE_TIMEOUT
+    return ReturnProcedure(
+        returns=COPIED,
+        done=COPIED_STORE,
+        risk=RISK_OF_OWN_STORE,
+        to_lengthen_tail={} if is_too_old else dict(SHORT_WAIT_FOR_SLAVE),
     )
 
 

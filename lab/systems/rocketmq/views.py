@@ -67,7 +67,11 @@ def count_caught_up(master: NodeStatus) -> int:
 
 def appointed_status(status: NodeStatus) -> dict[str, Any]:
     """Return the status fields that a master or slave reported."""
-    return {key: status.raw.get(key) for key in STATUS_FIELDS}
+    return {key: status.raw.get(key) for key in STATUS_FIELDS} | _disk_usage(status)
+
+
+def _disk_usage(status: NodeStatus) -> dict[str, float]:
+    return {} if status.disk_used is None else {"disk_used": round(status.disk_used, 3)}
 
 
 def raft_status(status: NodeStatus, topic: str, group: str) -> dict[str, Any]:
@@ -92,6 +96,7 @@ def raft_status(status: NodeStatus, topic: str, group: str) -> dict[str, Any]:
         "commit": view.commit,
         "queues": queues,
     }
+    value |= _disk_usage(status)
     if view.tells_vote:
         value["vote"] = view.vote  # null: the node has not voted in this term
     positions = {"durable": view.durable, "applied": view.applied}

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from checkers.claims import Cleanup
 from checkers.explanation.responsible_settings import responsible_settings
 from checkers.history.meta import parse_meta
 from lab.plans.planfile import build_plan
@@ -80,3 +81,21 @@ def test_a_failover_with_controllers_follows_their_timers(timeout_ms, seconds):
 
 def test_the_default_retention_is_no_limit_that_excuses_a_loss():
     assert claims_of(with_controllers({})).limits == []
+
+
+APACHE = {"system": "rocketmq", "version": "5.3.3"}
+
+
+@pytest.mark.parametrize(
+    ("tables", "cleanup"),
+    [
+        ({}, Cleanup(72 * 3600)),
+        ({"cluster": APACHE}, Cleanup(72 * 3600, 0.85)),
+        ({"cluster": APACHE, "slave": {"fileReservedTime": 1, "diskSpaceCleanForciblyRatio": 40}}, Cleanup(3600, 0.4)),
+        ({"cluster": APACHE, "broker": {"cleanFileForciblyEnable": False}}, Cleanup(72 * 3600)),
+        ({"fault": [{"kind": "roll,set=fileReservedTime=0", "at": "1s"}]}, Cleanup(0)),
+    ],
+    ids=str,
+)
+def test_the_cleanup_is_the_earliest_of_any_broker(tables, cleanup):
+    assert claims_of(build_plan(tables, "test")).cleanup == cleanup

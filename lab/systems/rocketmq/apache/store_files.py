@@ -5,6 +5,7 @@ Sources: RocketMQ classes CommitLog, ConsumeQueue.
 
 from __future__ import annotations
 
+import shutil
 import struct
 from pathlib import Path
 from typing import Final
@@ -26,6 +27,14 @@ class StoreFiles:
 
     def __init__(self, root: Path) -> None:
         self.root = root
+
+    def disk_used(self) -> float | None:
+        """Return the share of the disk that is used, without the blocks that are reserved; None if it does not tell."""
+        try:
+            _, used, free = shutil.disk_usage(self.root)
+        except OSError:
+            return None
+        return used / (used + free) if used + free else None
 
     def read_log(self, offset: int, end: int) -> LogPiece | None:
         """Return complete records of one commit log file from ``offset`` on; None if no file contains this offset.

@@ -13,6 +13,7 @@ import socket
 import struct
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, ParamSpec, TypeVar
 
@@ -215,7 +216,8 @@ class RocketMQSystem(RocketMQNodes):
         """Return the broker's status; None if it does not answer in time, or if its files are removed meanwhile."""
         try:
             async with asyncio.timeout(self.status_s):
-                return await self._status(node)
+                status = await self._status(node)
+                return status and replace(status, disk_used=await self._read(self._store(node).disk_used))
         except (TimeoutError, FileNotFoundError):
             return None
 

@@ -1,0 +1,66 @@
+"""Decides whether the nodes of a group can have deleted the beginning of their logs, apart from the topic's limits.
+
+A log that begins late proves no deletion: its node may never have copied the older part, or may have lost it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from checkers.claims import Cleanup
+from checkers.facts.clock_errors import largest_clock_error_ns
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
+from checkers.facts.observations import Status
+from checkers.history.columns import History
+
+DISK_MARGIN: Final = 0.05
+"""By this share of a disk its usage may have been higher between two reports."""
+
+
+def possible_cleanup(history: History, windows: Sequence[Window], statuses: Sequence[Status]) -> str:
+    """Return a clause that says why a group with these statuses may have deleted old messages in this run; empty if it
+    cannot have."""
+    claims = history.meta.claims
+    if claims.cleanup is None and not claims.retention_setting:
+        return ""
+    if has_only_uncopied_beginnings(statuses):
+        return ""
+    if claims.cleanup is None:  # recorded by a release that did not look at the disks
+        return "the run does not show how full the disks were"
+    oldest_ns = int(history.events.time[-1]) + largest_clock_error_ns(windows)
+    if oldest_ns >= claims.cleanup.age_s * 1e9:
+        return f"messages got older than {claims.retention_setting} allows"
+    return _possible_lack_of_space(claims.cleanup, windows, statuses)
+
+
+def _possible_lack_of_space(cleanup: Cleanup, windows: Sequence[Window], statuses: Sequence[Status]) -> str:
+    if cleanup.disk_share is None:
+        return ""
+    nodes = {status.node for status in statuses}
+    used = [status.disk_used for status in statuses if status.disk_used is not None]
+    if not used:
+        return "the run does not show how full the disks were"
+    has_failed = any(window.has(Effect.FAILS_DISK) and window.touches(nodes) for window in windows)
+    if has_failed or max(used) >= cleanup.disk_share - DISK_MARGIN:
+        return f"a disk may have been {cleanup.disk_share:.0%} full"
+    return ""
+
+
+def has_only_uncopied_beginnings(statuses: Iterable[Status]) -> bool:
+    """Return whether some log of a group begins late, and each node reported an empty log just before every move of
+    its beginning. Then no node has deleted anything."""
+    last: dict[str, tuple[int, int]] = {}
+    begins_late = False
+    for status in statuses:
+        if status.log_bounds is None:
+            continue
+        begin, _ = status.log_bounds
+        former_begin, former_end = last.get(status.node, (0, None))
+        if begin > former_begin:
+            if former_end != former_begin:
+                return False
+            begins_late = True
+        last[status.node] = status.log_bounds
+    return begins_late

@@ -1,0 +1,30 @@
+"""Bounds how much older than its true age a message can have looked to a node, because of faults of clocks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
+from checkers.history.columns import NEVER
+
+UNBOUNDED_NS: Final = int(NEVER) // 2
+
+
+def largest_clock_error_ns(windows: Iterable[Window]) -> int:
+    """Return the sum of the errors of all faults of clocks; `UNBOUNDED_NS` if one has not recorded its size.
+
+    The direction does not matter: a clock that is behind gives messages times that are too early.
+    """
+    errors_ns = (_error_ns(window) for window in windows if window.has(Effect.SHIFTS_CLOCK))
+    return int(min(UNBOUNDED_NS, sum(errors_ns)))
+
+
+def _error_ns(window: Window) -> float:
+    injection = window.evidence.get("inject")
+    seen = injection.get(window.targets[0]) if isinstance(injection, Mapping) and window.targets else None
+    step_s, rate = (seen.get("step_s"), seen.get("rate")) if isinstance(seen, Mapping) else (None, None)
+    if not isinstance(step_s, int | float) or not isinstance(rate, int | float):
+        return UNBOUNDED_NS
+    return abs(step_s) * 1e9 + abs(rate) * (window.heal_end - window.inject_begin)
