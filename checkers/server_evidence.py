@@ -11,17 +11,18 @@ from typing import Final
 
 from checkers.check_budget import crash_text
 from checkers.explanation.crash_reports import crash_findings, crash_report
-from checkers.explanation.loss_explanations import UNKNOWN
+from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.explanation.loss_traces import loss_traces, trace_of_crash
+from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.facts.facts import Facts
 from checkers.node_logs.kinds import LINE_CHARS
 from checkers.node_logs.reading import LogEntry, log_files, node_entries
-from checkers.node_logs.traces import LossTrace, Recognized, Recognizer
+from checkers.node_logs.traces import LOST, LossTrace, Recognized, Recognizer
 from checkers.node_logs.unusual import unusual_lines
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.report.run_description import secrets_of_run, start_of
-from checkers.summary import LoggedKind
+from checkers.summary import Cause, LoggedKind
 from checkers.text.escaping import clipped, printable
 from checkers.text.formatting import between
 from checkers.text.passwords import masked_text
@@ -45,6 +46,7 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         matches = [(trace, recognize(trace) if recognize else ()) for trace in traces]
         defects = [defect for _, matched in matches for defect in matched]
         lines = _quoted_lines(facts, folder, traces, defects)
+        causes = _with_defects_as_causes(verdict.causes, facts, matches)
     except Exception as error:
         crash = Sentence(SentenceKind.CRASH, f"the servers' logs could not be evaluated: {crash_text(error)}")
         return _with_sentences(verdict, (*verdict.sentences, crash))
@@ -58,6 +60,7 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         verdict,
         logged=tuple(lines),
         known_losses=tuple(dict.fromkeys(defect.id for defect in defects)),
+        causes=causes,
         crashes=tuple(trace.crash for trace in of_crashes if trace.crash is not None),
     )
 
@@ -70,6 +73,15 @@ def _crash_traces(
         log, shown = read_logs(outcome.crash.node), functools.partial(_shown_text, secrets=secrets_of_run(folder))
         traces.append(trace_of_crash(facts, outcome, crash_report(outcome, log, shown), log))
     return traces
+
+
+def _with_defects_as_causes(causes: tuple[Cause, ...], facts: Facts, matches: _Matches) -> tuple[Cause, ...]:
+    """Return the causes with `KNOWN_DEFECT` in place of `UNKNOWN` for the lost messages that a defect matches."""
+    matched = (trace for trace, found in matches if found and (trace.outcome, trace.cause) == (LOST, UNKNOWN))
+    if not (rows := {row for trace in matched for row in trace.rows}):
+        return causes
+    lost = [replace(one, name=KNOWN_DEFECT) if one.row in rows else one for one in causes_of_lost(facts)]
+    return (*totals(facts, lost, LOST), *(cause for cause in causes if cause.outcome != LOST))
 
 
 def _log_reader(facts: Facts, folder: Path | None) -> Callable[[str], Sequence[LogEntry]]:

@@ -57,6 +57,7 @@ from checkers.explanation.loss_sentences import (
 from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.popped_messages import may_have_been_delivered, popped_unanswered
 from checkers.explanation.responsible_settings import Weakness, responsible_settings
+from checkers.explanation.returned_replicas import beginning_not_copied, follower_ahead
 from checkers.explanation.transaction_explanations import advice_for_transactions, has_only_delays
 from checkers.explanation.unsynced_followers import disk_and_power, successor_lost_power
 from checkers.explanation.window_losses import acknowledged_early
@@ -72,8 +73,9 @@ from checkers.text.formatting import at, capitalized, joined
 
 TAKEN_OVER: Final = "taken-over"
 UNKNOWN: Final = "unknown"
-WEAK_ACKNOWLEDGEMENT: Final = "weak-acknowledgement"  # of a user's program, which allows a loss by any fault
 """The name of the cause if none is proven."""
+KNOWN_DEFECT: Final = "known-defect"  # in its place, if the servers' logs show one
+WEAK_ACKNOWLEDGEMENT: Final = "weak-acknowledgement"  # of a user's program, which allows a loss by any fault
 
 
 def explain_loss(facts: Facts, loss: Loss) -> LossExplanation:
@@ -571,6 +573,8 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     came_back_empty,
     only_copy_destroyed,
     acknowledged_alone,
+    beginning_not_copied,
+    follower_ahead,
     elected_unclean,
     corrupted,
     gap_after_power_cut,

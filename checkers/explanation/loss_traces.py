@@ -163,6 +163,7 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         first_sent=first_sent,
         last_ack=last_ack,
         messages=len(loss.rows),
+        rows=loss.rows.tolist(),
         acknowledgers=frozenset(filter(None, (node_of(facts, number) for number in named))),
         claims=meta.claims,
         is_topic_gone=loss.is_topic_gone,

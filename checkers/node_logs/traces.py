@@ -61,6 +61,7 @@ class LossTrace:
     first_sent: int
     last_ack: int
     messages: int = 0
+    rows: Sequence[int] = field(default=(), repr=False)  # of their sends
     acknowledgers: frozenset[str] = frozenset()  # empty if answers name no node
     claims: Claims = field(default_factory=Claims)
     is_topic_gone: bool = False

@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import Final
 
 from checkers.check_names import CheckCode, name_of
-from checkers.explanation.loss_explanations import UNKNOWN
+from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.text.formatting import listed
 from lab.errors import PlanError
 from lab.recording.rundir import RunDir
@@ -86,4 +86,4 @@ def _findings_after_crashes(outcome: Outcome) -> frozenset[str]:
 
 
 def _proven_causes(outcome: Outcome) -> frozenset[str]:
-    return frozenset(cause.name for cause in outcome.causes) - {UNKNOWN}
+    return frozenset(cause.name for cause in outcome.causes) - {UNKNOWN, KNOWN_DEFECT}

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.remedy import Remedy
 from checkers.summary import Cause
 from lab.events.added_defects import added_defects
@@ -82,7 +83,7 @@ def unavoidable_loss(
         return None
     unavoidable = [exposure.loss for exposure in exposures_of(cluster, {}) if exposure.is_unavoidable]
     named = [loss for loss in unavoidable if loss.id in matched]
-    explained = {"unknown", *(loss.cause for loss in named)}
+    explained = {UNKNOWN, KNOWN_DEFECT, *(loss.cause for loss in named)}
     if named and len(named) == len(matched) and all(cause.name in explained for cause in causes):
         return named[0]
     names = {cause.name for cause in causes}

@@ -143,6 +143,15 @@ def test_a_defect_settles_only_the_loss_that_it_matches(monkeypatch):
     assert verdict.told[2] == "It is lost-tail. It explains 3 of the 7 messages."
 
 
+def test_messages_that_a_defect_explains_have_no_unknown_cause(tmp_path):
+    def causes(*recognized):
+        verdict = judge(losing(), tmp_path, recognize=lambda trace: recognized)
+        return [(cause.name, cause.messages) for cause in verdict.causes]
+
+    assert causes() == [("unknown", 1)]
+    assert causes(Recognized("lost-tail", ("It is lost-tail.",))) == [("known-defect", 1)]
+
+
 def test_a_crash_of_the_recognition_leaves_the_result(tmp_path):
     verdict = judge(losing(), tmp_path, recognize=lambda trace: 1 / 0)
     assert (verdict.summary.lost, verdict.sentences[-1].kind) == (1, SentenceKind.CRASH)

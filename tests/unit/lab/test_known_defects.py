@@ -222,6 +222,8 @@ EMPTIED = loss(logs=logs(a=[SENT_LAST_FILE]), bounds={"a": bounds((19, 0, 100)),
         (replace(AHEAD, bounds={}), []),
         (replace(AHEAD, claims=Claims(replicas=2)), []),  # one copy was enough anyway
         (replace(AHEAD, cause="disks-gone"), []),
+        (replace(AHEAD, cause="follower-ahead"), ["returning-slave-ahead"]),
+        (replace(EMPTIED, cause="beginning-not-copied"), ["emptied-slave-lacks-files"]),
         (EMPTIED, ["emptied-slave-lacks-files"]),
         (replace(EMPTIED, logs=logs(a=[SENT_LAST_FILE.replace("from 4096", "from 0")])), []),
         (replace(EMPTIED, logs=logs(a=[SENT_LAST_FILE.replace("request 0", "request 4096")])), []),

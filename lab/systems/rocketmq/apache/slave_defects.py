@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from checkers.explanation.loss_explanations import UNKNOWN
+from checkers.explanation.returned_replicas import BEGINNING_NOT_COPIED, FOLLOWER_AHEAD
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, LogBounds, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
@@ -24,7 +25,7 @@ _WAITING_NS: Final = 10_000_000_000
 def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
     """A slave reported more than the master's log held even afterwards, and the master began to acknowledge the lost
     messages before its log was as long."""
-    if trace.outcome != LOST or trace.cause != UNKNOWN or trace.claims.copies < 2:
+    if trace.outcome != LOST or trace.cause not in (FOLLOWER_AHEAD, UNKNOWN) or trace.claims.copies < 2:
         return None
     for master in sorted(trace.acknowledgers):
         reports = [one for one in trace.logged(master, _FIRST_REPORT) if one[0] <= trace.last_ack]
@@ -40,7 +41,7 @@ def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
 def older_files_not_copied(trace: LossTrace) -> Sequence[LogEntry] | None:
     """A master sent its log to an empty slave from a position on that follows the lost messages, and the log of that
     slave began there when it led."""
-    if trace.outcome != LOST or trace.cause != UNKNOWN:
+    if trace.outcome != LOST or trace.cause not in (BEGINNING_NOT_COPIED, UNKNOWN):
         return None
     for master in trace.logs:
         for time, match, entry in trace.logged(master, _TO_EMPTY_SLAVE):
