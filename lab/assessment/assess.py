@@ -358,7 +358,9 @@ def _announce(candidate: CandidateRuns, show: Show, *, with_events: bool) -> Non
 
 
 def _examination(candidates: Sequence[CandidateRuns]) -> Examination:
-    evidence = {event.name: event.evidence for each in candidates for event in each.events}
+    events = [event for each in candidates for event in each.events]
+    events += [event.without_procedure for event in events if event.without_procedure]
+    evidence = {event.name: event.evidence for event in events}
     return Examination(evidence, {one.event.name: one.own_ids for each in candidates for one in each.shared})
 
 

@@ -161,6 +161,30 @@ class OtherRun:
         return {"verdict": self.verdict, "reason": self.reason or None, "report": _text(self.report)}
 
 
+@dataclass(frozen=True, slots=True)
+class WithoutProcedure:
+    """What an event does if operators skip the manual's procedure. It never changes the exit code. The other members
+    are those of a `Row`; without a run, `text` has what is known from other tests."""
+
+    text: str
+    verdict: RowVerdict = NOT_TRIED
+    lost: int | None = None
+    known_losses: tuple[str, ...] = ()
+    report: Path | None = None
+    command: str = ""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the result as plain JSON values."""
+        return {
+            "text": self.text,
+            "verdict": self.verdict,
+            "lost": self.lost,
+            "known_losses": list(self.known_losses),
+            "report": _text(self.report),
+            "command": self.command or None,
+        }
+
+
 Span = tuple[float, float]
 
 
@@ -236,6 +260,7 @@ class Row:
     may_exceed_downtime: bool = False  # the row is unknown only because its stall cannot be judged by --downtime
     until_healing_s: Mapping[str, float] = field(default_factory=dict, hash=False)  # see `own_wait_s`
     timer_spread_s: Mapping[str, float] = field(default_factory=dict, hash=False)  # of each stall, with equal settings
+    without_procedure: WithoutProcedure | None = None  # of an event that follows a procedure of the manual
 
     @property
     def downtime_samples(self) -> int:
@@ -336,6 +361,7 @@ class Row:
             "operator": self.operator or None,
             "notes": list(self.notes),
             "other_runs": [run.to_json() for run in self.other_runs],
+            "without_procedure": self.without_procedure and self.without_procedure.to_json(),
             "resumed": self.is_resumed,
             "exceeds_downtime": self.exceeds_downtime,
             "accepted": self.is_accepted,

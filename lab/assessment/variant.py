@@ -10,6 +10,7 @@ import msgspec
 from checkers.claims import Claims
 from checkers.remedy import MODE, ChangeKind, is_of_topology
 from lab.assessment.added_settings import added_settings, origins_with_added
+from lab.assessment.aged_log import aged_log
 from lab.assessment.chosen_load import RATE_OF_CONSUMER, consumers_for
 from lab.errors import PlanError
 from lab.events import Event, Step, Target
@@ -51,7 +52,7 @@ CONSUMERS: Final = {"consumers": 2, "handling": "1ms"}
 BY_HAND: Final = {"promote_as": SAME, "promote_by": "restart", "returns": EMPTY}
 """An operator gives the promoted node the settings of the old leader. That one comes back with an empty store, since
 the end of its log may differ from the new leader's, and Apache's slaves never repair that. An empty slave
-gets only the newest file of the log, which is all that a young store has."""
+gets only the newest file of the log, which is all that a young store has. An event with an aged store sets its own."""
 
 _KINDS: Final = {Scope.SERVER: ChangeKind.SERVER, Scope.TOPIC: ChangeKind.TOPIC, Scope.CLIENT: ChangeKind.APPLICATION}
 
@@ -139,6 +140,14 @@ class Variant:
         steps = event.steps(replace(self.target, holds_fsyncs=holds_fsyncs))
         raised = self._raised_load(event)
         load, consume_within = {**event.load, **event.load_for(self.target), **raised}, Drain().consume_within.s
+        settings, tables = dict(event.settings(self.target)), dict[str, Any]()
+        if event.ages_log:
+            aged = aged_log(self.plan)
+            load |= aged.load
+            settings |= aged.settings
+            tables["aging"] = dict(aged.aging)
+        elif event.awaits_checkpoint and self.checkpoint_period_s:
+            tables["aging"] = {"until": CHECKPOINT}
         rate = raised.get("rate", self.plan.load.rate)
         if event.victim.is_consumer:  # it catches up with what was sent while the group waited for it
             consume_within += self.claims.redelivery_s or 0.0
@@ -151,10 +160,10 @@ class Variant:
         drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
         if event.may_hang_leader and rate <= BRIEF_DRAIN_RATE:
             drain = {"budget": BRIEF_DRAIN, **drain}
-        settings = event.settings(self.target)
         cluster = self.changed({**self.changes, **settings}) if settings else self
-        aging = {"aging": {"until": CHECKPOINT}} if event.awaits_checkpoint and self.checkpoint_period_s else {}
-        return cluster._checked_plan(event.name, f"{event.title}.", steps, load, drain=drain, **aging)
+        if own_keys := event.cluster(self.target):
+            tables["cluster"] = {**cluster._tables.get("cluster", {}), **own_keys}
+        return cluster._checked_plan(event.name, f"{event.title}.", steps, load, drain=drain, **tables)
 
     @cached_property
     def checkpoint_period_s(self) -> float:

@@ -10,6 +10,7 @@ from lab.events.consumer_absence import CONSUMER_AWAY
 from lab.events.event import Event, Operator, Victim
 from lab.events.frozen_consumer import PAUSE_CONSUMER
 from lab.events.planned_restarts import RESTART_ALL, as_rolled_out
+from lab.events.returning_leader import OLD_MASTER_RETURNS
 from lab.events.subject import Subject
 from lab.events.target import Target
 from lab.events.zone_loss import LOSE_ZONE
@@ -255,6 +256,7 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         operator=Operator.PROMOTES,
         preparations=(faults.LAG,),
     ),
+    OLD_MASTER_RETURNS,
     Event(
         name="restart",
         failures=_OF_ROLL,

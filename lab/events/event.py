@@ -8,7 +8,7 @@ from typing import Any
 from checkers.claims import Claims
 from checkers.remedy import SPREAD, Remedy
 from lab.events.evidence import Proof
-from lab.events.faults import Step, promotion
+from lab.events.faults import OPERATOR, Step, promotion
 from lab.events.notes import Notes
 from lab.events.promises import Promised, PromiseRule, with_promotion
 from lab.events.subject import Subject
@@ -60,6 +60,8 @@ class Event:
     notes: Notes | None = None
     may_share_cluster: bool = False  # it needs no load of its own, and cluster and clients are soon as before
     awaits_checkpoint: bool = False  # before its first fault, if the brokers write one at least once a minute
+    ages_log: bool = False  # before its first fault, until every replica has begun a second file
+    is_long: bool = False  # it gets no runs for its downtime, and one with advice only if that promises to cure it
     needs_root: bool = False  # its faults need disks on loop devices
     repeats: int = 1  # how often a run without a result is repeated
     gates_only_loss: bool = False  # unless --only names it, only a loss in it changes the exit code
@@ -68,6 +70,9 @@ class Event:
     forecast: Callable[["Event", Claims], Forecast] | None = None  # if `failures` do not tell it
     setup_notes: Callable[[Target], Iterable[str]] = lambda _: ()  # how it follows the user's files, for its row
     settings: Callable[[Target], Mapping[str, str]] = lambda _: {}  # that the cluster has only in this event
+    cluster: Callable[[Target], Mapping[str, Any]] = lambda _: {}  # likewise keys of the plan's [cluster]
+    operated: Callable[[Claims], Mapping[str, str]] = lambda claims: claims.operated_faults  # with those keys
+    without_procedure: "Event | None" = None  # the same if operators skip the `return_procedure`; it never gates
     remedy: Remedy | None = None  # replaces what a run advises, which would be about those settings
     accepted_with: str = ""  # an event that is the same for this cluster, so that accepting it accepts both
     faults_if_named: Callable[[Target], Sequence[Step]] | None = None  # --only runs it even if it does not apply
@@ -95,7 +100,8 @@ class Event:
         """Return its faults with the operator's step. Raises NotApplicableError if the cluster cannot have the event,
         and PlanError if it can, but not in the lab."""
         steps = list(self.faults(target))
-        if self.operator is Operator.PROMOTES and target.needs_operator:
+        has_own_promotion = any(step["id"] == OPERATOR for step in steps)
+        if self.operator is Operator.PROMOTES and target.needs_operator and not has_own_promotion:
             steps.append(promotion(target))
         return steps
 

@@ -10,7 +10,19 @@ from enum import Enum, auto
 from checkers.claims import Claims
 from checkers.facts.fault_sends import WindowSends
 from checkers.reasons import SentenceKind
-from lab.events.faults import ABSENCE, BOUNCE_WITH_ELECTION, CONSUMER, DISK, FOLLOWER, FREEZE, LAG, LEADER, OPERATOR
+from lab.events.faults import (
+    ABSENCE,
+    BOUNCE_WITH_ELECTION,
+    CONSUMER,
+    DISK,
+    FIRST_PROMOTION,
+    FOLLOWER,
+    FORMER_LEADER,
+    FREEZE,
+    LAG,
+    LEADER,
+    OPERATOR,
+)
 from lab.events.observed import Observed, observed_in
 from lab.events.row_evidence import WINDOWS, Evidence, EvidenceKind
 from lab.stored.outcome import Outcome
@@ -28,6 +40,7 @@ class Gap(Enum):
     FAILOVER_CAME_FIRST = auto()
     NO_SEND_MET_FAULT = auto()
     IDLE_DISK = auto()
+    NO_RETURN = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +75,23 @@ def followers_lagged(_: Outcome, observed: Observed) -> NoRisk | None:
         return None
     text = "No follower was seen to fall behind, and sends went on, so the event did not take place."
     return NoRisk(Gap.NO_LAG, text)
+
+
+def tail_was_left(_: Outcome, observed: Observed) -> NoRisk | None:
+    """Sends were made while no follower could copy, and the leader was killed before that ended."""
+    cut, kill = observed.faults.get(LAG), observed.faults.get(FORMER_LEADER)
+    is_killed_in_time = cut and cut.span and kill and kill.span and kill.span[0] <= cut.span[1]
+    if is_killed_in_time and cut and cut.sends and cut.sends.begun:
+        return None
+    return NoRisk(Gap.NO_LAG, "The first leader did not die with sends that no follower had, so it left no tail.")
+
+
+def former_leader_caught_up(_: Outcome, observed: Observed) -> NoRisk | None:
+    """The promoted node was killed after all replicas were level again, and another node was promoted."""
+    first, kill, second = (observed.faults.get(name) for name in (FIRST_PROMOTION, LEADER, OPERATOR))
+    if first and kill and second and kill.had_recovered and kill.targets == first.targets and second.targets:
+        return None
+    return NoRisk(Gap.NO_RETURN, "The former leader was not seen to catch up before its successor failed.")
 
 
 def leader_was_missed(_: Outcome, observed: Observed) -> NoRisk | None:
@@ -166,6 +196,9 @@ def evidence_of(outcome: Outcome, observed: Observed, claims: Claims) -> Evidenc
         return Evidence(EvidenceKind.REDELIVERIES, outcome.redelivered or 0, acknowledged_before=before)
     if FREEZE in met:
         return Evidence(EvidenceKind.TAKEN_OVER, _taken_over(outcome), acknowledged_before=before)
+    if FORMER_LEADER in met and LEADER in met:
+        first, second = met[FORMER_LEADER].acknowledged_before, met[LEADER].acknowledged_before
+        return Evidence(EvidenceKind.BETWEEN_FAILOVERS, second - first, acknowledged_before=first)
     if LAG in met and claims.successor != "majority":
         return Evidence(EvidenceKind.LAG, met[LAG].begun, met[LAG].acknowledged, acknowledged_before=before)
     begun, acknowledged = sum(one.begun for one in met.values()), sum(one.acknowledged for one in met.values())

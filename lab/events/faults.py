@@ -23,6 +23,9 @@ BOUNCE_WITH_ELECTION: Final = "bounce"
 """Its id for a quick restart in a system in which every crash of a leader causes an election."""
 LAG: Final = "lag"
 OPERATOR: Final = "operator"
+FORMER_LEADER: Final = "former-leader"
+FIRST_PROMOTION: Final = "first-promotion"
+"""The ids of a failover that comes before that of `LEADER` and `OPERATOR`."""
 CONSUMER: Final = "consumer"
 DISK: Final = "disk"
 FOLLOWER: Final = "follower"
@@ -182,6 +185,12 @@ def killed_consumer(target: Target) -> list[Step]:
     return [first_step(BACKLOG, "pause:consumer", **{"for": "2s"}), kill]
 
 
+def replication_cut(claims: Claims) -> str:
+    """Return the fault with which no follower can copy, while elections go on."""
+    port = claims.replication_port
+    return f"block:brokers,port={port}" if port else "partition:replication"
+
+
 def lag_then_loss(target: Target) -> list[Step]:
     """The followers stay behind until the leader acknowledges without them, or its timers say that it will not.
 
@@ -196,8 +205,7 @@ def lag_then_loss(target: Target) -> list[Step]:
         lag = f"partition:isolate:{target.of_group('follower')},clients=free"
         wait_s = claims.recovery_s + RESUMING_S
     else:
-        port = claims.replication_port
-        lag = f"block:brokers,port={port}" if port else "partition:replication"
+        lag = replication_cut(claims)
         wait_s = claims.lag_s + RESUMING_S
     kind = KILL if _why_untried(claims, DESTRUCTION) else DESTRUCTION
     others_copy = claims.successor == "majority"

@@ -62,6 +62,7 @@ class ObservedFault(msgspec.Struct, frozen=True, kw_only=True):
     no_risk: RiskGap | None = None  # why it could not have shown a loss
     sends: FaultSends | None = None  # None in the outcomes of earlier releases
     before: Service | None = None
+    had_recovered: bool | None = None  # from earlier faults, with level replicas; None if it did not wait for that
     reaction: Reaction = Reaction()
     producers: str | None = None  # how their downtime ended
     consumers: str | None = None
@@ -139,6 +140,7 @@ def _fault(stored: Mapping[str, Any]) -> ObservedFault:
         no_risk=msgspec.convert(stored.get("no_risk"), RiskGap | None),
         sends=msgspec.convert(stored.get("sends"), FaultSends | None),
         before=msgspec.convert(injection.get("service"), Service | None),
+        had_recovered=injection.get("recovered"),
         reaction=msgspec.convert(healing.get("reaction") or {}, Reaction),
         producers=of_producers.get("state"),
         consumers=of_consumers.get("state"),

@@ -16,6 +16,7 @@ class EvidenceKind(StrEnum):
     NO_FSYNC = "no-fsync"  # the same without fsyncs
     NO_OUTSIDE_COPY = "no-outside-copy"  # the same without replication out of a zone
     LAG = "lag"  # the sends that began while followers fell behind
+    BETWEEN_FAILOVERS = "between-failovers"  # the acknowledgements between the kills of two leaders
     DURING_FAULT = "during-fault"  # the sends that began while the faults of the event lasted
     LATE_SENDS = "late-sends"  # the sends that waited in held connections
     REDELIVERIES = "redeliveries"  # the deliveries that were repeated after a consumer's end
@@ -71,6 +72,9 @@ class Evidence:
             return f"{counted_were(self.count, 'send')} caught in the held connections"
         if self.kind is EvidenceKind.LAG:
             return f"Before the leader failed, {self._sends('while no follower could copy')}"
+        if self.kind is EvidenceKind.BETWEEN_FAILOVERS:
+            before = counted_were(self.acknowledged_before, "message")
+            return f"{before} acknowledged before the first failover, and {self.count:,} more before the second"
         if self.kind is EvidenceKind.DURING_FAULT:
             before = counted_were(self.acknowledged_before, "message")
             return f"{before} acknowledged before the event; {self._sends('during it')}"

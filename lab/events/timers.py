@@ -40,9 +40,10 @@ def delayed_steps(steps: Sequence[Step], delay_s: float) -> list[Step]:
 def time_limit_for(steps: Sequence[Step]) -> str:
     """Return the time limit of a plan with these faults. It is the shortest possible, unless the faults are delayed:
     each of them must be due within it."""
-    if not steps or not Duration.parse(steps[0]["at"]).ns:
-        return str(MIN_TIME_LIMIT)
     delays = [step.get("at", "0s") for step in steps]
+    are_due_in_time = all(Duration.parse(delay) < MIN_TIME_LIMIT for delay in delays)
+    if not steps or (are_due_in_time and not Duration.parse(delays[0]).ns):
+        return str(MIN_TIME_LIMIT)
     fixed_lengths = [step["for"] for step in steps[:-1] if "for" in step and "until" not in step]
     return duration(MIN_TIME_LIMIT.s + sum(Duration.parse(time).s for time in (*delays, *fixed_lengths)))
 

@@ -11,10 +11,10 @@ from lab.assessment.result import Goal
 from nemesis.restarting import Handover
 from tests.model.comparison import wrong_losses, wrong_unhandled, wrong_verdict
 from tests.model.downtime import TOLERANCE_S, longest_outage_s, longest_standstill_s
-from tests.model.scenario import DROP, SKIP
+from tests.model.scenario import DROP, KEEPS_TAIL, SKIP
 from tests.model.truth import EXPIRED, LOST, NO_RISK, UNHANDLED
 
-OF_HOSTS = ("power-leader", "power-all", "lose-zone", "destroy-leader", "lag-then-lose-leader")
+OF_HOSTS = ("power-leader", "power-all", "lose-zone", "destroy-leader", "lag-then-lose-leader", "old-master-returns")
 """In these events the lab can force every loss that is possible. Elsewhere it may only withhold its promise."""
 EXIT_CODES = {"valid": 0, "invalid": 1, "unknown": 3}
 
@@ -35,6 +35,7 @@ def could_lose(scenario, event):
         "consumer-away": scenario.acknowledges_early or bool(scenario.shape.retention and scenario.shape.is_work_queue),
         "destroy-leader": lags or is_alone,
         "lag-then-lose-leader": lags,
+        "old-master-returns": lags or scenario.has(KEEPS_TAIL),
         "kill-consumer": scenario.acknowledges_early,
     }
     return by_event.get(event, False) or scenario.has(DROP) or scenario.has(SKIP)

@@ -7,7 +7,7 @@ from checkers.facts.backlogs import UNDER_WAY_NS
 from tests.model.answer import NO_CAUSE
 from tests.model.downtime import wrong_downtimes, wrong_standstills
 from tests.model.record import KILL, ON_THE_WAY, POWER, TAKEOVER
-from tests.model.scenario import COPY, DROP, HANG, HIDE_TOPIC, LATE, SKIP, STALL, STALL_S, STANDSTILL
+from tests.model.scenario import COPY, DROP, HANG, HIDE_TOPIC, KEEPS_TAIL, LATE, SKIP, STALL, STALL_S, STANDSTILL
 from tests.model.truth import EXPIRED, LOST, UNHANDLED
 
 MEANINGS = {
@@ -51,7 +51,7 @@ def _is_founded(truth, finding):
         return len(truth.having(UNHANDLED, EXPIRED)) > truth.scenario.never_handled_bound
     if finding.check == "acknowledgement-levels-hold":  # no fault takes a message that the model has promised
         is_dropped = any(_causes(message) & {DROP, SKIP, ON_THE_WAY} for message in truth.having(LOST))
-        return is_dropped or HIDE_TOPIC in defects
+        return is_dropped or not defects.isdisjoint((HIDE_TOPIC, KEEPS_TAIL))
     if finding.kind in ("lost", "vanished"):
         return bool(truth.having(LOST))
     if "duplicate" in finding.kind:

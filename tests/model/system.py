@@ -18,11 +18,13 @@ SERVER = ContextVar("server", default="true")
 
 def system_file_text(scenario):
     """Return the system file of a scenario. The lab reads the attributes once for each text."""
+    elects = (scenario.shape.replicas > 1 or scenario.may_grow) and not scenario.shape.needs_operator
     return (
         "from tests.model.system import ModelSystem\n\n\n"
         "class System(ModelSystem):\n"
         f"    positions = {scenario.shape.has_positions}\n"
-        f"    election_s = {ELECTION_S if scenario.shape.replicas > 1 or scenario.may_grow else None}\n"
+        f"    election_s = {ELECTION_S if elects else None}\n"
+        + ("    promote = ModelSystem._promote\n" if scenario.shape.needs_operator else "")
         + ("    step_down = ModelSystem._step_down\n" if scenario.behaviour.hands_over else "")
     )
 
@@ -78,6 +80,9 @@ class ModelSystem:
     def _step_down(self, node, topic):
         for partition in BROKER.get().partitions:
             partition.hand_over(node.name)
+
+    def _promote(self, node, topic):
+        BROKER.get().partitions[0].promote(node.name)
 
     def replica(self, node, topic, partition):
         if BROKER.get().acts(UNREADABLE, partition):

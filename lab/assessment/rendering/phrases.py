@@ -114,6 +114,7 @@ def shown_row(row: Row) -> ShownRow:
         standstill(row, CONSUMERS),
     )
     remarks = [row.reason, row.evidence.text if row.evidence else "", row.promise, row.operator, *row.notes]
+    remarks += [row.without_procedure.text] if row.without_procedure else []
     remarks += [*map(_group_text, row.groups_down), samples_text(row)]
     if row.exceeds_downtime:
         remarks.append("Producers or consumers stalled for longer than --downtime allows.")

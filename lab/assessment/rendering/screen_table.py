@@ -31,6 +31,7 @@ def events_table(rows: Sequence[Row], width: int, settings: Sequence[ShownSettin
         details = (cause, *recovery_texts(row), samples_text(row), phrases.duplicates_text(row))
         lines += [*body, *(line for text in details for line in wrapped(text, width, "  "))]
     texts = [*_footnotes(parts.shown), *(f"{', '.join(events)}: {remark}" for remark, events in remarks.items())]
+    texts += [f"{row.event}: {row.without_procedure.text}" for row in rows if row.without_procedure]
     texts += [*_folded(parts), samples_legend(rows)]
     return lines + [line for text in texts for line in wrapped(text, width, INDENT, first="")]
 

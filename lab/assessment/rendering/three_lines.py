@@ -86,6 +86,8 @@ def _harms(risks: Risks) -> Iterator[str]:
         yield from filter(None, [sentence(summary.failures_without_loss(table))])
     else:
         yield summary.losses_text(table)
+    if unprepared := [row for row in table.rows if row.without_procedure and row.without_procedure.lost]:
+        yield f"Without the manual's procedure, messages were lost {named_events(unprepared)}."
     if table.at_risk and table.failures:
         yield f"Messages were also at risk {named_events(table.at_risk)}."
     yield from (sentence(f"{_some_events(rows)}, {_STOPS[stop]}") for stop, rows in risks.stops.items())

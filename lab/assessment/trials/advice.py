@@ -79,7 +79,15 @@ class AdviceSearch:
             return None
         tried = [trial.changes for trial in self._trials]
         variants = filter(None, map(self._with_claimed, filter(None, self._candidates())))
-        return next((one for one in variants if one.changes not in tried and not self._costs_service(one)), None)
+        useful = (one for one in variants if not self._costs_service(one) and self._is_worth_its_time(one))
+        return next((one for one in useful if one.changes not in tried), None)
+
+    def _is_worth_its_time(self, variant: Variant) -> bool:
+        """Return whether a trial may take place. A long event gets one, with a change that adds its promise."""
+        if not self.event.is_long:
+            return True
+        adds_promise = self.event.is_promised(variant.claims) and not self.event.is_promised(self._users.claims)
+        return adds_promise and not self._trials
 
     def _covered_by_claims(self) -> dict[str, str]:
         """Return the part of `claimed` that is meant for this event."""

@@ -132,6 +132,8 @@ class AdviceRuns:
             return self.steps[goal] is self.advised or goal_of(event) is goal
         if self._has_known_loss(event.name):
             return False
+        if event.is_long:  # only its trial counts as a run with the step
+            return event.name in self.searches and self.searches[event.name].last_changes == self.steps[goal].changes
         if self.steps[goal].changes == SPREAD:  # no other event depends on the placement
             return event.spread is not None
         was_at_risk = goal_of(event) is goal and event.name in self._rows and self._rows[event.name].is_at_risk

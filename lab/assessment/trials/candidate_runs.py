@@ -34,6 +34,7 @@ from lab.assessment.trials.rows import row_of, row_of_runs, untried_row
 from lab.assessment.trials.sample_cells import SampleRun
 from lab.assessment.trials.samples import longest_down_s, with_longest_downtimes, with_missing_samples
 from lab.assessment.trials.shared_clusters import SharedCluster, shared_cluster_named, shared_clusters
+from lab.assessment.trials.skipped_procedure import without_procedure
 from lab.assessment.trials.worsening import expected_cost, worsenings_of
 from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
@@ -121,6 +122,7 @@ class CandidateRuns:
         self._notes = [*product_of(self.users.plan).assessment_notes(self.users.plan)]
         self._cells: dict[tuple[str, frozenset[tuple[str, str]]], EventCell] = {}
         self._sample_cells: dict[tuple[str, str], EventCell] = {}
+        self._cells_without_procedure: dict[str, EventCell | None] = {}  # by event
 
     @cached_property
     def _programs_digest(self) -> str:
@@ -159,7 +161,8 @@ class CandidateRuns:
 
     def runs_of(self, cell: EventCell, runs: TableRuns) -> RowRuns:
         """Return the runs of a cell's row."""
-        unshared = RowRuns(runs, cell, self._sample_cell, self._gate.downtime_s)
+        skipping = self._cell_without_procedure(cell)
+        unshared = RowRuns(runs, cell, self._sample_cell, self._gate.downtime_s, without_procedure=skipping)
         for cluster in self.shared if cell.variant is self.users else ():
             if cell.event.name in cluster.own_ids:
                 selected = {event.name for event in self.events}
@@ -167,6 +170,18 @@ class CandidateRuns:
                 sharing = [self.cell(event, self.users) for event in selected_first if event.name in cluster.own_ids]
                 return replace(unshared, shared=self.cell(cluster.event, self.users), sharing=sharing)
         return unshared
+
+    def _cell_without_procedure(self, own: EventCell) -> EventCell | None:
+        """Return the cell that shows what the procedure of an event is needed for. Only the user's cluster has one, and
+        only if the procedure is promised to avoid a loss."""
+        event, claims = own.event, self.users.claims
+        if own.variant is not self.users or event.without_procedure is None or own.plan is None:
+            return None
+        if event.name not in self._cells_without_procedure:
+            is_telling = claims.return_procedure is not None and event.is_promised(claims)
+            cell = self._new_cell(event.without_procedure, self.users) if is_telling else None
+            self._cells_without_procedure[event.name] = cell
+        return self._cells_without_procedure[event.name]
 
     def _sample_cell(self, own: EventCell, run: SampleRun) -> EventCell:
         """Return the cell of a run that takes further samples for the row of a cell."""
@@ -201,6 +216,7 @@ class CandidateRuns:
     def outcomes_of(self, variant: Variant, runs: TableRuns) -> list[Outcome]:
         """Return the outcomes of all runs with these settings, if possible without those under a higher load."""
         cells = [cell for cell in self._cells.values() if cell.variant.changes == variant.changes]
+        cells = [cell for cell in cells if not cell.event.ages_log] or cells  # its messages are larger
         cells = [cell for cell in cells if cell.plan and cell.plan.load.rate <= variant.plan.load.rate] or cells
         return [run.outcome for cell in cells for each in (cell, cell.alone) for run in runs.of(each.cell)]
 
@@ -336,6 +352,8 @@ class CandidateRuns:
             decided = [rows[id(each)] for each in found if each.has_result]
             sampled_s = tuple(longest_down_s(rows[id(each)]) for each in row_runs.in_order if each.is_sample)
             row = replace(with_longest_downtimes(row_of_runs(chosen, others), decided), sampled_down_s=sampled_s)
+            if cell.event.without_procedure and (procedure := cell.variant.claims.return_procedure):
+                row = replace(row, without_procedure=without_procedure(procedure, row_runs.run_without_procedure()))
             return with_missing_samples(row, row_runs.missing_samples())
         row = untried_row(cell.event, cell.cell.obstacle or INTERRUPTED, is_applicable=cell.is_applicable)
         if not cell.cell.obstacle:  # its run may yet lose messages, which count for most events

@@ -4,10 +4,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from lab.assessment.aged_log import FILL_S
 from lab.assessment.variant import Variant
 from lab.batch.admission import USABLE_SHARE, Demand
 from lab.events import Event, Victim
 from lab.events.faults import CONSUMER, ROLL
+from lab.plans.aging_table import CHECKPOINT
 from lab.plans.fault_tables import DISK_IN_USE, DISK_USE, FAILOVER, NO_SPACE, SERVICE, FaultStep
 from lab.plans.plan import Plan
 from nemesis.catalogue import kind_of
@@ -51,7 +53,9 @@ def needs_all_cpus(variant: Variant, event: Event, cpus: float) -> bool:
 def expected_s(variant: Variant, plan: Plan) -> float:
     """Return how long a run of this cluster is expected to take."""
     start_s = COSTLY_START_S if variant.has_costly_start else 0.0
-    aging_s = max(0.0, variant.checkpoint_period_s - start_s) if plan.aging.until else 0.0  # counted from the start
+    aging_s = float(FILL_S) if plan.aging.is_wanted else 0.0
+    if plan.aging.until == CHECKPOINT:
+        aging_s = max(0.0, variant.checkpoint_period_s - start_s)  # counted from the start
     return start_s + aging_s + AROUND_FAULTS_S + sum(_fault_s(variant, step, start_s) for step in plan.fault)
 
 

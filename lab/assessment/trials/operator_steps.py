@@ -36,10 +36,11 @@ def _may_damage_store(fault: ObservedFault, claims: Claims) -> bool:
     )
 
 
-def operator_text(faults: Mapping[str, ObservedFault], claims: Claims, lost: int) -> str:
-    """Return sentences about the operator's steps; empty if there were none. `lost` is from `lost_by_promotion`."""
+def operator_text(faults: Mapping[str, ObservedFault], claims: Claims, operated: Mapping[str, str], lost: int) -> str:
+    """Return sentences about the operator's steps; empty if there were none. `operated` has those of the event by the
+    kind of a fault, and `lost` is from `lost_by_promotion`."""
     kinds = [fault.kind for fault in faults.values() if fault.targets]
-    sentences = [text for kind, text in claims.operated_faults.items() if kind in kinds]
+    sentences = [text for kind, text in operated.items() if kind in kinds]
     if promoted := promoted_in(faults):
         promotion = (
             f"No node takes over by itself, so the lab promoted {promoted[0]} after a few seconds, as an operator "

@@ -92,18 +92,32 @@ class RowRuns:
     downtime_s: float | None = None  # the limit of --downtime
     shared: EventCell | None = None
     sharing: Sequence[EventCell] = ()
+    without_procedure: EventCell | None = None  # its run follows one with the procedure that has lost nothing
 
     def needed(self) -> EventCell | None:
         """Return the cell whose next run the row waits for; None if it is complete."""
         if (cell := self.needed_for_verdict()) is not None:
             return cell
+        if self.own.event.is_long:
+            return self._needed_without_procedure()
         is_repeated = any(is_distorted(each.run) for each in self._first_runs())
         if is_repeated and self.runs.lacks(self.own.alone.cell):
             return self.own.alone
         return self._next_sample_cell()
 
+    def _needed_without_procedure(self) -> EventCell | None:
+        outcomes, cell = [each.run.outcome for each in self.in_order], self.without_procedure
+        has_survived = any(each.ran for each in outcomes) and not any(map(lost_in, outcomes))
+        return cell if cell is not None and has_survived and self.runs.lacks(cell.cell) else None
+
+    def run_without_procedure(self) -> RowRun | None:
+        """Return the run of that cell, once it has ended."""
+        return None if self.without_procedure is None else next(iter(self._of(self.without_procedure)), None)
+
     def missing_samples(self) -> int:
         """Return how many more samples --downtime needs. It needs none if the row fails or is undecided anyway."""
+        if self.own.event.is_long:
+            return 0
         if self.downtime_s is None or not (found := [each for each in self.in_order if each.run.outcome.ran]):
             return 0
         outcomes = [each.run.outcome for each in found]

@@ -177,7 +177,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
         waited_for_healing=waited,
         is_promised=promised.holds if is_valid else None,
         promise=promised.why if is_valid else "",
-        operator=operator_text(faults, claims, by_promotion),
+        operator=operator_text(faults, claims, event.operated(claims), by_promotion),
         lost_by_promotion=by_promotion,
         groups_down=groups_down(event, observed),
         notes=tuple(_notes(event, outcome, observed, claims)),
@@ -206,7 +206,7 @@ def row_of(event: Event, claims: Claims, outcome: Outcome, command: str, downtim
     row = replace(row, until_healing_s=times_until_healing(row, observed, lasting))
     if outcome.refusal and not lost and row.stalls and any(fault.reaction.failover is False for fault in lasting):
         row = _broken_down(row, Result.NO_FAILOVER, outcome)
-    return row if downtime_s is None else judged_by_limit(row, faults.values(), downtime_s)
+    return row if downtime_s is None or event.is_long else judged_by_limit(row, faults.values(), downtime_s)
 
 
 def _broken_down(row: Row, result: Result, outcome: Outcome) -> Row:

@@ -3,8 +3,11 @@
 from typing import Final
 
 from lab.events import EVENTS, Operator
+from lab.events.returning_leader import OLD_MASTER_RETURNS
 
-_FAILOVERS: Final = tuple(event.name for event in EVENTS if event.operator is Operator.PROMOTES)
+_FAILOVERS: Final = tuple(
+    event.name for event in EVENTS if event.operator is Operator.PROMOTES and event is not OLD_MASTER_RETURNS
+)
 
 KAFKA: Final = {
     "power-all": "Kafka's manual announces this in general terms: its guarantee ends when all replicas of a partition "

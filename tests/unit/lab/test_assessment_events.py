@@ -59,7 +59,15 @@ def test_an_event_without_evidence_is_refused():
 
 def test_events_of_roles_and_upgrades_have_their_places_and_all_proofs_can_go_to_a_worker():
     events = events_of(Variant(SMALL).target, ("1.0", "2.0"))
-    last = ["consumer-away", "kill-namesrv", "lag-then-lose-leader", "restart", "restart-all", "upgrade", "rollback"]
+    last = [
+        "kill-namesrv",
+        "lag-then-lose-leader",
+        "old-master-returns",
+        "restart",
+        "restart-all",
+        "upgrade",
+        "rollback",
+    ]
     assert [event.name for event in events[-7:]] == last
     evidence = [event.evidence for event in events]
     assert pickle.loads(pickle.dumps(evidence)) == evidence

@@ -1,0 +1,143 @@
+"""The event old-master-returns: a former leader comes back after a promotion, and then its successor fails.
+
+The row is that of the system's procedure for such a return. A second run shows what happens without it.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+
+from checkers.claims import Claims
+from lab.events import evidence, faults, promises
+from lab.events.event import Event, Operator
+from lab.events.faults import FIRST_PROMOTION, FORMER_LEADER, LAG, LEADER, OPERATOR, Step
+from lab.events.forecasts import forecast_of
+from lab.events.subject import Subject
+from lab.events.target import NotApplicableError, Target
+from lab.findings.forecast import Failure, Forecast
+from nemesis.targets import LONGEST_LOG, RESTARTED
+
+WITH_OWN_STORE: Final = "as-slave"
+TAIL_S: Final = 2.0
+"""For so long the first leader stores sends that no follower gets."""
+LONG_TAIL_S: Final = 16.0
+"""The same where it keeps that tail, and its successor relies on its confirmations. The successor must not have stored
+as much when it is back."""
+CUT_AFTER_KILL_S: Final = 4.0
+"""The cut outlasts the kill, since the kernel would still send what the dead leader had written to its sockets."""
+PROMOTION_DELAY: Final = "1s"
+ROUTE_POLL_S: Final = 1.0
+
+
+def _failover_and_failback(target: Target, *, is_prepared: bool) -> list[Step]:
+    """Return the steps of both failovers. An operator who `is_prepared` follows the system's procedure, and waits until
+    all replicas are level before the second one. Otherwise that comes as soon as sends are acknowledged."""
+    if not target.needs_operator:
+        raise NotApplicableError("No operator promotes a follower in this cluster.")
+    faults.refuse_untried(target.claims, faults.KILL)
+    keeps_store = not is_prepared or target.claims.return_procedure is None
+    tail_s = LONG_TAIL_S if keeps_store and target.claims.copies > 1 else TAIL_S
+    kill = faults.KILL.format(target.of_group("leader"))
+    cut = faults.first_step(LAG, faults.replication_cut(target.claims))
+    cut["for"] = faults.duration(tail_s + CUT_AFTER_KILL_S)
+    first_kill = {"id": FORMER_LEADER, "kind": kill, "during": LAG, "at": faults.duration(tail_s)}
+    first_promotion = faults.promotion(target) | {"id": FIRST_PROMOTION, "during": FORMER_LEADER, "at": PROMOTION_DELAY}
+    second_kill: Step = {"id": LEADER, "kind": kill, "after": FORMER_LEADER, "at": "0s"}
+    second_kill |= {"await_recovery": True} if is_prepared else {"await_service": faults.duration(faults.WARM_UP_S)}
+    if target.claims.needed_replicas < target.claims.replicas:
+        (second_kill,) = faults.loss_of_leader(target, second_kill)
+    else:  # no send is acknowledged before the killed node is back
+        second_kill["until"] = OPERATOR
+    return [cut, first_kill | {"until": FIRST_PROMOTION}, first_promotion, second_kill, _second_promotion(target)]
+
+
+def _second_promotion(target: Target) -> Step:
+    """The former leader takes over, unless the promise rests on the choice of the longest log."""
+    claims = target.claims
+    follower = "follower" if claims.replicas == 2 else LONGEST_LOG if claims.has_comparable_followers else RESTARTED
+    return {"id": OPERATOR, "kind": f"promote:{target.of_group(follower)}", "during": LEADER, "at": PROMOTION_DELAY}
+
+
+def _load(target: Target) -> dict[str, Any]:
+    """Clients ask for routes often, since the run would otherwise wait for them twice."""
+    return {"route_poll": faults.duration(ROUTE_POLL_S)} if _has_slow_routes(target) else {}
+
+
+def _has_slow_routes(target: Target) -> bool:
+    return target.claims.abilities.has_name_servers and target.route_poll_s > ROUTE_POLL_S
+
+
+def _with_procedure(target: Target) -> dict[str, str]:
+    procedure = target.claims.return_procedure
+    return {"returns": WITH_OWN_STORE if procedure is None else procedure.returns}
+
+
+def _operated(claims: Claims) -> Mapping[str, str]:
+    procedure = claims.return_procedure
+    done = "The former leader returned with its store." if procedure is None else procedure.done
+    return {**claims.operated_faults, "promote": done}
+
+
+def _setup_notes(target: Target) -> Iterator[str]:
+    yield "The lab acted without an operator's delays, so --downtime does not judge this event."
+    if _has_slow_routes(target):
+        yield f"Clients asked for routes every {ROUTE_POLL_S:g} s, and not every {target.route_poll_s:g} s."
+
+
+def _forecast(event: Event, claims: Claims) -> Forecast:
+    """The forecast is for the procedure, and says so."""
+    forecast = forecast_of(replace(event, forecast=None), claims)
+    if (procedure := claims.return_procedure) is None:
+        return forecast
+    extent = forecast.extent or "with the manual's procedure"
+    return replace(forecast, extent=extent, why=f"{forecast.why} {procedure.risk}")
+
+
+def _fitted(event: Event, subject: Subject) -> Event:
+    """A cluster that acknowledges the tail loses it at the first promotion, as in the other event with a lag."""
+    is_same_loss = not promises.with_lagging_followers(promises.with_promotion(subject.claims)).holds
+    return replace(event, accepted_with="lag-then-lose-leader") if is_same_loss else event
+
+
+WITHOUT_PROCEDURE: Final = Event(
+    name="old-master-returns-unprepared",
+    title="Without the procedure, the old leader returns with its own store",
+    help="",
+    faults=partial(_failover_and_failback, is_prepared=False),
+    promise=lambda _: promises.Promised(False, "Only the manual's procedure is promised to be safe."),
+    evidence=(evidence.tail_was_left, evidence.queue_had_messages),
+    operator=Operator.PROMOTES,
+    failures=(Failure.BROKER_DOWN, Failure.PROCESS_ENDS, Failure.LEADER_ALONE, Failure.SECOND_FAILURE),
+    preparations=(LAG, FORMER_LEADER, FIRST_PROMOTION),
+    load={"consumers": 0},
+    load_for=_load,
+    cluster=lambda _: {"returns": WITH_OWN_STORE},
+    settings=lambda target: procedure.to_lengthen_tail if (procedure := target.claims.return_procedure) else {},
+    operated=lambda _: {},
+    is_long=True,
+    repeats=0,
+)
+
+OLD_MASTER_RETURNS: Final = Event(
+    name="old-master-returns",
+    gates_only_loss=True,
+    title="The old leader returns after a promotion and then the new one fails",
+    help="where an operator promotes: the leader dies with a tail that was never replicated, returns as a follower by "
+    "the manual's procedure, and takes over again when its successor is killed; the store is aged",
+    faults=partial(_failover_and_failback, is_prepared=True),
+    promise=promises.with_lagging_followers,
+    evidence=(evidence.tail_was_left, evidence.former_leader_caught_up, evidence.queue_had_messages),
+    operator=Operator.PROMOTES,
+    failures=WITHOUT_PROCEDURE.failures,
+    preparations=WITHOUT_PROCEDURE.preparations,
+    load_for=_load,
+    cluster=_with_procedure,
+    operated=_operated,
+    setup_notes=_setup_notes,
+    forecast=_forecast,
+    fit=_fitted,
+    ages_log=True,
+    is_long=True,
+    without_procedure=WITHOUT_PROCEDURE,
+)
