@@ -11,7 +11,6 @@ from lab.plans.plan import Plan
 from lab.settings.assignments import Layer, Origin, Origins, slots_in
 from lab.settings.resolved import Resolved
 from lab.systems.reading.configuration import Configuration
-from lab.systems.registry import product_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -23,12 +22,9 @@ class AddedSettings:
     conditions: Sequence[str]
 
 
-def added_settings(plan: Plan, settings: Resolved, claims: Claims, *, is_upgraded: bool = False) -> AddedSettings:
-    """Return what a plan with these settings and claims needs so that a new consumer group skips nothing, and idle
-    features take no CPU time. This needs no server.
-
-    A cluster that `is_upgraded` keeps its idle features, since the other version has to read their files, too.
-    """
+def added_settings(plan: Plan, settings: Resolved, claims: Claims) -> AddedSettings:
+    """Return what a plan with these settings and claims needs so that a new consumer group skips nothing. This needs
+    no server."""
     assumed, conditions = [], []
     if changes := lacking_changes(plan, settings, claims.to_keep_progress.settings):
         assignments = ", ".join(f"{key}={value}" for key, value in changes.items())
@@ -41,14 +37,6 @@ def added_settings(plan: Plan, settings: Resolved, claims: Claims, *, is_upgrade
             f"No event shows this loss: without `{of_client}`, a consumer group that has no stored progress skips the "
             "messages that wait for it. The lab was not given that setting, so check your consumers."
         )
-    for feature in () if is_upgraded else product_of(plan).idle_features(plan):
-        value = settings.in_force(feature.setting)
-        if value is None or not value.is_given:
-            changes[feature.setting] = feature.off
-            assumed.append(
-                f"The servers ran without {feature.name}, which the load does not use. On one machine its work would "
-                f"lengthen every stall; `--set {feature.setting}={feature.on}` keeps it."
-            )
     return AddedSettings(changes=changes, assumed=assumed, conditions=conditions)
 
 

@@ -18,6 +18,7 @@ from lab.events.claimed_advice import without_mode_for_other_clients
 from lab.events.timers import time_limit_for
 from lab.generator.aged_plans import LONGEST_PERIOD_S
 from lab.plan_checks.checked_plan import CheckedPlan, check_tables
+from lab.plan_checks.cpu_savings import cpu_savings
 from lab.plan_checks.remedied import lacking_changes, present_topology, with_changes
 from lab.plan_checks.slow_consumers import BACKLOG_S, CONSUMED_SHARE, backlog_load
 from lab.plans.aging_table import CHECKPOINT
@@ -172,8 +173,9 @@ class Variant:
         return sign.period_s if sign is not None and sign.period_s <= LONGEST_PERIOD_S else 0.0
 
     def calm_plan(self, seed: int) -> Plan:
-        """Return a short plan without faults, which measures latencies."""
-        return self._checked_plan("latency", "Load without faults.", (), {}, seed=seed)
+        """Return a short plan without faults, which measures latencies. Its servers' timers fire on time."""
+        cluster = {key: value for key, value in self._tables.get("cluster", {}).items() if key != "timer_slack"}
+        return self._checked_plan("latency", "Load without faults.", (), {}, seed=seed, cluster=cluster)
 
     def tables_for_programs(self, name: str, steps: Sequence[Step]) -> tuple[dict[str, Any], Source]:
         """Return the unchecked tables of a plan with these faults, and their source. It has none of the lab's
@@ -249,10 +251,11 @@ def users_variant(
             "to lose. If a whole queue is lost, your loss is as large as your backlog. They work on what they have "
             "fetched while the cluster is down, so faster consumers may stall some seconds longer."
         )
-    added = added_settings(variant.plan, variant.checked.settings, variant.claims, is_upgraded=is_upgraded)
-    tables = with_changes(tables, added.changes)
+    added = added_settings(variant.plan, variant.checked.settings, variant.claims)
+    savings = cpu_savings(variant.plan, variant.checked.settings, is_upgraded=is_upgraded)
+    tables = savings.apply(with_changes(tables, added.changes))
     conditions = (*configuration.conditions, *added.conditions)
-    completed = replace(configuration, assumed=(*assumed, *added.assumed), conditions=conditions)
+    completed = replace(configuration, assumed=(*assumed, *added.assumed, *savings.assumed), conditions=conditions)
     origins = origins_with_added(configuration, tables)
     variant = Variant(tables, no_consumers=no_consumers, origins=origins)
     return variant, completed.with_settings(variant.checked.settings)

@@ -16,6 +16,7 @@ from lab.errors import PlanError, SetupError
 from lab.events import EVENTS, Step, Target
 from lab.events.program_steps import KILL_LEADER
 from lab.plan_checks.checked_plan import plan_to_show
+from lab.plan_checks.cpu_savings import cpu_savings
 from lab.plan_checks.remedied import with_changes
 from lab.plan_checks.slow_consumers import BACKLOG_S, backlog_load
 from lab.plans.node_values import NO_FAILOVER
@@ -58,11 +59,12 @@ def runnable_configuration(configuration: Configuration) -> Configuration:
         assumed.append("The consumers stay behind the producers, since an empty queue has nothing to lose.")
 
     added = added_settings(plan, settings, claims)
-    tables = with_changes(tables, added.changes)
+    savings = cpu_savings(plan, settings)
+    tables = savings.apply(with_changes(tables, added.changes))
     return replace(
         configuration,
         tables=tables | {"fault": _kill_of_leader(plan, settings)},
-        assumed=[*assumed, *added.assumed],
+        assumed=[*assumed, *added.assumed, *savings.assumed],
         conditions=[*configuration.conditions, *added.conditions],
         value_origins=origins_with_added(configuration, tables),
     )

@@ -27,6 +27,7 @@ from lab.errors import PlanError, SetupError
 from lab.generator.envelope import Envelope
 from lab.generator.search_plans import narrowed, search_plan
 from lab.plan_checks.checked_plan import check_plan, check_tables
+from lab.plan_checks.cpu_savings import cpu_savings
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.mistakes import Source
 from lab.plans.plan import Nemesis, Plan, names_folder
@@ -62,7 +63,11 @@ def run_real_search(
 
     An interruption ends the runs that go on, and the result so far is returned.
     """
-    first = check_tables({**tables, "seed": limits.first}, source, (lambda plan: plan) if as_written else narrowed)
+    tables = {**tables, "seed": limits.first}
+    first = check_tables(tables, source, (lambda plan: plan) if as_written else narrowed)
+    savings = None if as_written else cpu_savings(first.plan, first.settings)
+    if savings is not None and savings.has_changes:
+        first = check_tables(savings.apply(tables), source, narrowed)
     checked = first.plan
     for remark in first.remarks:
         show.line(remark)
@@ -79,6 +84,8 @@ def run_real_search(
         envelope = _possible_here(envelope, base)
     command = masked_command(shlex.split(command))  # only a checked plan knows the secrets of a system file
     subject = _subject(checked, None if as_written else envelope, command)
+    if savings is not None:
+        subject = replace(subject, assumptions=(*subject.assumptions, *savings.assumed))
 
     def plan_of_seed(seed: int) -> Plan:
         return replace(base, seed=seed) if as_written else search_plan(base, envelope, seed, signs)

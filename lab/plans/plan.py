@@ -241,6 +241,16 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         Meta(ge=1, le=3),
         key_doc("the factor by which the lab polls real nodes less often, which saves CPU time", 2),
     ] = 1
+    timer_slack: Annotated[
+        Duration | None,
+        key_doc(
+            "how late the kernel may wake a sleeping thread of a node's process, which saves CPU time",
+            "20ms",
+            least=Duration(0),
+            most=Duration.seconds(0.1),
+            without="as for the lab itself",
+        ),
+    ] = None
     promote_as: Annotated[
         str,
         key_doc(
@@ -411,6 +421,13 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     poll_pause: Annotated[Duration, key_doc("how long a pull consumer waits after an empty answer", "100ms")] = (
         Duration.seconds(0.02)
     )
+    poll_batch: Annotated[
+        int,
+        Meta(ge=1, le=10_000),
+        key_doc(
+            "after fewer messages than this, such a consumer asks again only poll_pause after its last request", 32
+        ),
+    ] = 1
     commit_every: Annotated[Duration, key_doc("how often consumers commit their offsets", "5s")] = Duration.seconds(0.5)
     transaction_time: Annotated[
         Duration,

@@ -105,6 +105,8 @@ class LocalInfrastructure:
         supervisor = self._supervisor = Supervisor(
             self.hosts, self._parent_thread, manifest=self._manifest, on_exit=on_exit, with_limits=self._with_limits
         )
+        if (timer_slack := self._plan.cluster.timer_slack) is not None:
+            supervisor.timer_slack_ns = timer_slack.ns
         self.corruption: world.Corruption = Corruption(supervisor)
         try:
             self._network = LabNetwork(self.hosts, lever=LeverName(self._plan.cluster.lever))

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from lab.findings.rule import Rule
     from lab.infrastructure import Hosts
     from lab.plans.aging_table import AgingSigns
+    from lab.plans.duration import Duration
     from lab.plans.mistakes import Mistake, Source
     from lab.plans.plan import Plan
     from lab.plans.topology import Topology
@@ -324,6 +325,8 @@ class Assessing(Modes, Protocol):
     """Whether a node needs seconds of CPU time and hundreds of megabytes to start, as a JVM does."""
     start_note: str = ""
     """A sentence for each downtime that includes the start of a node, if the lab's nodes start sooner than a user's."""
+    timer_slack: Duration | None = None
+    """The `cluster.timer_slack` of assessments and searches, if the timers of idle servers take much CPU time."""
 
     def light_load_suffices(self, plan: Plan) -> bool:
         """Return whether a few producers are known to put messages at risk in every event. This needs no server."""
@@ -332,6 +335,10 @@ class Assessing(Modes, Protocol):
     def usual_load(self, plan: Plan) -> dict[str, Any]:
         """Return the keys of [load] with which the lab's clients behave as applications do by default."""
         return {}
+
+    def has_costly_polls(self, plan: Plan) -> bool:
+        """Return whether each request of a consumer costs the servers so much CPU time that it should ask seldom."""
+        return False
 
     def takeover_load(self, plan: Plan) -> dict[str, Any]:
         """Return the keys of [load] with which one consumer takes over the messages of another; none if the usual
@@ -364,7 +371,7 @@ class Assessing(Modes, Protocol):
         return mode is not None and mode.is_deprecated
 
     def idle_features(self, plan: Plan) -> Sequence[IdleFeature]:
-        """Return what an assessment of a checked plan may switch off, unless the user's settings name it."""
+        """Return what an assessment or a search of a checked plan may switch off, unless the user has set it."""
         return ()
 
 

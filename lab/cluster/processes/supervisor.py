@@ -27,6 +27,7 @@ from lab.cluster.containers.bundle import stop_signal_of
 from lab.cluster.containers.runtime import Containers
 from lab.cluster.kernel.cgroups import Cgroup, find_root
 from lab.cluster.kernel.parent_thread import ParentThread
+from lab.cluster.kernel.timer_slack import INHERITED, timer_slack_for_children
 from lab.cluster.networking.hosts import Hosts
 from lab.cluster.networking.port_probe import listening_ports, probe_port
 from lab.cluster.privileges.permissions import read_file
@@ -73,6 +74,8 @@ class Supervisor(NodeTable[NodeProcess]):
         """Returns further environment variables for a node; raises LeverError if the node must not be started."""
         self.machines: Machines | None = None
         """Gives each host its own processes and folders; without it, a host has only its own network."""
+        self.timer_slack_ns = INHERITED
+        """That of the nodes' processes. Programs and containers keep the lab's own."""
         self.containers = Containers(hosts, parent_thread)
         self._on_exit = on_exit
         self._starting: set[asyncio.Future[str]] = set()
@@ -389,16 +392,17 @@ class Supervisor(NodeTable[NodeProcess]):
             (argv, env), cwd = other_user.command(spec.uid, spec.folder, argv, env), Path("/")
 
         def start() -> subprocess.Popen[bytes]:
-            return subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", "--", *argv],
-                # A node can notice that this pipe closes when the lab ends.
-                stdin=subprocess.PIPE if spec.output_fd is None else subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-                start_new_session=True,
-                env=env,
-                cwd=cwd,
-            )
+            with timer_slack_for_children(INHERITED if spec.is_program else self.timer_slack_ns):
+                return subprocess.Popen(
+                    ["setpriv", "--pdeathsig", "KILL", "--", *argv],
+                    # A node can notice that this pipe closes when the lab ends.
+                    stdin=subprocess.PIPE if spec.output_fd is None else subprocess.DEVNULL,
+                    stdout=output,
+                    stderr=output,
+                    start_new_session=True,
+                    env=env,
+                    cwd=cwd,
+                )
 
         with open(spec.folder / "stderr" if spec.output_fd is None else os.dup(spec.output_fd), "ab") as output:
             if spec.uid:

@@ -21,6 +21,7 @@ from lab.workloads.client_process import ClientProcess, Entries
 from lab.workloads.handling import handle
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import Completion
+from lab.workloads.poll_pace import rest_after_round
 from lab.workloads.reading import value_text
 
 RECEIVE_S: Final = 0.5  # how long the server may keep a receive waiting
@@ -164,16 +165,19 @@ class FileConsumer:
         while not clock.stopped.is_set():
             member = self._member = self._member or self._new_member()
             is_last = self._shall_suspend  # an earlier receive may have been asked before the load had ended
+            began_ns = clock.now()
             deliveries = await self._receive(member)
             if is_last and not deliveries:
                 await self._stay_away(clock)
-            if not deliveries:
-                await clock.rest(FAILURE_PAUSE_S if deliveries is None else self._load.poll_pause.s)
             for delivery in deliveries or ():
                 if not await handle(self._process, clock, self._queues[delivery.partition], [self._entry(delivery)]):
                     break
                 if self._member is member:  # a consumer that was closed has no use for its receipts
                     await self._acknowledge(member, delivery)
+            if deliveries is None:
+                await clock.rest(FAILURE_PAUSE_S)
+            else:
+                await rest_after_round(self._load, clock, len(deliveries), began_ns)
         self._leave()
 
     async def _stay_away(self, clock: LoadClock) -> None:

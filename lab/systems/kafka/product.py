@@ -64,6 +64,11 @@ class Kafka(ShippedProduct):
                 tables["broker"] = {key: text for key, text in settings.items() if not re.fullmatch(NOT_IN_KRAFT, key)}
         super().move_to_mode(tables, name)
 
+    def has_costly_polls(self, plan: Plan) -> bool:
+        """Java's consumer may commit after every poll, which is a replicated write like a send. Under the lab's light
+        load, a consumer that polls again at once gets one message each time."""
+        return plan.load.client == "java"
+
     def assessment_notes(self, plan: Plan) -> Sequence[str]:
         return (REMOVED, SUPERVISED) if plan.cluster.mode == ZOOKEEPER else ()
 

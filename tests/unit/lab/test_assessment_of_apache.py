@@ -10,6 +10,7 @@ from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.assessment.variant import COMMON_LOAD
 from lab.events.catalogue import EVENTS
 from lab.events.claimed_advice import stops_sends
+from lab.plans.duration import Duration
 from lab.stored.outcome import Outcome
 from lab.systems.product import Review
 from lab.systems.reading.configuration import Configuration
@@ -54,7 +55,19 @@ def test_the_timer_wheel_is_switched_off_and_the_result_says_so(candidate):
 def test_the_timer_wheel_is_left_alone_where_it_matters_or_does_not_exist(candidate, reason):
     runs = candidate(**reason)
     assert runs.users.lacking({"timerWheelEnable": "false"})
-    assert not runs.configuration.assumed
+    assert not any("timerWheelEnable" in sentence for sentence in runs.configuration.assumed)
+
+
+def test_timers_may_fire_late_in_the_runs_of_events_and_never_in_those_that_measure_latency(candidate):
+    runs = candidate()
+    assert runs.users.plan.cluster.timer_slack == Duration.parse("20ms")
+    assert any("cluster.timer_slack" in sentence for sentence in runs.configuration.assumed)
+    assert runs.users.calm_plan(1).cluster.timer_slack is None
+
+
+def test_consumers_poll_in_batches_unless_the_plan_has_its_own_pace(candidate):
+    assert candidate().users.plan.load.poll_batch == 32
+    assert candidate(load={"poll_batch": 2}).users.plan.load.poll_batch == 2
 
 
 def test_only_a_broker_with_a_timer_wheel_gets_the_second_compiler():

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from lab.systems.rocketmq.apache.log_configuration import write_log_configuration
 from lab.systems.rocketmq.apache.release import UNVERIFIED, Release, java
 from lab.systems.rocketmq.setting_values import with_defaults
 
@@ -34,15 +35,6 @@ OPENED: Final = tuple(
 )
 TIMER_WHEEL: Final = "timerWheelEnable"
 ADMIN: Final = "org.apache.rocketmq.tools.command.MQAdminStartup"
-_NO_LOGGING: Final = '<configuration><root level="OFF"/></configuration>\n'
-_LOGBACK = """<configuration>
-  <appender name="file" class="ch.qos.logback.core.FileAppender">
-    <file>{file}</file>
-    <encoder><pattern>%d{{yyyy-MM-dd HH:mm:ss.SSS}} %level %logger - %msg%n</pattern></encoder>
-  </appender>
-  <root level="INFO"><appender-ref ref="file"/></root>
-</configuration>
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,10 +65,7 @@ def java_program(release: Release, kind: str, folder: Path, options: Sequence[st
     home = folder / "home"
     conf = home / "conf"
     conf.mkdir(parents=True, exist_ok=True)
-    # 4.x reads its logging configuration here; 5.x contains its own, which writes below user.home.
-    logback = _LOGBACK.format(file=folder / f"{kind}-release.log")
-    (conf / f"logback_{kind}.xml").write_text(logback, encoding="utf-8")
-    (conf / "logback_tools.xml").write_text(_NO_LOGGING, encoding="utf-8")  # for `admin_command`
+    logging_options = write_log_configuration(release.line, kind, folder, conf)
     heap, direct = MEMORY[kind]
     argv = (
         java(),
@@ -92,6 +81,7 @@ def java_program(release: Release, kind: str, folder: Path, options: Sequence[st
         f"-Duser.home={home}",
         f"-Djava.io.tmpdir={home}",
         f"-Drocketmq.home.dir={home}",
+        *logging_options,
         *options,
         "-cp",
         release.classpath,

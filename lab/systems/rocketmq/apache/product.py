@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
+from lab.plans.duration import Duration
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import AS_JAVA, DLEDGER, ROCKETMQ, Plan
 from lab.settings.declared import Declarations
@@ -49,6 +50,9 @@ METRICS_WAIT: Final = IdleFeature(
     "most of the busy wait for the first flush of transaction metrics", "transactionMetricFlushInterval", "300", "3000"
 )
 """TransactionMetricsFlushService spins through its first interval."""
+CODEC_THREADS: Final = IdleFeature(
+    "a second thread for each connection that decodes its requests", "serverNettyWorkerGroupEnable", "false", "true"
+)
 
 
 class ApacheRocketMQ(RocketMQProduct):
@@ -57,6 +61,8 @@ class ApacheRocketMQ(RocketMQProduct):
     usual_routing = AS_JAVA
     has_costly_start = True
     start_note = ARCHIVED_START
+    timer_slack = Duration.seconds(0.02)
+    """The threads of an idle broker wake up 1,600 times a second, and one of them every millisecond."""
     warning_rules = ("manual-failover", "fragile-quorum")
     """RocketMQ's own synchronous layout has both: a pair stops taking sends rather than lose them, and serves reads."""
 
@@ -134,10 +140,10 @@ class ApacheRocketMQ(RocketMQProduct):
 
         return Review(*setting_mistakes(self._with_release(plan)))
 
-    def usual_load(self, plan: Plan) -> dict[str, Any]:
+    def has_costly_polls(self, plan: Plan) -> bool:
         """Applications wait for messages in long polls. The lab's consumers ask again and again, which at the pace of
         other runs takes half of the cluster's CPU time."""
-        return super().usual_load(plan) | {"poll_pause": "100ms"}
+        return True
 
     def idle_features(self, plan: Plan) -> Sequence[IdleFeature]:
         """A broker of 5.x scans its whole timer wheel every second, and for each of the lab's requests for its status,
@@ -145,7 +151,8 @@ class ApacheRocketMQ(RocketMQProduct):
         if self.version(plan).startswith("4.") or plan.cluster.proxies:
             return ()
         wheel = IdleFeature("the timer wheel for delayed messages", TIMER_WHEEL, off="false", on="true")
-        return (wheel, METRICS_WAIT) if _has_setting(plan, METRICS_WAIT.setting) else (wheel,)
+        of_later_releases = [each for each in (METRICS_WAIT, CODEC_THREADS) if _has_setting(plan, each.setting)]
+        return (wheel, *of_later_releases)
 
     def prepare_next_start(self, plan: Plan, node_folders: Sequence[Path], say: Callable[[str], None]) -> None:
         from lab.systems.downloads.class_archives import ClassArchive

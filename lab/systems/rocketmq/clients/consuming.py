@@ -14,6 +14,7 @@ from lab.workloads.client_process import Batch, Entries
 from lab.workloads.flaws import ClientFlaw
 from lab.workloads.handling import handle
 from lab.workloads.load_clock import LoadClock
+from lab.workloads.poll_pace import rest_after_round
 from lab.workloads.reading import recorded
 from nodes.client.offset_calls import OffsetCalls
 from nodes.client.pull_consumer import PullConsumer
@@ -57,9 +58,10 @@ class Consumer:
 
     async def run(self, load_clock: LoadClock) -> None:
         """Consume until the load's clock is stopped."""
-        pause = self.process.context.plan.load.poll_pause.s
+        load = self.process.context.plan.load
         position = 0
         while not load_clock.stopped.is_set():
+            began_ns = load_clock.now()
             message_count = 0
             failed = False
             for _ in self.queues:
@@ -73,8 +75,8 @@ class Consumer:
             await self._commit_due(load_clock)
             if failed:
                 await load_clock.rest(FAILURE_PAUSE_S)
-            elif not message_count:
-                await load_clock.rest(pause)
+            else:
+                await rest_after_round(load, load_clock, message_count, began_ns)
 
     async def _consume(self, queue: Queue, load_clock: LoadClock) -> int | None:
         if not self._goal and await self.process.is_out_of_service(queue):

@@ -1,0 +1,60 @@
+"""What an assessment and a search change in a plan, so that its nodes need less CPU time."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from lab.plan_checks.remedied import with_changes
+from lab.plans.plan import Plan
+from lab.settings.resolved import Resolved
+from lab.systems.registry import product_of
+
+BATCHED_POLLS: Final = {"poll_pause": "200ms", "poll_batch": 32}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CpuSavings:
+    """The changes, and a sentence about each change of the servers for the assumptions of a result."""
+
+    settings: Mapping[str, str]  # by the names under which --set takes them
+    cluster_keys: Mapping[str, str]
+    load_keys: Mapping[str, Any]
+    assumed: Sequence[str]
+
+    @property
+    def has_changes(self) -> bool:
+        """Whether `apply` may change anything."""
+        return bool(self.settings or self.cluster_keys or self.load_keys)
+
+    def apply(self, tables: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the tables of a plan with these changes."""
+        cluster = {**self.cluster_keys, **tables.get("cluster", {})}
+        load = {**self.load_keys, **tables.get("load", {})}
+        return with_changes({**tables, "cluster": cluster, "load": load}, self.settings)
+
+
+def cpu_savings(plan: Plan, values: Resolved, *, is_upgraded: bool = False) -> CpuSavings:
+    """Return the savings for a plan whose settings have these values. What the user has set stays as it is.
+
+    A cluster that `is_upgraded` keeps its idle features, since the other version has to read their files, too.
+    """
+    product = product_of(plan)
+    settings: dict[str, str] = {}
+    cluster_keys: dict[str, str] = {}
+    assumed = []
+    if product.timer_slack is not None and plan.cluster.timer_slack is None:
+        cluster_keys["timer_slack"] = str(product.timer_slack)
+        assumed.append(
+            f"The servers' timers fired up to {product.timer_slack} late (`cluster.timer_slack` in the plans), since "
+            "their idle threads would otherwise take much of this machine's CPU time."
+        )
+    for feature in () if is_upgraded else product.idle_features(plan):
+        value = values.in_force(feature.setting)
+        if value is None or not value.is_given:
+            settings[feature.setting] = feature.off
+            assumed.append(
+                f"The servers ran without {feature.name}, which the load does not need. On one machine its work would "
+                f"lengthen every stall; `--set {feature.setting}={feature.on}` keeps it."
+            )
+    load_keys = BATCHED_POLLS if product.has_costly_polls(plan) else {}
+    return CpuSavings(settings=settings, cluster_keys=cluster_keys, load_keys=load_keys, assumed=assumed)

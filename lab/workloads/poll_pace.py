@@ -1,0 +1,16 @@
+"""How long a consumer waits between two rounds of requests."""
+
+from lab.plans.plan import Load
+from lab.workloads.load_clock import LoadClock
+
+
+async def rest_after_round(load: Load, clock: LoadClock, messages: int, began_ns: int) -> None:
+    """Wait after a round that began at `began_ns`, and has got and handled so many messages.
+
+    A round with fewer than `load.poll_batch` messages has left no backlog, so the next one can wait for more of them.
+    The time for handling counts towards that wait, which therefore never slows down a busy consumer.
+    """
+    if not messages:
+        await clock.rest(load.poll_pause.s)
+    elif messages < load.poll_batch and (left_ns := began_ns + load.poll_pause.ns - clock.now()) > 0:
+        await clock.rest(left_ns / 1e9)
