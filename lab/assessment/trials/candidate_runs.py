@@ -326,7 +326,8 @@ class CandidateRuns:
         repeats = 0 if is_emptied and event.victim is not Victim.CONSUMER else event.repeats
         cell = Cell(event.name, event.title, column, None, SEED, variant.plan.load.rate, more_runs=repeats)
         cluster = f"{self.name}: {variant.checked.topology.size_text()}"
-        is_alone = needs_all_cpus(variant, event, self._method.cpus)
+        only_tests_for_loss = bool(variant.changes) and not self._method.is_thorough
+        is_alone = needs_all_cpus(variant, event, self._method.cpus) and not only_tests_for_loss
         cell = replace(cell, demand=demand_of(variant), cluster=cluster, is_alone=is_alone)
         try:
             plan = _plan_for_this_machine(event, variant) if self._is_local else variant.plan_of(event)

@@ -15,6 +15,8 @@ from lab.plans.plan import Plan
 from nemesis.catalogue import kind_of
 
 COSTLY_NODE: Final = Demand(cpus=0.19, memory_bytes=450 << 20, start_cpus=0.8, start_s=4.0)
+CPUS_WITH_TIMER_SLACK: Final = 0.09
+"""What such a node needs on average if its timers may fire late."""
 CPU_S_OF_MESSAGE: Final = 0.002
 AROUND_FAULTS_S: Final = 14.0
 """Warm-up, drain and judging."""
@@ -35,8 +37,14 @@ def demand_of(variant: Variant) -> Demand:
 def _usual_demand(variant: Variant) -> Demand:
     if not variant.has_costly_start:
         return Demand()
-    nodes, one = len(variant.checked.topology.nodes), COSTLY_NODE
-    return Demand(nodes * one.cpus, nodes * one.memory_bytes, nodes * one.start_cpus, one.start_s)
+    nodes = len(variant.checked.topology.nodes)
+    node_cpus = COSTLY_NODE.cpus if variant.plan.cluster.timer_slack is None else CPUS_WITH_TIMER_SLACK
+    return Demand(
+        cpus=nodes * node_cpus,
+        memory_bytes=nodes * COSTLY_NODE.memory_bytes,
+        start_cpus=nodes * COSTLY_NODE.start_cpus,
+        start_s=COSTLY_NODE.start_s,
+    )
 
 
 def runs_at_once(variant: Variant, cpus: float) -> float:

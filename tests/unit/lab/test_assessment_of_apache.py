@@ -6,7 +6,7 @@ import pytest
 
 from lab.assessment.result import Goal
 from lab.assessment.trials.advice import AdviceSearch
-from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
+from lab.assessment.trials.candidate_runs import CandidateRuns, Gate, Method
 from lab.assessment.variant import COMMON_LOAD
 from lab.events.catalogue import EVENTS
 from lab.events.claimed_advice import stops_sends
@@ -68,6 +68,15 @@ def test_timers_may_fire_late_in_the_runs_of_events_and_never_in_those_that_meas
 def test_consumers_poll_in_batches_unless_the_plan_has_its_own_pace(candidate):
     assert candidate().users.plan.load.poll_batch == 32
     assert candidate(load={"poll_batch": 2}).users.plan.load.poll_batch == 2
+
+
+@pytest.mark.parametrize("is_thorough", [False, True])
+def test_a_start_of_all_jvms_runs_alone_and_with_the_advice_only_if_thorough(candidate, is_thorough):
+    runs = candidate()
+    runs.prepare(Method(is_thorough=is_thorough, cpus=2))
+    event = next(event for event in EVENTS if event.name == "restart-all")
+    assert runs.cell(event, runs.users).cell.is_alone
+    assert runs.cell(event, runs.users.changed({"flushDiskType": "SYNC_FLUSH"})).cell.is_alone == is_thorough
 
 
 def test_only_a_broker_with_a_timer_wheel_gets_the_second_compiler():
