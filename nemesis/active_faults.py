@@ -26,6 +26,8 @@ class ActiveFaults:
         """Whether faults leave out the targets that are down, and are skipped if they have no occasion."""
         self.unmeasured_lines: dict[str, tuple[tuple[tuple[str, str], ...], Impairment]] = {}
         """The links and the impairment of each fault that was healed while other faults cut all these links."""
+        self.moments: dict[str, Mapping[str, object]] = {}
+        """The evidence of the moment for which each injected fault has waited, if it has."""
         self.generation = 0
         self.network_lock = asyncio.Lock()
         """Held during a lever call and its entry here, so that no measurement falls between the two."""

@@ -6,7 +6,7 @@ never raises: what could not be proven is ``verified: false`` with the reason in
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum
 from typing import Final, Protocol
@@ -202,6 +202,8 @@ class FaultRun:
             lambda: self.fault.prove_injected(self.world),
         )
         self._pulled = not self.injected.skipped
+        if isinstance(moment := self.injected.evidence.get("moment"), Mapping):
+            self.world.ledger.moments[self.id] = moment
         return self.injected
 
     async def heal(self) -> Record:

@@ -219,13 +219,6 @@ class Kill(ProcessFault):
     """kill -9; healed by starting the node again with the store it left."""
 
     kind = "kill"
-    _moment: object = None  # the evidence of what the fault has waited for
-
-    async def inject(self, world: World, fault_id: str) -> Done:
-        """See `ProcessFault`."""
-        done = await super().inject(world, fault_id)
-        self._moment = done.evidence.get("moment")
-        return done
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         return await world.processes.kill(target.node, self._fault_id)
@@ -236,8 +229,8 @@ class Kill(ProcessFault):
         return await world.processes.start(target.node)
 
     def _report_crash(self, world: World, restarts: Restarts, node: str) -> None:
-        moment = self._moment if isinstance(self._moment, Mapping) and self._moment.get("node") == node else {}
-        call, path = str(moment.get("call", "")), str(moment.get("path", ""))
+        moment = world.ledger.moments.get(self._fault_id, {})
+        call, path = (str(moment.get(key, "")) if moment.get("node") == node else "" for key in ("call", "path"))
         is_only_fault = world.ledger.later_faults("", node) == [self._fault_id]  # another one may block its disk
         restarts.report_crash(node, self._fault_id, may_read_disk=is_only_fault, call=call, path=path)
 
