@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol, runtime_checkable
 
 from lab.container_spec import Completed, Container, Endpoint
 from nemesis import world
+from nemesis.file_moments import FileWatch
 from nemesis.world import PortState
 
 ASK_TIMEOUT_S: Final = 1.0
@@ -294,6 +295,11 @@ class Infrastructure(Protocol):
     @property
     def limits(self) -> world.Limits | None:
         """Limits of CPU time and memory."""
+        ...
+
+    @property
+    def files(self) -> FileWatch | None:
+        """Holds nodes at their file operations."""
         ...
 
     @property

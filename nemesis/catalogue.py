@@ -20,6 +20,10 @@ Any fault can wait for a state of a node, and ``that-node`` means this node:
 
     power:that-node,when=catching-up            kill:leader,when=log:snapshot*done,of=broker-a-2,within=60s
 
+``kill`` and ``power`` can also wait for a file operation, and then hit its node unless they name a target:
+
+    kill,when=file:rename:meta.sum              power:all,when=file:sync:commitlog/#,nth=100
+
 ``blackhole:leader`` is a partition around its target under a name of its own: all packets from and to it are lost.
 The options of ``line`` say how the links of a host are impaired: ``line:leader,delay=40ms,loss=5%``.
 """
@@ -41,8 +45,9 @@ from nemesis.command_lever import Command
 from nemesis.corrupt import Corrupt
 from nemesis.degraded_link import DegradedLink, Direction, parse_impairment
 from nemesis.disk import Disk
-from nemesis.effects import Effect, Effects
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Fault
+from nemesis.file_moments import FILE, FileMoment
 from nemesis.finalize import Finalize
 from nemesis.full_restart import FullRestart
 from nemesis.hold import Hold
@@ -178,7 +183,7 @@ def parse(
     after_s = parse_after(text, asked, when)
     option_text = ",".join(f"{key}={value}" for key, value in when.items())
     if "when" not in when:
-        if dependent := [word for word in ("of", "within") if word in when]:
+        if dependent := [word for word in ("of", "within", "nth") if word in when]:
             raise CatalogueError(f"{text}: {dependent[0]} belongs to a moment; add one, such as when=elected")
         if THAT_NODE in text:
             raise CatalogueError(f"{text}: {THAT_NODE} is the node of a moment; add one, such as when=catching-up")
@@ -187,6 +192,9 @@ def parse(
         raise CatalogueError(f"{text}: {kind} waits for a healthy cluster; let a fault during it wait for a moment")
     if kind == "add" and THAT_NODE in asked:
         raise CatalogueError(f"{text}: add takes a broker group")
+    if effects_of(text).has(Need.WATCHED_FILES):
+        _check_crash(text, options)
+        asked = asked or THAT_NODE
     inner, trigger = _parse_kind(_Request(text, kind, asked, options)), _parse_trigger(text, when, after_s)
     described = ",".join(filter(None, (inner.asked, option_text)))
     # Faults that change a group look for its leader, and a shape without a target is around the leader.
@@ -206,11 +214,19 @@ def parse(
     )
 
 
+def _check_crash(text: str, options: Mapping[str, str]) -> None:
+    """Raise CatalogueError unless the fault can strike while a node is held at a file operation."""
+    if (effects := effects_of(text)).has(Effect.LOSES_STORE) or not effects.has(Effect.ENDS_PROCESS):
+        raise CatalogueError(f"{text}: only kill and power can wait for a file operation")
+    if "window" in options:
+        raise CatalogueError(f"{text}: a node that is held takes no sends; leave out window")
+
+
 def _parse_trigger(text: str, when: Mapping[str, str], after_s: float) -> Trigger:
     """What the options of every kind wait for."""
     word, _, pattern = when["when"].partition(":")
     states: dict[str, Moment | Lag] = {state.value: state for state in (*Moment, *Lag)}
-    if word != LOG and when["when"] not in states:
+    if word not in (LOG, FILE) and when["when"] not in states:
         raise CatalogueError(f"{text}: when={when['when']}{render_nearest(word, list(vocabulary.MOMENTS))}")
     of = when.get("of", "")
     if any(part.strip().rpartition("/")[2] in (*MOMENT_WORDS, THAT_NODE) for part in of.split("+")):
@@ -218,7 +234,11 @@ def _parse_trigger(text: str, when: Mapping[str, str], after_s: float) -> Trigge
     within_s = parse_seconds(text, "within", when["within"]) if "within" in when else None
     if within_s == 0:
         raise CatalogueError(f"{text}: within={when['within']} leaves no time for the moment")
+    if "nth" in when and word != FILE:
+        raise CatalogueError(f"{text}: nth counts file operations, as in when={FILE}:rename:*.json")
     try:
+        if word == FILE:
+            return Trigger(FileMoment.parse(pattern, when.get("nth", "1")), of, within_s, after_s)
         return Trigger(LogPattern.parse(pattern) if word == LOG else states[word], of, within_s, after_s)
     except ValueError as error:
         raise CatalogueError(f"{text}: {error}") from None
@@ -523,7 +543,7 @@ def _parse_options(text: str, kind: str, rest: str) -> tuple[str, dict[str, str]
     for part in parts:
         key, equals, value = part.strip().partition("=")
         known = (*(option.word for option in BY_WORD[kind].options), *_WHEN)
-        if not equals and options.get("when", "").startswith(f"{LOG}:"):
+        if not equals and options.get("when", "").startswith((f"{LOG}:", f"{FILE}:")):
             raise CatalogueError(f"{text}: a comma ends the pattern; write * in its place")
         if key not in known or not equals:
             raise unknown_word(text, "option", key, known, f" of {kind}")

@@ -91,6 +91,10 @@ class Need(StrEnum):
     """An upgrade of the system ends with a step that raises the levels of its features."""
     REAL_HOSTS = "real-hosts"
     """Any program can run on the hosts."""
+    WATCHED_FILES = "watched-files"
+    """The nodes run with a filter that can hold them at a file operation."""
+    WATCHED_WRITES = "watched-writes"
+    """That filter reports writes, too."""
 
 
 @dataclass(frozen=True, slots=True)

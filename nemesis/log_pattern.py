@@ -11,8 +11,8 @@ from typing import Final
 
 LOG: Final = "log"
 PATTERN_MOST: Final = 200  # characters
-IN_SPEC: Final = re.compile(rf"(?<=when={LOG}):[^,]*")
-"""The pattern in a fault as plans write it, with the colon in front of it."""
+IN_SPEC: Final = re.compile(rf"(?:(?<=when={LOG})|(?<=when=file)):[^,]*")
+"""The pattern of log lines or of files in a fault as plans write it, with the colon in front of it."""
 _REGULAR_EXPRESSION: Final = re.compile(r"\.[*+]|\\|^\^")
 
 
@@ -46,7 +46,7 @@ class LogPattern:
 
 
 def without_pattern(spec: str) -> str:
-    """Return a fault without its log pattern, whose words are the server's and mean nothing to the lab."""
+    """Return a fault without its pattern, whose words are the server's and mean nothing to the lab."""
     return IN_SPEC.sub("", spec)
 
 

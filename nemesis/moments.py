@@ -1,24 +1,34 @@
-"""The option ``when=``: injects any fault when a node is elected, votes, is behind, is catching up or logs a line."""
+"""The option ``when=``: injects a fault when a node is elected, votes, is behind, is catching up, logs a line, or is
+about to change a file."""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
+from typing import Final
 
 from nemesis.fault import Done, Fault, Proof, UnsupportedError
+from nemesis.file_moments import FileMoment, FileOperation, FileTrap
 from nemesis.log_pattern import LOG, LogPattern
+from nemesis.process import Terminate
 from nemesis.targets import resolve
 from nemesis.waiting import election_evidence, in_time, moment_of
 from nemesis.world import Lag, Moment, NodeState, RoleReport, Roles, World
 
+UNWATCHED_FILES: Final = (
+    "the nodes' file operations are not watched; start the cluster with `lab up --file-moments`, or in Python with "
+    "file_moments=True"
+)
+
 
 @dataclass(frozen=True, slots=True)
 class Trigger:
-    """What a fault waits for: the options ``when``, ``of``, ``within`` and ``after``."""
+    """What a fault waits for: the options ``when``, ``nth``, ``of``, ``within`` and ``after``."""
 
-    state: Moment | Lag | LogPattern
+    state: Moment | Lag | LogPattern | FileMoment
     of: str = ""  # the nodes whose moments count; without it all
     within_s: float | None = None  # None: `ProofTimeouts.moment_s`
     after_s: float = 0.0
@@ -39,28 +49,35 @@ class AtMoment:
         self._trigger = trigger
         self._needs_roles = needs_roles
         self._has_come = False
+        self._held: tuple[FileTrap, FileOperation] | None = None
+        self._is_moment_lost = False  # another fault has restarted the node that was held
         self.kind = inner.kind
         self.asked = asked
         self.permanent = inner.permanent
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Wait for the moment, then inject. Raises what the fault raises, and MomentMissedError."""
-        earlier_roles = asyncio.ensure_future(world.roles.roles())  # the wait begins without their answer
-        try:
-            node, seen = await self._moment(world, earlier_roles)
+        with contextlib.ExitStack() as at_end:
+            earlier_roles = asyncio.ensure_future(world.roles.roles())  # the wait begins without their answer
+            at_end.callback(earlier_roles.cancel)
+            node, seen = await self._moment(world, earlier_roles, at_end)
             await asyncio.sleep(self._trigger.after_s)
             if not self._needs_roles:
                 world = dataclasses.replace(world, roles=_EarlierRoles(world, await earlier_roles))
-        finally:
-            earlier_roles.cancel()
-        self.inner, self._has_come = self._make(node), True
-        begun_ns = world.now_ns()
-        done = await self.inner.inject(world, fault_id)
+            self.inner, self._has_come = self._make(node), True
+            if self._held is not None and isinstance(self.inner, Terminate):  # a node must run to shut down
+                self._held[0].release()
+            begun_ns = world.now_ns()
+            done = await self.inner.inject(world, fault_id)
+        if self._held is not None:
+            done = self._at_operation(world, done, *self._held)
         begun_ns = begun_ns if done.t_begun_ns is None else done.t_begun_ns
         return dataclasses.replace(done, evidence={**seen, **done.evidence}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """The fault's own proof."""
+        """The fault's own proof; it must have struck the process that was held, if one was."""
+        if self._is_moment_lost:
+            return Proof.of(False, reason="the node was started again between its file operation and the fault")
         return await self.inner.prove_injected(world)
 
     async def heal(self, world: World) -> Done:
@@ -71,14 +88,40 @@ class AtMoment:
         """The fault's own proof."""
         return await self.inner.prove_healed(world) if self._has_come else Proof.of(True)
 
-    async def _moment(self, world: World, roles: Awaitable[Mapping[str, RoleReport]]) -> tuple[str, dict[str, object]]:
-        """Wait; return the node that the moment is about, and the evidence."""
+    def _at_operation(self, world: World, done: Done, trap: FileTrap, operation: FileOperation) -> Done:
+        """Return what was done, with the operation. For one of a new kind, add the options that repeat the fault."""
+        self._is_moment_lost = world.processes.incarnation(operation.node) != operation.incarnation
+        if operation.node in done.targets and not self._is_moment_lost and not isinstance(self.inner, Terminate):
+            trap.note_crash(operation)
+        evidence, state = dict(done.evidence), self._trigger.state
+        if isinstance(state, FileMoment) and state.nth is None:
+            drawn = evidence.get("replay")
+            evidence["replay"] = {
+                **(drawn if isinstance(drawn, dict) else {}),
+                "when": operation.kind.moment,
+                "nth": "1",
+            }
+        what = f"{done.what}, when {operation.node} was about to {operation.action}"
+        return dataclasses.replace(done, what=what, evidence=evidence)
+
+    async def _moment(
+        self, world: World, roles: Awaitable[Mapping[str, RoleReport]], at_end: contextlib.ExitStack
+    ) -> tuple[str, dict[str, object]]:
+        """Wait; return the node that the moment is about, and the evidence. ``at_end`` lets a held node go on."""
         state, within_s = self._trigger.state, self._trigger.within_s
         nodes = await self._watched_nodes(world, roles)
         if isinstance(state, Moment):
             election = await moment_of(world, state, nodes=nodes, within_s=within_s)
             moment = {"word": state.value, "node": election.node, "saw": f"term {election.term}"}
             return election.node, {**election_evidence(election), "moment": moment}
+        if isinstance(state, FileMoment):
+            if world.files is None:
+                raise UnsupportedError(UNWATCHED_FILES)
+            trap = await world.files.arm(state, nodes)
+            at_end.callback(trap.release)
+            operation = await in_time(world, trap.operation(), _missed_text(state), nodes, within_s)
+            self._held = trap, operation
+            return operation.node, {"moment": operation.evidence()}
         if world.watch is None:
             raise UnsupportedError("when: the nodes of this cluster cannot be watched")
         if isinstance(state, LogPattern):
@@ -97,6 +140,13 @@ class AtMoment:
         groups = {name for report in reports.values() for name in (report.group, *(p.group for p in report.parts))}
         groups -= {report.kind for report in reports.values()}
         return resolve("+".join(f"{word}/all" if word in groups else word for word in words), reports, world.rng)
+
+
+def _missed_text(moment: FileMoment) -> str:
+    """Return what no node has done if this moment is missed."""
+    if moment.nth is None:
+        return f"came to a new kind of the file operation {moment.text}"
+    return f"came to the file operation {moment.text}{f' {moment.nth} times' if moment.nth > 1 else ''}"
 
 
 class _EarlierRoles:

@@ -6,10 +6,11 @@ parser reads them from here, and so do `lab faults` and docs/reference/faults.md
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
+from nemesis.file_moments import WRITES, FileCall, calls_in
 from nemesis.shapes import SHAPES as SHAPES
 from nemesis.shapes import STANDS as STANDS
 from nemesis.world import FIRST_JOURNALED_STATE, DiskFailure, Lag, Moment, Tail
@@ -486,6 +487,12 @@ EVERY_KIND: Final = (
     Option("of", "only the moments of these nodes count", "kill:leader,when=catching-up,of=broker-a-1"),
     Option("within", "waits so long for the moment of `when`; by default 20s", "kill:that-node,when=behind,within=60s"),
     Option("after", "strikes so long after that moment", "kill:elected,after=200ms"),
+    Option(
+        "nth",
+        "which of a node's matching file operations is the moment, by default 1; new: the first one of a kind at which "
+        "no node has crashed yet",
+        "kill,when=file:sync:*,nth=100",
+    ),
 )
 """Options of every kind."""
 
@@ -497,6 +504,10 @@ MOMENTS: Final = {
     "log:PATTERN": (
         "a node logs a line that contains this; `*` stands for any characters, a vertical bar separates alternatives, "
         "and a comma ends the pattern"
+    ),
+    "file:CALL:PATTERN": (
+        f"kill and power only: a node is about to change a file of its store, and is held until the fault has struck; "
+        f"CALL is one of {', '.join(FileCall)}, and in the pattern `#` stands for a number"
     ),
 }
 """The moments that a fault can wait for, as the option `when` names them."""
@@ -528,4 +539,8 @@ def effects_of(text: str) -> Effects:
         return Effects()
     options = {key: value for key, _, value in (part.strip().partition("=") for part in text.split(",")[1:])}
     written = (word for key, value in options.items() for word in (f"{key}={value}", key))
-    return next((kind.effects_with[word] for word in written if word in kind.effects_with), kind.effects)
+    effects = next((kind.effects_with[word] for word in written if word in kind.effects_with), kind.effects)
+    if calls := calls_in(options.get("when", "")):
+        needs = {Need.WATCHED_FILES, Need.WATCHED_WRITES} if calls & WRITES else {Need.WATCHED_FILES}
+        return replace(effects, needs=effects.needs | needs)
+    return effects

@@ -29,6 +29,7 @@ from nemesis.disk_levers import DiskProbe as DiskProbe
 from nemesis.disk_levers import Disks as Disks
 from nemesis.disk_levers import FailingDisks as FailingDisks
 from nemesis.disk_levers import Tail as Tail
+from nemesis.file_moments import FileWatch
 from nemesis.network_levers import HeldConnections as HeldConnections
 from nemesis.network_levers import Links as Links
 from nemesis.network_levers import Matrix as Matrix
@@ -395,6 +396,7 @@ class World:
     sends: Sends | None = None  # None: the load is not the lab's own
     producers: Producers | None = None  # None: likewise
     commands: Commands | None = None  # None: no program can run on the hosts
+    files: FileWatch | None = None  # None: the nodes cannot be held at a file operation
 
 
 # Names of earlier releases, by which other programs import these classes.

@@ -3,6 +3,7 @@
 * `networking`: hosts, partitions, degraded links, and the probes that prove them
 * `processes`: the nodes' processes; `containers`: nodes that run as containers
 * `storage`: disks, power cuts and flipped bits; `failing`: disks that fail on command
+* `file_calls`: holds a node at a file operation
 * `clocks`: wall clocks that can be wrong
 * `cleanup`: removes what a lab has created
 * `privileges`: what this user may do on this machine

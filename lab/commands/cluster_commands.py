@@ -30,6 +30,7 @@ CLEAR_SCREEN: Final = "\x1b[H\x1b[J"
 )
 @click.option("--load", "with_load", is_flag=True, help="Start the lab's clients, too; `lab down` then judges the run.")
 @click.option("--rate", type=int, metavar="N", help="Sends a second; implies --load.")
+@click.option("--file-moments", is_flag=True, help="Watch the nodes' file operations, for faults with when=file:.")
 @out_option
 def up(plan: Path | None, out: Path, with_load: bool, **options: Any) -> None:
     """Start a cluster for experiments by hand; it runs in the background until `lab down`.

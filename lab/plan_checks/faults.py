@@ -8,6 +8,7 @@ from lab.generator.faults import FaultPlan, again, drawn_faults, written_fault
 from lab.plan_checks.fault_targets import why_unreachable
 from lab.plans.mistakes import Mistake, Place
 from lab.plans.plan import MASTER_SLAVE, Plan
+from lab.plans.system_names import is_compose_file
 from lab.plans.topology import Topology, disk_of, disks_fail, topology_of
 from lab.systems.registry import product_of
 from nemesis.catalogue import KINDS, CatalogueError, FaultSpec, kind_of, parse, without_pattern
@@ -123,6 +124,8 @@ def _possible(spec: FaultSpec, plan: Plan, topology: Topology) -> None:
         raise PlanError(
             f"{spec.text}: another fault of this plan needs disks with FUSE: write how=full, or split the plan"
         )
+    if spec.effects.has(Need.WATCHED_FILES) and is_compose_file(plan.cluster.system):
+        raise PlanError(f"{spec.text}: containers cannot be held at a file operation; use a shipped system or a file")
     if spec.effects.has(Need.SECOND_LINK) and plan.cluster.lines < 2:
         raise PlanError(
             f"{spec.text}: hosts have one network link, and would be cut off: set cluster.lines = 2, or use blackhole"

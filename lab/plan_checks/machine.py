@@ -2,7 +2,7 @@
 
 from lab.errors import SetupError
 from lab.plans.plan import Plan
-from lab.plans.topology import disk_of, disks_fail, has_effect
+from lab.plans.topology import disk_of, disks_fail, has_effect, watches_files
 from nemesis.effects import Need
 
 
@@ -18,6 +18,7 @@ def refuse_lacking(plan: Plan) -> None:
     disk = disk_of(plan)
     needs = [need for need in (Need.OWN_CLOCK, Need.RESOURCE_LIMITS) if has_effect(plan, need)]
     needs += [Need.FAILING_DISK] if disks_fail(plan) else []
+    needs += [Need.WATCHED_FILES] if watches_files(plan) else []
     if disk == "folder" and not needs:
         return
     from lab.cluster.privileges.abilities import OF_NEEDS, missing  # imported late, since it loads all fault injection

@@ -46,6 +46,7 @@ class RunOptions:
     monitor: str | None = None
     monitor_alarm: str | None = None
     simulated: bool = False
+    file_moments: bool = False
 
 
 def default_tables(options: RunOptions) -> dict[str, Any]:
@@ -70,6 +71,7 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
         ("cluster", "namesrvs", options.namesrvs),
         ("cluster", "proxies", options.proxies),
         ("cluster", "lever", options.lever),
+        ("cluster", "file_moments", options.file_moments or None),
         ("load", "client", options.client),
         ("load", "client_version", options.client_version),
         ("load", "route_poll", options.route_poll),

@@ -24,6 +24,7 @@ UNMET_NEEDS: Final[Mapping[Need, str]] = {
     Need.RESOURCE_LIMITS: "simulated nodes share no CPU and no memory",
     Need.PORT_FILTER: "the simulated network cuts whole hosts only",
     Need.REAL_HOSTS: NO_PROGRAMS,
+    Need.WATCHED_FILES: "a simulated node cannot be held in the middle of a call",
 }
 """The needs of faults that a simulation cannot meet, with the reason."""
 REAL_FLAWS: Final = frozenset(flaw.value for flaw in (*DEGRADING_FLAWS, Flaw.KEEP_CLOSED))

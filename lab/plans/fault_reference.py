@@ -70,7 +70,10 @@ def sections() -> tuple[Section, ...]:
         ),
         Section(
             "Moments for which a fault can wait",
-            tuple(Entry(moment, says, f"kill:one,when={moment}") for moment, says in MOMENTS.items()),
+            tuple(
+                Entry(moment, says, f"kill:one,when={moment.replace('CALL', 'rename')}")
+                for moment, says in MOMENTS.items()
+            ),
         ),
     )
 

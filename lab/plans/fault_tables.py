@@ -166,6 +166,13 @@ class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             True,
         ),
     ] = False
+    crashed_at: Annotated[
+        tuple[str, ...],
+        key_doc(
+            "kinds of file operation, as file-operations.json of a run names them, that nth=new does not wait for",
+            ["broker rename:/config/topics.json"],
+        ),
+    ] = ()
     first_leader: Annotated[
         str,
         key_doc(

@@ -224,6 +224,14 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             without="ext4 where a fault cuts power or fails disks, else folder",
         ),
     ] = ""
+    file_moments: Annotated[
+        bool,
+        key_doc(
+            "watch all file operations of the nodes, so that faults by hand can wait for one; a plan's own faults with "
+            "when=file: do not need it",
+            True,
+        ),
+    ] = False
     ephemeral: Annotated[
         dict[str, Annotated[int, Meta(ge=0, le=64)]],
         key_doc(

@@ -236,6 +236,11 @@ def disks_fail(plan: Plan) -> bool:
     return draws_crash_states or has_effect(plan, Need.FAILING_DISK)
 
 
+def watches_files(plan: Plan) -> bool:
+    """Return whether the nodes run with the filter that can hold them at a file operation."""
+    return plan.cluster.file_moments or has_effect(plan, Need.WATCHED_FILES)
+
+
 def has_effect(plan: Plan, *members: Effect | Need) -> bool:
     """Return whether the plan has a fault with one of these effects or needs, or may draw one."""
     return any(_faults(plan, *members))

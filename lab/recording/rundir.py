@@ -86,6 +86,11 @@ class RunDir:
         return self.path / "faults.jsonl"
 
     @property
+    def file_operations(self) -> Path:
+        """The kinds of file operations of the nodes, if they were watched."""
+        return self.path / "file-operations.json"
+
+    @property
     def replicas(self) -> Path:
         """The dumps of all replicas."""
         return self.path / "replicas"

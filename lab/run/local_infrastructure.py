@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from lab.cluster.cleanup.manifest import Kind, Manifest
 from lab.cluster.clocks.host_clocks import Clocks, new_folder
+from lab.cluster.file_calls.gate import ENDED, FileGate
 from lab.cluster.kernel.netns import NamespaceError
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.networking.hosts import Hosts
@@ -22,7 +24,8 @@ from lab.cluster.storage.disks import FileSystem
 from lab.errors import SetupError
 from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plans.plan import FAST_HEAL, Plan
-from lab.plans.topology import Topology, disk_of, disks_fail, has_effect, needs_slow_links
+from lab.plans.topology import Topology, disk_of, disks_fail, has_effect, needs_slow_links, watches_files
+from lab.recording.file_operations import write_file_operations
 from lab.recording.rundir import RunDir
 from lab.run.store_disks import StoreDisks
 from nemesis import world
@@ -75,6 +78,7 @@ class LocalInfrastructure:
         self.clocks: Clocks | None = None
         self.limits: Limits | None = None
         self.machines: Machines | None = None
+        self.files: FileGate | None = None
         self._parent_thread: ParentThread | None = None
         self._supervisor: Supervisor | None = None
         self._network: LabNetwork | None = None
@@ -118,6 +122,8 @@ class LocalInfrastructure:
             except LeverError as error:
                 raise SetupError(f"line: this machine cannot degrade links: {error} (`lab doctor`)") from None
         self._prepare_for_faults(supervisor)
+        if watches_files(self._plan):
+            self.files = supervisor.file_gate = await self._open_file_gate(self._parent_thread)
         if MACHINES in self._may:
             self.machines = supervisor.machines = self._make_machines(self._parent_thread)
         if (file_system := disk_of(self._plan)) != "folder":
@@ -141,6 +147,8 @@ class LocalInfrastructure:
         """See `lab.infrastructure.Infrastructure`."""
         if self._stores is not None:
             await self._stores.settle()
+        if self.files is not None:  # no fault can come at the operations of the first start
+            await self.files.take_counts()
 
     def store_of(self, node: str) -> Path | None:
         """See `lab.infrastructure.Infrastructure`."""
@@ -171,6 +179,8 @@ class LocalInfrastructure:
             await self._stores.failing.let_go()
         if self._supervisor is not None:
             await self._supervisor.stop()
+        if self.files is not None:
+            await self._close_file_gate(self.files)
         if self.machines is not None:
             self.machines.close()
         if self.limits is not None:
@@ -184,11 +194,30 @@ class LocalInfrastructure:
         if self._parent_thread is not None:
             self._parent_thread.close()
         self.abandon()
+        if self.files is not None and self.files.has_failed:
+            raise SetupError(f"{ENDED} early, which made these operations fail; the run says nothing about the system")
 
     def abandon(self) -> None:
         """See `lab.infrastructure.Infrastructure`."""
         self.hosts.close()
         self._manifest.finish()
+
+    async def _open_file_gate(self, parent_thread: ParentThread) -> FileGate:
+        """Start the process that watches the nodes' file operations. Raises SetupError."""
+        plan, topology = self._plan, self._topology
+        roles = {node: topology.role_of(node) for node in topology.nodes}
+        with_writes = plan.cluster.file_moments or has_effect(plan, Need.WATCHED_WRITES)
+        try:
+            gate = FileGate(roles, with_writes=with_writes, crashed_at=plan.nemesis.crashed_at)
+            await gate.open(parent_thread)
+        except (LeverError, OSError) as error:
+            raise SetupError(f"the nodes' file operations cannot be watched: {error}") from None
+        return gate
+
+    async def _close_file_gate(self, gate: FileGate) -> None:
+        with contextlib.suppress(LeverError):
+            write_file_operations(self._folder, await gate.take_counts(), gate.crashes)
+        await gate.close()
 
     def _make_machines(self, parent_thread: ParentThread) -> Machines:
         """Give each host its own processes and folders. Raises SetupError."""

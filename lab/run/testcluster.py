@@ -164,6 +164,7 @@ class TestCluster:
             restarts=self.restarts,
             broker_groups=None if group_calls is None else GroupOperator(self, self.roles, group_calls),
             commands=self.commands,
+            files=infrastructure.files,
         )
 
     def _zone_links(self) -> dict[Pair, Impairment]:

@@ -26,6 +26,7 @@ class SimulatedInfrastructure:
     """Hosts, processes, network, disks and client workers of one run, all in this process and in virtual time."""
 
     limits = None
+    files = None
 
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, seed: int) -> None:
         self.writes_stores = True

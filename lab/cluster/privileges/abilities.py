@@ -25,6 +25,7 @@ from lab.cluster.cleanup.cleanup_process import CleanupProcess
 from lab.cluster.clocks.host_clocks import build
 from lab.cluster.containers.runtime import require_runtime
 from lab.cluster.failing.disks import FailingDisks
+from lab.cluster.file_calls.trial import why_no_call_is_held
 from lab.cluster.kernel.cgroups import Cgroup, find_root, find_tree
 from lab.cluster.kernel.netns import NamespaceError, inside, new_netns, open_netlink
 from lab.cluster.kernel.parent_thread import ParentThread
@@ -296,6 +297,12 @@ def _containers() -> None:
             raise _LackingError(f"{error}; without root, overlays need Linux 5.11 or newer") from None
 
 
+def _file_filter() -> None:
+    with _scratch_folder() as folder:
+        if reason := asyncio.run(why_no_call_is_held(folder)):
+            raise _LackingError(reason)
+
+
 def _realtime() -> None:
     policy, parameters = os.sched_getscheduler(0), os.sched_getparam(0)
     try:
@@ -434,6 +441,7 @@ _TRIALS: dict[str, Callable[[], None]] = {
     "pidfd": _pidfd,
     "machines": _machines,
     "containers": _containers,
+    "file-filter": _file_filter,
     "private-mounts": _private_mounts,
     "loop-ext4": lambda: _loop(FileSystem.EXT4),
     "loop-xfs": lambda: _loop(FileSystem.XFS),
@@ -446,7 +454,12 @@ _TRIALS: dict[str, Callable[[], None]] = {
     "realtime": _realtime,
 }
 
-OF_NEEDS = {Need.OWN_CLOCK: "preload", Need.FAILING_DISK: "fuse", Need.RESOURCE_LIMITS: "limits"}
+OF_NEEDS = {
+    Need.OWN_CLOCK: "preload",
+    Need.FAILING_DISK: "fuse",
+    Need.RESOURCE_LIMITS: "limits",
+    Need.WATCHED_FILES: "file-filter",
+}
 """The abilities that meet needs of faults and are tried before a run, besides a disk of its own for each node."""
 
 IN_HOSTS = frozenset({"line", "iptables", "fast-heal", "machines", "containers"})

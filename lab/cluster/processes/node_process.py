@@ -64,8 +64,12 @@ class NodeProcess:
                 with contextlib.suppress(psutil.Error):
                     child.send_signal(number)
 
-    def is_stopped(self) -> bool:
-        """Return whether its cgroup is frozen, or /proc shows every thread of it in a stopped state."""
+    def is_stopped(self, *, is_held: bool = False) -> bool:
+        """Return whether its cgroup is frozen, or /proc shows every thread of it in a stopped state.
+
+        A thread that ``is_held`` at a file operation waits in the kernel, and its cgroup then never counts as frozen.
+        The other threads sleep once they are.
+        """
         with contextlib.suppress(OSError):
             if self.cgroup is not None and self.cgroup.frozen():
                 return True
@@ -74,4 +78,5 @@ class NodeProcess:
             states = [(task / "stat").read_text().rpartition(")")[2].split()[0] for task in tasks]
         except OSError:
             return False
-        return bool(states) and all(state in "Tt" for state in states)
+        stopped_states = "Tt" if not is_held else "TtD" if self.cgroup is None else "TtDS"
+        return bool(states) and all(state in stopped_states for state in states)

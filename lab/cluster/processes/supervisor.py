@@ -25,6 +25,7 @@ from lab.cluster.cleanup.cleanup_process import CleanupProcess
 from lab.cluster.cleanup.manifest import Manifest, start_ticks
 from lab.cluster.containers.bundle import stop_signal_of
 from lab.cluster.containers.runtime import Containers
+from lab.cluster.file_calls.gate import FileGate
 from lab.cluster.kernel.cgroups import Cgroup, find_root
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.kernel.timer_slack import INHERITED, timer_slack_for_children
@@ -76,6 +77,8 @@ class Supervisor(NodeTable[NodeProcess]):
         """Gives each host its own processes and folders; without it, a host has only its own network."""
         self.timer_slack_ns = INHERITED
         """That of the nodes' processes. Programs and containers keep the lab's own."""
+        self.file_gate: FileGate | None = None
+        """Starts the nodes with the filter for file operations."""
         self.containers = Containers(hosts, parent_thread)
         self._on_exit = on_exit
         self._starting: set[asyncio.Future[str]] = set()
@@ -330,7 +333,7 @@ class Supervisor(NodeTable[NodeProcess]):
         """Return whether every thread of the node is stopped; wait briefly for the kernel to stop them."""
         deadline = time.monotonic() + STOPPED_WAIT_S
         while (process := self._running(node)) is not None:
-            if process.is_stopped():
+            if process.is_stopped(is_held=self.file_gate is not None and self.file_gate.holds(node)):
                 return True
             if time.monotonic() >= deadline:
                 return False
@@ -390,6 +393,9 @@ class Supervisor(NodeTable[NodeProcess]):
         env = dict(spec.env) if spec.whole_env else {**os.environ, **spec.env, **self.environment(spec)}
         if spec.uid:
             (argv, env), cwd = other_user.command(spec.uid, spec.folder, argv, env), Path("/")
+        descriptors: tuple[int, ...] = ()
+        if self.file_gate is not None:
+            argv, env, descriptors = self.file_gate.filtered_command(spec, self.incarnation(spec.name) + 1, argv, env)
 
         def start() -> subprocess.Popen[bytes]:
             with timer_slack_for_children(INHERITED if spec.is_program else self.timer_slack_ns):
@@ -402,6 +408,7 @@ class Supervisor(NodeTable[NodeProcess]):
                     start_new_session=True,
                     env=env,
                     cwd=cwd,
+                    pass_fds=descriptors,
                 )
 
         with open(spec.folder / "stderr" if spec.output_fd is None else os.dup(spec.output_fd), "ab") as output:

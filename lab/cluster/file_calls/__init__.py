@@ -1,0 +1,6 @@
+"""Holds an unmodified program before a system call that changes a file, by seccomp's user notification.
+
+* `launcher` installs the filter of `system_calls` and becomes the node
+* `gate_process` answers each call of all nodes, and learns its file from `decoding`
+* `gate` is the lab's side of both
+"""

@@ -1,0 +1,156 @@
+"""Finds out through /proc what a waiting system call is about to do to a node's store."""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import os
+import struct
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from lab.cluster.file_calls.system_calls import CHANGING_FLAGS, Form, SystemCall
+from nemesis.file_moments import ON_EMPTY_FILE, FileCall
+
+AT_FDCWD: Final = -100
+PATH_MAX: Final = 4096
+DELETED: Final = " (deleted)"
+REQUEST: Final = struct.Struct("16xH2xI")  # the operation and the descriptor in a struct iocb
+SYNC_REQUESTS: Final = (2, 3)  # IOCB_CMD_FSYNC and IOCB_CMD_FDSYNC
+REQUESTS_MOST: Final = 64
+
+
+class Change(NamedTuple):
+    """What a call would do. The paths are relative to the store."""
+
+    call: FileCall
+    path: str
+    old_path: str = ""
+
+
+class Decoder:
+    """Reads the calls of one node. ``store_paths`` are the absolute paths under which it may see its store."""
+
+    def __init__(self, store_paths: Sequence[str]) -> None:
+        self._prefixes = [f"{path.rstrip('/')}/" for path in store_paths]
+        self._mappings: list[tuple[int, int]] = []  # the address ranges of mapped files, when they were last read
+
+    def changes(self, thread: int, call: SystemCall, arguments: Sequence[int]) -> list[Change]:
+        """Return what the call of this thread would change in the store. A call that would change nothing there, such
+        as the deletion of a missing file, has no change."""
+        process = f"/proc/{thread}"
+        try:
+            if call.form is Form.DESCRIPTOR:
+                return self._of_open_file(call.call, f"{process}/fd/{_descriptor(arguments[call.place])}")
+            if call.form is Form.ADDRESS:
+                return self._of_mapped_file(process, arguments[call.place])
+            if call.form is Form.REQUESTS:
+                links = (f"{process}/fd/{descriptor}" for descriptor in _synced_descriptors(process, arguments))
+                return [change for link in links for change in self._of_open_file(call.call, link)]
+            return self._of_named_file(process, call, arguments)
+        except (OSError, OverflowError, struct.error):  # the thread was killed, or its call is wrong and will fail
+            return []
+
+    def _in_store(self, path: str) -> str:
+        """Return a path relative to the store; empty if it lies outside."""
+        for prefix in self._prefixes:
+            if f"{path}/".startswith(prefix):
+                return os.fsencode(path[len(prefix) :]).decode(errors="replace") or "."
+        return ""
+
+    def _of_open_file(self, call: FileCall, link: str) -> list[Change]:
+        path = self._in_store(os.readlink(link))
+        if not path or path.endswith(DELETED):
+            return []
+        is_empty = call in ON_EMPTY_FILE and not os.stat(link).st_size
+        return [Change(ON_EMPTY_FILE[call] if is_empty else call, path)]
+
+    def _of_mapped_file(self, process: str, address: int) -> list[Change]:
+        """Reading all mappings of a JVM takes long, so they are read again only if the known ones do not fit."""
+        for is_stale in (False, True):
+            if is_stale:
+                self._mappings = _file_mappings(process)
+            for begin, end in self._mappings:
+                if begin <= address < end:
+                    with contextlib.suppress(FileNotFoundError):
+                        return self._of_open_file(FileCall.SYNC, f"{process}/map_files/{begin:x}-{end:x}")
+        return []
+
+    def _of_named_file(self, process: str, call: SystemCall, arguments: Sequence[int]) -> list[Change]:
+        if not (flags := _open_flags(process, call, arguments)) & CHANGING_FLAGS and call.flags is not None:
+            return []
+        absolute = _absolute_path(process, call.form, arguments[call.place :])
+        if not (path := self._in_store(absolute)):
+            return []
+        if call.call is FileCall.RENAME:
+            old = _absolute_path(process, call.form, arguments)
+            is_there = _size(process, old) is not None
+            return [Change(call.call, path, self._in_store(old) or os.path.basename(old))] if is_there else []
+        size = _size(process, absolute)
+        if call.call is FileCall.CREATE:
+            if size is None:
+                return [Change(call.call, path)] if flags & os.O_CREAT else []
+            return [Change(FileCall.TRUNCATE, path)] if size and flags & os.O_TRUNC and not flags & os.O_EXCL else []
+        if size is None:
+            return []
+        return [Change(call.call if size else ON_EMPTY_FILE.get(call.call, call.call), path)]
+
+
+def _descriptor(argument: int) -> int:
+    return ctypes.c_int(argument).value
+
+
+def _memory(process: str, address: int, size: int) -> bytes:
+    """Return bytes of a process; fewer if its memory ends before."""
+    descriptor = os.open(f"{process}/mem", os.O_RDONLY)
+    try:
+        return os.pread(descriptor, size, address)
+    finally:
+        os.close(descriptor)
+
+
+def _open_flags(process: str, call: SystemCall, arguments: Sequence[int]) -> int:
+    """Return the flags of a call that opens a file, or those that mean the same as a call without any."""
+    if call.flags is None:
+        return CHANGING_FLAGS if call.name == "creat" else os.O_CREAT
+    if call.has_indirect_flags:
+        return int.from_bytes(_memory(process, arguments[call.flags], 8), "little")
+    return arguments[call.flags]
+
+
+def _absolute_path(process: str, form: Form, arguments: Sequence[int]) -> str:
+    """Return the path that the first arguments name, without links and dots in its folders."""
+    start, address = (_descriptor(arguments[0]), arguments[1]) if form is Form.PATH_AT else (AT_FDCWD, arguments[0])
+    written = os.fsdecode(_memory(process, address, PATH_MAX).partition(b"\0")[0])
+    if not written:
+        raise FileNotFoundError(written)
+    origin = "root" if written.startswith("/") else "cwd" if start == AT_FDCWD else f"fd/{start}"
+    folder, name = os.path.split(written.rstrip("/"))
+    descriptor = os.open(f"{process}/{origin}/{folder}", os.O_PATH | os.O_DIRECTORY)
+    try:
+        return os.path.normpath(os.path.join(os.readlink(f"/proc/self/fd/{descriptor}"), name))
+    finally:
+        os.close(descriptor)
+
+
+def _size(process: str, path: str) -> int | None:
+    """Return the size of a file as the process sees it; None if it does not exist."""
+    try:
+        return os.lstat(f"{process}/root{path}").st_size
+    except FileNotFoundError:
+        return None
+
+
+def _file_mappings(process: str) -> list[tuple[int, int]]:
+    with open(f"{process}/maps", "rb") as maps:
+        ranges = (line.partition(b" ")[0].split(b"-") for line in maps if b" /" in line)
+        return [(int(begin, 16), int(end, 16)) for begin, end in ranges]
+
+
+def _synced_descriptors(process: str, arguments: Sequence[int]) -> Iterator[int]:
+    """Yield the descriptors whose sync a call of io_submit(2) asks for."""
+    _, count, addresses = arguments[:3]
+    for (address,) in struct.iter_unpack("Q", _memory(process, addresses, 8 * min(count, REQUESTS_MOST))):
+        operation, descriptor = REQUEST.unpack(_memory(process, address, REQUEST.size))
+        if operation in SYNC_REQUESTS:
+            yield descriptor

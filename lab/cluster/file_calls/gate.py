@@ -1,0 +1,189 @@
+"""Starts nodes with the filter for file operations, and lets faults wait for one. Implements
+`nemesis.file_moments.FileWatch`.
+
+Each order to the gate's process has a number, which its answer repeats. A trap has that of the order that armed it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import json
+import os
+import socket
+import subprocess
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any, Final
+
+import msgspec
+
+from lab.cluster.file_calls import launcher
+from lab.cluster.file_calls.system_calls import ARCHITECTURES, filter_program
+from lab.cluster.kernel.parent_thread import ParentThread
+from lab.infrastructure import NodeSpec
+from lab.interpreter import python_command
+from nemesis.file_moments import WRITES, FileMoment, FileOperation
+from nemesis.world import LeverError
+
+ANSWER_S: Final = 60.0
+LINE_BYTES: Final = 4 << 20
+ENDED: Final = "the process that watches the nodes' file operations has ended"
+
+
+class FileGate:
+    """The gate of one cluster. ``roles`` has the role of each node to watch, and ``crashed_at`` the texts of the kinds
+    of operations that are not new from the beginning. Raises LeverError for an unknown processor."""
+
+    def __init__(self, roles: Mapping[str, str], *, with_writes: bool, crashed_at: Iterable[str] = ()) -> None:
+        if (architecture := ARCHITECTURES.get(os.uname().machine)) is None:
+            raise LeverError(f"file operations can be watched only on {' and '.join(ARCHITECTURES)}")
+        self._roles = roles
+        self._with_writes = with_writes
+        self._filter = {
+            "seccomp": architecture.seccomp,
+            "program": filter_program(architecture, with_writes=with_writes).hex(),
+        }
+        self._crashed_before = frozenset(crashed_at)
+        self.crashes: Counter[str] = Counter()  # by kind
+        self.has_failed = False
+        """Whether the process has ended early. From then on, all file operations of the nodes fail."""
+        self._numbers = itertools.count()
+        self._answers: dict[int, asyncio.Future[Any]] = {}
+        self._traps: dict[int, _Trap] = {}
+
+    async def open(self, parent_thread: ParentThread) -> None:
+        """Start the gate's process, which ends with the lab. Raises OSError."""
+        orders, its_orders = socket.socketpair()
+        self._launchers, its_launchers = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        with its_orders, its_launchers:
+            descriptors = (its_orders.fileno(), its_launchers.fileno())
+            command = python_command("lab.cluster.file_calls.gate_process", *map(str, descriptors))
+            self._process = await parent_thread.run(
+                lambda: subprocess.Popen(
+                    ["setpriv", "--pdeathsig", "KILL", "--", *command],
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.DEVNULL,
+                    start_new_session=True,
+                    pass_fds=descriptors,
+                )
+            )
+        reader, self._writer = await asyncio.open_unix_connection(sock=orders, limit=LINE_BYTES)
+        self._reading = asyncio.ensure_future(self._read(reader))
+
+    async def close(self) -> None:
+        """End the gate's process; the nodes must have ended."""
+        self._reading.cancel()
+        self._writer.close()
+        self._launchers.close()
+        self._process.kill()
+        with contextlib.suppress(subprocess.TimeoutExpired):  # a thread of it may wait for a hung disk
+            await asyncio.to_thread(self._process.wait, ANSWER_S)
+
+    # --- for the supervisor
+
+    def filtered_command(
+        self, spec: NodeSpec, incarnation: int, argv: list[str], env: dict[str, str]
+    ) -> tuple[list[str], dict[str, str], tuple[int, ...]]:
+        """Return the command line and the environment that run a node's command with the filter, and the descriptors
+        that it must inherit. Other programs, and nodes without a store, get no filter."""
+        if spec.name not in self._roles or spec.store is None:
+            return argv, env, ()
+        store_paths = [str(spec.store.parent.resolve() / spec.store.name), str(spec.store)]  # its disk may hang
+        node = {"name": spec.name, "role": self._roles[spec.name], "incarnation": incarnation}
+        request = json.dumps({**self._filter, "node": {**node, "store_paths": store_paths}, "env": env})
+        descriptor = self._launchers.fileno()
+        command = python_command("lab.cluster.file_calls.launcher", str(descriptor), *argv)
+        return command, {**os.environ, launcher.REQUEST: request}, (descriptor,)
+
+    def holds(self, node: str) -> bool:
+        """Return whether a thread of the node is held at a call."""
+        return any(trap.held is not None and trap.held.node == node for trap in self._traps.values())
+
+    # --- for faults and results
+
+    async def arm(self, moment: FileMoment, nodes: Collection[str]) -> _Trap:
+        """See `FileWatch`."""
+        if moment.calls & WRITES and not self._with_writes:
+            raise LeverError("the nodes' writes are not watched; start the cluster with cluster.file_moments = true")
+        if nodes and self._roles.keys().isdisjoint(nodes):
+            raise LeverError("only the cluster's own nodes can be held at a file operation")
+        number = next(self._numbers)
+        trap = self._traps[number] = _Trap(self, number)
+        order = {"do": "arm", "calls": sorted(moment.calls), "pattern": moment.pattern, "nth": moment.nth}
+        crashed_at = sorted(self._crashed_before.union(self.crashes)) if moment.nth is None else []
+        try:
+            await self._ask(number, {**order, "nodes": list(nodes), "crashed_at": crashed_at})
+        except BaseException:
+            trap.release()
+            raise
+        return trap
+
+    def release(self, number: int) -> None:
+        """End the trap with this number, if it is armed."""
+        if self._traps.pop(number, None) is not None and not self.has_failed:
+            self._send(next(self._numbers), {"do": "release", "trap": number})
+
+    async def take_counts(self) -> dict[str, int]:
+        """Return how often each kind of operation has come since the last call. Raises LeverError."""
+        return dict(await self._ask(next(self._numbers), {"do": "count"}))
+
+    # --- inside
+
+    def _send(self, number: int, order: Mapping[str, object]) -> None:
+        self._writer.write(json.dumps({**order, "number": number}).encode() + b"\n")
+
+    async def _ask(self, number: int, order: Mapping[str, object]) -> Any:
+        if self.has_failed:
+            raise LeverError(ENDED)
+        answer = self._answers[number] = asyncio.get_running_loop().create_future()
+        self._send(number, order)
+        try:
+            async with asyncio.timeout(ANSWER_S):
+                return await answer
+        except TimeoutError:
+            raise LeverError("the process that watches the nodes' file operations does not answer") from None
+        finally:
+            del self._answers[number]
+
+    async def _read(self, reader: asyncio.StreamReader) -> None:
+        with contextlib.suppress(ConnectionError):
+            while (line := await reader.readline()).endswith(b"\n"):
+                self._take(json.loads(line))
+        self.has_failed = True
+        for answer in self._answers.values():
+            if not answer.done():
+                answer.set_exception(LeverError(ENDED))
+        for trap in self._traps.values():
+            trap.is_decided.set()
+
+    def _take(self, message: Mapping[str, Any]) -> None:
+        if "trap" in message:
+            if (trap := self._traps.get(message["trap"])) is not None:
+                trap.held = msgspec.convert(message["operation"], FileOperation)
+                trap.is_decided.set()
+        elif (answer := self._answers.get(message["answers"])) is not None and not answer.done():
+            answer.set_result(message["value"])
+
+
+class _Trap:
+    """Implements `nemesis.file_moments.FileTrap`, where the methods are documented."""
+
+    def __init__(self, gate: FileGate, number: int) -> None:
+        self._gate = gate
+        self._number = number
+        self.held: FileOperation | None = None
+        self.is_decided = asyncio.Event()  # a node is held, or the gate's process has ended
+
+    async def operation(self) -> FileOperation:
+        await self.is_decided.wait()
+        if self.held is None:
+            raise LeverError(ENDED)
+        return self.held
+
+    def note_crash(self, operation: FileOperation) -> None:
+        self._gate.crashes[operation.kind.text] += 1
+
+    def release(self) -> None:
+        self._gate.release(self._number)

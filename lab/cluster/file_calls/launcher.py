@@ -1,0 +1,59 @@
+"""The program that installs a seccomp filter, hands its listener to the gate's process, and then becomes the node.
+
+It starts with the lab's environment, since that of a node may be wrong for Python, and it imports little, since every
+start of a node waits for it.
+"""
+
+import ctypes
+import errno
+import json
+import os
+import signal
+import socket
+import struct
+import sys
+
+REQUEST = "BROKERLAB_FILTERED_NODE"
+"""The variable that carries the filter, the node's description for the gate, and its environment, as JSON."""
+SET_MODE_FILTER = 1
+SPEC_ALLOW = 4  # or older kernels slow the node down with further guards against speculative execution
+NEW_LISTENER = 8
+WAIT_KILLABLE_RECV = 32  # or every signal, such as those of Go's scheduler, makes the node repeat a held call
+PR_SET_NO_NEW_PRIVS = 38
+INSTRUCTION_BYTES = 8
+
+
+def install_filter(seccomp_number: int, program: bytes) -> int:
+    """Install the filter for this process and all its descendants, and return its listener. Raises OSError."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    instructions = ctypes.create_string_buffer(program)
+    header = struct.pack("HP", len(program) // INSTRUCTION_BYTES, ctypes.addressof(instructions))
+    numbers = (seccomp_number, SET_MODE_FILTER, SPEC_ALLOW | NEW_LISTENER | WAIT_KILLABLE_RECV)
+    listener: int = libc.syscall(*map(ctypes.c_long, numbers), header)
+    if listener < 0 and ctypes.get_errno() == errno.EACCES:  # only root may keep the right to run setuid programs
+        libc.prctl(PR_SET_NO_NEW_PRIVS, *map(ctypes.c_ulong, (1, 0, 0, 0)))
+        listener = libc.syscall(*map(ctypes.c_long, numbers), header)
+    if listener < 0:
+        raise OSError(ctypes.get_errno(), f"seccomp: {os.strerror(ctypes.get_errno())}")
+    return listener
+
+
+def main() -> None:
+    """Run ``launcher DESCRIPTOR COMMAND...``; the descriptor is of a socket to the gate's process."""
+    request, argv = json.loads(os.environ[REQUEST]), sys.argv[2:]
+    try:
+        with socket.socket(fileno=int(sys.argv[1])) as gate:
+            listener = install_filter(request["seccomp"], bytes.fromhex(request["program"]))
+            try:
+                socket.send_fds(gate, [json.dumps(request["node"]).encode()], [listener])
+            finally:
+                os.close(listener)
+        for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them, and the node would inherit that
+            signal.signal(number, signal.SIG_DFL)
+        os.execvpe(argv[0], argv, request["env"])
+    except OSError as error:
+        sys.exit(f"{argv[0]} cannot be started with the filter for file operations: {error}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,115 @@
+"""Linux's system calls that change files, and the seccomp filter that reports them. Pure."""
+
+from __future__ import annotations
+
+import os
+import struct
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Final
+
+from nemesis.file_moments import FileCall
+
+
+class Form(Enum):
+    """How the arguments of a call name its file."""
+
+    DESCRIPTOR = auto()
+    PATH = auto()
+    PATH_AT = auto()  # the descriptor of a folder, and a path from there
+    ADDRESS = auto()  # in a mapped file
+    REQUESTS = auto()  # of io_submit(2)
+
+
+@dataclass(frozen=True, slots=True)
+class SystemCall:
+    """One system call. ``place`` and ``flags`` are positions of arguments; a rename has its old name at the first."""
+
+    name: str
+    x86_64: int
+    aarch64: int | None  # None: it has only the newer call with the same purpose
+    call: FileCall
+    form: Form
+    place: int = 0
+    flags: int | None = None  # of open(2)
+    has_indirect_flags: bool = False  # that argument points to them, so the filter cannot read them
+
+
+SYSTEM_CALLS: Final = (
+    SystemCall("open", 2, None, FileCall.CREATE, Form.PATH, flags=1),
+    SystemCall("creat", 85, None, FileCall.CREATE, Form.PATH),
+    SystemCall("openat", 257, 56, FileCall.CREATE, Form.PATH_AT, flags=2),
+    SystemCall("openat2", 437, 437, FileCall.CREATE, Form.PATH_AT, flags=2, has_indirect_flags=True),
+    SystemCall("mkdir", 83, None, FileCall.CREATE, Form.PATH),
+    SystemCall("mkdirat", 258, 34, FileCall.CREATE, Form.PATH_AT),
+    SystemCall("link", 86, None, FileCall.CREATE, Form.PATH, place=1),
+    SystemCall("linkat", 265, 37, FileCall.CREATE, Form.PATH_AT, place=2),
+    SystemCall("rename", 82, None, FileCall.RENAME, Form.PATH, place=1),
+    SystemCall("renameat", 264, 38, FileCall.RENAME, Form.PATH_AT, place=2),
+    SystemCall("renameat2", 316, 276, FileCall.RENAME, Form.PATH_AT, place=2),
+    SystemCall("truncate", 76, 45, FileCall.TRUNCATE, Form.PATH),
+    SystemCall("ftruncate", 77, 46, FileCall.TRUNCATE, Form.DESCRIPTOR),
+    SystemCall("fallocate", 285, 47, FileCall.TRUNCATE, Form.DESCRIPTOR),
+    SystemCall("unlink", 87, None, FileCall.DELETE, Form.PATH),
+    SystemCall("rmdir", 84, None, FileCall.DELETE, Form.PATH),
+    SystemCall("unlinkat", 263, 35, FileCall.DELETE, Form.PATH_AT),
+    SystemCall("fsync", 74, 82, FileCall.SYNC, Form.DESCRIPTOR),
+    SystemCall("fdatasync", 75, 83, FileCall.SYNC, Form.DESCRIPTOR),
+    SystemCall("msync", 26, 227, FileCall.SYNC, Form.ADDRESS),
+    SystemCall("io_submit", 209, 2, FileCall.SYNC, Form.REQUESTS),
+    SystemCall("write", 1, 64, FileCall.WRITE, Form.DESCRIPTOR),
+    SystemCall("writev", 20, 66, FileCall.WRITE, Form.DESCRIPTOR),
+    SystemCall("pwrite64", 18, 68, FileCall.WRITE, Form.DESCRIPTOR),
+    SystemCall("pwritev", 296, 70, FileCall.WRITE, Form.DESCRIPTOR),
+    SystemCall("pwritev2", 328, 287, FileCall.WRITE, Form.DESCRIPTOR),
+    SystemCall("sendfile", 40, 71, FileCall.WRITE, Form.DESCRIPTOR),
+    SystemCall("copy_file_range", 326, 285, FileCall.WRITE, Form.DESCRIPTOR, place=2),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Architecture:
+    """A kind of processor, with the numbers by which Linux knows it and its calls."""
+
+    audit_number: int
+    seccomp: int
+    calls: dict[int, SystemCall]
+
+
+ARCHITECTURES: Final = {
+    "x86_64": Architecture(0xC000003E, 317, {call.x86_64: call for call in SYSTEM_CALLS}),
+    "aarch64": Architecture(0xC00000B7, 277, {call.aarch64: call for call in SYSTEM_CALLS if call.aarch64 is not None}),
+}
+"""By the name that uname(2) gives. The second one is untested."""
+
+CHANGING_FLAGS: Final = os.O_CREAT | os.O_TRUNC
+
+# Classic BPF. A jump has the numbers of instructions to skip if its condition holds, and if it does not.
+_LOAD: Final = 0x20
+_JUMP_IF_EQUAL: Final = 0x15
+_JUMP_IF_ANY_BIT: Final = 0x45
+_ALLOW: Final = (0x06, 0, 0, 0x7FFF0000)
+_NOTIFY: Final = (0x06, 0, 0, 0x7FC00000)
+# Offsets in struct seccomp_data.
+_NUMBER_AT: Final = 0
+_ARCHITECTURE_AT: Final = 4
+_ARGUMENTS_AT: Final = 16
+
+
+def filter_program(architecture: Architecture, *, with_writes: bool) -> bytes:
+    """Return the filter that reports the calls which may change a file, and lets all others pass."""
+    code = [
+        (_LOAD, 0, 0, _ARCHITECTURE_AT),
+        (_JUMP_IF_EQUAL, 1, 0, architecture.audit_number),
+        _ALLOW,
+        (_LOAD, 0, 0, _NUMBER_AT),
+    ]
+    for number, call in architecture.calls.items():
+        if call.call is FileCall.WRITE and not with_writes:
+            continue
+        decision = [_NOTIFY]
+        if call.flags is not None and not call.has_indirect_flags:
+            load_flags = (_LOAD, 0, 0, _ARGUMENTS_AT + 8 * call.flags)
+            decision = [load_flags, (_JUMP_IF_ANY_BIT, 0, 1, CHANGING_FLAGS), _NOTIFY, _ALLOW]
+        code += [(_JUMP_IF_EQUAL, 0, len(decision), number), *decision]
+    return b"".join(struct.pack("HBBI", *instruction) for instruction in (*code, _ALLOW))

@@ -1,0 +1,184 @@
+"""The moment ``when=file:CALL:PATTERN``: a node is about to change a file of its store. Pure.
+
+Paths are relative to the store, as in ``commitlog/00000000000000000000``; the store itself is ``.``.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+from dataclasses import dataclass
+from enum import StrEnum
+from functools import lru_cache
+from typing import Final, NamedTuple, Protocol
+
+from nemesis.log_pattern import PATTERN_MOST
+
+FILE: Final = "file"
+NEW: Final = "new"
+"""The value of the option ``nth`` that waits for a kind of operation at which no node has crashed yet."""
+NTH_MOST: Final = 1_000_000
+_WORD: Final = re.compile(r"(?:[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*|[A-Z]+)?\d*")
+_LONG_NAME: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[A-Za-z0-9]{8,}")
+_RESERVED: Final = re.compile(r"[^ -~]|[][,|#\s]")  # in the notation of faults
+
+
+class FileCall(StrEnum):
+    """What a node is about to do to a file or folder; the values are the words of plans."""
+
+    CREATE = "create"
+    RENAME = "rename"
+    TRUNCATE = "truncate"
+    ALLOCATE = "allocate"  # a truncation that gives an empty file its size
+    DELETE = "delete"
+    SYNC = "sync"
+    WRITE = "write"
+    FIRST_WRITE = "first-write"  # to an empty file
+
+
+WRITES: Final = frozenset({FileCall.WRITE, FileCall.FIRST_WRITE})
+"""Sockets use the same system calls, so they are watched only on request."""
+ON_EMPTY_FILE: Final = {FileCall.TRUNCATE: FileCall.ALLOCATE, FileCall.WRITE: FileCall.FIRST_WRITE}
+"""The calls that have a name of their own if the file is empty."""
+_VERBS: Final = {
+    FileCall.CREATE: "create",
+    FileCall.RENAME: "rename",
+    FileCall.TRUNCATE: "change the size of",
+    FileCall.ALLOCATE: "set the size of the empty file",
+    FileCall.DELETE: "delete",
+    FileCall.SYNC: "sync",
+    FileCall.WRITE: "write to",
+    FileCall.FIRST_WRITE: "write to the empty file",
+}
+
+
+class OperationKind(NamedTuple):
+    """The operations that differ only in their node, and in the numbers and generated names in their paths."""
+
+    role: str
+    call: FileCall
+    pattern: str
+
+    @property
+    def moment(self) -> str:
+        """The value of the option ``when`` that waits for such an operation."""
+        return f"{FILE}:{self.call}:{self.pattern}"
+
+    @property
+    def text(self) -> str:
+        """The kind as results and plans write it, such as ``broker rename:/config/topics.json``."""
+        return f"{self.role} {self.call}:{self.pattern}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FileOperation:
+    """One call of one process, which has not been carried out yet."""
+
+    node: str
+    role: str
+    incarnation: int
+    call: FileCall
+    path: str  # of a rename, the new one
+    old_path: str = ""  # of a rename
+
+    @property
+    def kind(self) -> OperationKind:
+        """The kind to which it belongs."""
+        return OperationKind(self.role, self.call, pattern_for(self.path))
+
+    @property
+    def action(self) -> str:
+        """What the node was about to do, such as ``rename meta.tmp to meta``."""
+        return f"{_VERBS[self.call]} {f'{self.old_path} to ' if self.old_path else ''}{self.path}"
+
+    def evidence(self) -> dict[str, object]:
+        """Return the value of ``moment`` in the record of a fault that has waited for this operation."""
+        paths = {"path": self.path, **({"old_path": self.old_path} if self.old_path else {})}
+        saw = f"about to {self.action}"
+        return {"word": FILE, "node": self.node, "saw": saw, "call": self.call.value, **paths, "kind": self.kind.text}
+
+
+@dataclass(frozen=True, slots=True)
+class FileMoment:
+    """The operation that a fault waits for. Each node counts its own operations, from the beginning of the wait."""
+
+    calls: frozenset[FileCall]
+    pattern: str
+    nth: int | None = 1  # None: the first one of a kind at which no node has crashed yet
+
+    @classmethod
+    def parse(cls, text: str, nth: str = "1") -> FileMoment:
+        """Read ``CALL:PATTERN`` and the option ``nth``. Raises ValueError with what is wrong."""
+        words, _, pattern = text.partition(":")
+        if not set(words.split("|")) <= {call.value for call in FileCall} or not all(pattern.split("|")):
+            raise ValueError(f"write when={FILE}:CALL:PATTERN, where CALL is one of {', '.join(FileCall)}")
+        if len(pattern) > PATTERN_MOST:
+            raise ValueError(f"the pattern has {len(pattern)} characters; at most {PATTERN_MOST} are allowed")
+        is_number = nth.isascii() and nth.isdecimal() and len(nth) < 10 and 0 < int(nth) <= NTH_MOST
+        if nth != NEW and not is_number:
+            raise ValueError(f"nth is a number from 1 to {NTH_MOST}, or {NEW}")
+        calls = {FileCall(word) for word in words.split("|")}
+        calls |= {ON_EMPTY_FILE[call] for call in calls if call in ON_EMPTY_FILE}
+        return cls(frozenset(calls), pattern, int(nth) if is_number else None)
+
+    @property
+    def text(self) -> str:
+        """The calls and the pattern, as `parse` reads them."""
+        implied = {ON_EMPTY_FILE.get(call) for call in self.calls}
+        return f"{'|'.join(call for call in FileCall if call in self.calls - implied)}:{self.pattern}"
+
+    def matches(self, call: FileCall, path: str) -> bool:
+        """Return whether an operation fits, whichever occurrence it is."""
+        return call in self.calls and _expression_for(self.pattern).fullmatch(f"/{path}") is not None
+
+
+class FileTrap(Protocol):
+    """One wait for an operation. The node that comes to it is held until `release`."""
+
+    async def operation(self) -> FileOperation:
+        """Wait, maybe for ever, until a node is held. Raises LeverError."""
+        ...
+
+    def note_crash(self, operation: FileOperation) -> None:
+        """Take note that the node has crashed at this operation, whose kind is then not new any more."""
+        ...
+
+    def release(self) -> None:
+        """End the wait, and let a node that is held go on. May be called twice."""
+        ...
+
+
+class FileWatch(Protocol):
+    """The file operations of the nodes."""
+
+    async def arm(self, moment: FileMoment, nodes: Collection[str]) -> FileTrap:
+        """Begin to wait for an operation of one of ``nodes``, or of any if that is empty. No later operation is missed,
+        not even one of a node that is yet to be started. Raises LeverError."""
+        ...
+
+
+def calls_in(when: str) -> frozenset[str]:
+    """Return the words for calls in the value of the option ``when``, unchecked; none for another kind of moment."""
+    word, _, rest = when.partition(":")
+    return frozenset(rest.partition(":")[0].split("|")) if word == FILE else frozenset()
+
+
+@lru_cache(maxsize=4096)
+def pattern_for(path: str) -> str:
+    """Return the pattern of a path and its like: each number becomes ``#``, and each generated name ``*``."""
+    pattern = _LONG_NAME.sub(lambda name: name[0] if _WORD.fullmatch(name[0]) else "*", _RESERVED.sub("*", path))
+    pattern = re.sub(r"\*+", "*", re.sub(r"\d+", "#", f"/{pattern}"))
+    return pattern if len(pattern) <= PATTERN_MOST else f"{pattern[: PATTERN_MOST - 1]}*"
+
+
+@lru_cache(maxsize=256)
+def _expression_for(pattern: str) -> re.Pattern[str]:
+    """Return the regular expression for paths with a slash in front. It never goes back into a piece between two stars
+    that has matched, so no pattern takes exponential time."""
+    alternatives = []
+    for alternative in pattern.split("|"):
+        whole = alternative if alternative.startswith(("/", "*")) else f"*/{alternative}"
+        first, *others = (r"\d++".join(map(re.escape, piece.split("#"))) for piece in whole.split("*"))
+        middle = "".join(f"(?>.*?{piece})" for piece in others[:-1])
+        alternatives.append(f"{first}{middle}.*{others[-1]}" if others else first)
+    return re.compile("|".join(alternatives), re.DOTALL)
