@@ -236,6 +236,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
             **({"backlog": waiting[window.id]} if window.id in waiting else {}),
             **({"failover_s": failovers[window.id]} if window.id in failovers else {}),
             **({"no_risk": gaps[window.id]} if window.id in gaps else {}),
+            **({"outcome": "unknown"} if window.has_unknown_outcome else {}),
         }
         for window in facts.windows
     ]

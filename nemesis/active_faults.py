@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from nemesis.impairment import UNIMPAIRED, Impairment
 
 Condition = TypeVar("Condition")
+ZONES: Final = "sites"
+"""Replaces the id of a fault for the delays between zones, which exist from the beginning."""
 
 
 class ActiveFaults:

@@ -37,6 +37,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from nemesis import vocabulary
+from nemesis.alter import Alter
 from nemesis.block import Block
 from nemesis.broker_groups import AddGroup, RemoveGroup
 from nemesis.clock import Clock
@@ -82,6 +83,7 @@ from nemesis.roll import Roll
 from nemesis.starve import Starve
 from nemesis.suggest import suggestion, synonym
 from nemesis.targets import MOMENT_WORDS, PLURALS, ROLE_WORDS, THAT_NODE, WORDS, is_data_centre
+from nemesis.topic_lever import ALTER, TopicChange
 from nemesis.unplug import Unplug
 from nemesis.vocabulary import BY_WORD
 from nemesis.vocabulary import effects_of as effects_of
@@ -288,7 +290,7 @@ class _Request:
 def _parse_kind(request: _Request) -> FaultSpec:
     """Return the fault that a request means. Raises CatalogueError."""
     kind, word = request.kind, request.word
-    if BY_WORD[kind].target:
+    if BY_WORD[kind].target and not BY_WORD[kind].effects_by_word:
         _names_in(request.text, word)  # a mistake in the target is reported before one in the options
         if kind not in _WAITING_KINDS and any(part.rpartition("/")[2] in MOMENT_WORDS for part in word.split("+")):
             waiting = ", ".join(_WAITING_KINDS)
@@ -363,6 +365,13 @@ def _parse_idle(request: _Request) -> FaultSpec:
     if request.asked:
         raise CatalogueError(f"{request.text}: idle takes no target; pause:{request.asked} freezes a process")
     return request.spec(Idle, names=())
+
+
+def _parse_alter(request: _Request) -> FaultSpec:
+    known = [change.value for change in TopicChange]
+    if request.word not in known:
+        raise unknown_word(request.text, "change", request.word, known)
+    return request.spec(lambda asked: Alter(asked, TopicChange(request.word)), names=())
 
 
 def _parse_command(request: _Request) -> FaultSpec:
@@ -473,6 +482,7 @@ _PARSERS: Final[Mapping[str, Callable[[_Request], FaultSpec]]] = {
     "remove": _parse_remove,
     "add-group": lambda request: request.spec(lambda _: AddGroup(request.word), {}, (request.word,)),
     "remove-group": lambda request: request.spec(lambda _: RemoveGroup(request.word), {}, (request.word,)),
+    ALTER: _parse_alter,
     "idle": _parse_idle,
     "command": _parse_command,
 }

@@ -58,6 +58,10 @@ class Effect(StrEnum):
     """The lab's producers begin no send. Nothing happens to the cluster, so this excuses nothing."""
     RUNS_COMMAND = "runs-command"
     """An operator's program runs once, and may act on any node. It excuses only the losses that its event names."""
+    ALTERS_TOPIC = "alters-topic"
+    """An operator changes a topic, or creates or deletes another one. That alone excuses nothing."""
+    ADDS_PARTITIONS = "adds-partitions"
+    """The load's topic gets a further partition, to which the lab sends nothing. Consumers may rebalance."""
 
 
 class Need(StrEnum):

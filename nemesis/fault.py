@@ -16,6 +16,8 @@ from nemesis.world import World
 
 NO_EFFECT: Final = "no_effect"
 """The key in the evidence of a proven healing that says why the fault has tested nothing."""
+UNKNOWN_OUTCOME: Final = "unknown_outcome"
+"""The key in the evidence of a request that says which other failure has kept it from being confirmed."""
 
 
 class Action(StrEnum):
@@ -131,6 +133,11 @@ class Record:
     def no_effect(self) -> str:
         """Why the fault has tested nothing, although its lever worked; empty if nothing says so."""
         return str(self.evidence.get(NO_EFFECT, ""))
+
+    @property
+    def has_unknown_outcome(self) -> bool:
+        """Whether only the request is proven, since another failure came before its confirmation."""
+        return UNKNOWN_OUTCOME in self.evidence
 
     def value(self) -> dict[str, object]:
         """The ``value`` of the event that ends this half."""

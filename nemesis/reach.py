@@ -24,6 +24,14 @@ if TYPE_CHECKING:
 FOR_FOLLOWERS: Final = (Effect.PROMOTES, Effect.TRANSFERS_LEADERSHIP)
 FOR_BROKERS: Final = (*FOR_FOLLOWERS, Effect.CORRUPTS_STORE, Effect.REMOVES_MEMBER)
 """The effects that need stored messages or a place in a group."""
+WITHOUT_TARGET: Final = (
+    Effect.ADDS_MEMBER,
+    Effect.ADDS_GROUP,
+    Effect.REMOVES_GROUP,
+    Effect.STOPS_LOAD,
+    Effect.ALTERS_TOPIC,
+)
+"""The effects of the faults that name no node."""
 _VERBS: Final[Mapping[type, str]] = {Terminate: "send SIGTERM to", Destroy: "destroy"}
 _NO_PROCESS: Final = "the lab cannot {} clients; it can kill them with SIGKILL, pause them, or break their network"
 
@@ -45,7 +53,7 @@ def check_reach(
         fault.pairs_among(hosts, roles, rng)
     elif isinstance(fault, CommandStep):
         fault.target_among(roles, rng)
-    elif not effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP, Effect.STOPS_LOAD):
+    elif not effects.has(*WITHOUT_TARGET):
         targets = [roles[node] for node in resolve(word, roles, rng)]
         _check_targets(fault, effects, word, targets)
         needs_store = effects.has(Effect.LOSES_STORE) and not all_have_stores

@@ -13,6 +13,7 @@ from nemesis.effects import Effect, Effects, Need
 from nemesis.file_moments import WRITES, FileCall, calls_in
 from nemesis.shapes import SHAPES as SHAPES
 from nemesis.shapes import STANDS as STANDS
+from nemesis.topic_lever import ALTER, TopicChange
 from nemesis.world import FIRST_JOURNALED_STATE, DiskFailure, Lag, Moment, Tail
 
 TROUBLES: Final = tuple(member.value for member in DiskFailure)
@@ -69,6 +70,8 @@ class Kind:
     effects: Effects = field(default_factory=Effects)
     effects_with: Mapping[str, Effects] = field(default_factory=dict, hash=False)
     """The effects that take the place of `effects` with an option: `how=slow`, or `tail` for any value."""
+    effects_by_word: Mapping[str, Effects] = field(default_factory=dict, hash=False)
+    """The same for a kind that takes a word of its own in place of a target."""
     drawn: Drawn | None = None  # None if a search draws it only where the plan names it
 
     @property
@@ -457,6 +460,22 @@ KINDS: Final = (
         effects=Effects.of(Effect.REMOVES_GROUP, Need.BROKER_GROUPS, permanent=True),
     ),
     Kind(
+        ALTER,
+        "an operator changes a topic, as the word behind the colon says. limit: a limit gets a value that removes "
+        "nothing; replicas: every broker gets a replica; partitions: a further partition, to which the lab sends "
+        "nothing; create-topic and delete-topic: another topic is created or deleted",
+        "",
+        "the brokers report the change; if a node ends or another fault is active before that, the outcome is recorded "
+        "as unknown",
+        "alter:limit",
+        target=TopicChange.LIMIT.value,
+        effects=Effects.of(Effect.ALTERS_TOPIC, permanent=True),
+        effects_by_word={
+            TopicChange.REPLICAS: Effects.of(Effect.ALTERS_TOPIC, Effect.ADDS_MEMBER, permanent=True),
+            TopicChange.PARTITIONS: Effects.of(Effect.ALTERS_TOPIC, Effect.ADDS_PARTITIONS, permanent=True),
+        },
+    ),
+    Kind(
         "idle",
         "the lab's producers send nothing, and its consumers go on; at 0s, the topic stays empty",
         "lets them send again",
@@ -531,15 +550,15 @@ def kinds_with(*members: Effect | Need) -> tuple[str, ...]:
 def effects_of(text: str) -> Effects:
     """Return the declared effects of a fault as a plan writes it, such as ``disk:leader,how=slow`` or ``partition``.
 
-    Only the kind and the options are read, and nothing is refused, so that a plan can be asked before it is checked. An
-    unknown kind has no effects.
+    Nothing is refused, so that a plan can be asked before it is checked. An unknown kind has no effects.
     """
     kind = BY_WORD.get(kind_of(text))
     if kind is None:
         return Effects()
     options = {key: value for key, _, value in (part.strip().partition("=") for part in text.split(",")[1:])}
+    usual = kind.effects_by_word.get(target_of(text), kind.effects)
     written = (word for key, value in options.items() for word in (f"{key}={value}", key))
-    effects = next((kind.effects_with[word] for word in written if word in kind.effects_with), kind.effects)
+    effects = next((kind.effects_with[word] for word in written if word in kind.effects_with), usual)
     if calls := calls_in(options.get("when", "")):
         needs = {Need.WATCHED_FILES, Need.WATCHED_WRITES} if calls & WRITES else {Need.WATCHED_FILES}
         return replace(effects, needs=effects.needs | needs)

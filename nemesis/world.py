@@ -38,6 +38,7 @@ from nemesis.network_levers import NetworkInterfaces as NetworkInterfaces
 from nemesis.network_levers import Pair as Pair
 from nemesis.network_levers import PortFilter as PortFilter
 from nemesis.restarting import Restarts
+from nemesis.topic_lever import TopicAdmin
 from nemesis.watching import Election as Election
 from nemesis.watching import Elections as Elections
 from nemesis.watching import Lag as Lag
@@ -397,6 +398,7 @@ class World:
     producers: Producers | None = None  # None: likewise
     commands: Commands | None = None  # None: no program can run on the hosts
     files: FileWatch | None = None  # None: the nodes cannot be held at a file operation
+    topics: TopicAdmin | None = None  # None: the system cannot change its topics
 
 
 # Names of earlier releases, by which other programs import these classes.

@@ -32,6 +32,8 @@ class Effect(StrEnum):
     FINALIZES_UPGRADE = "finalizes-upgrade"
     STOPS_LOAD = "stops-load"
     RUNS_COMMAND = "runs-command"
+    ALTERS_TOPIC = "alters-topic"
+    ADDS_PARTITIONS = "adds-partitions"
 
 
 SILENCES: Final = (Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS)
@@ -58,7 +60,7 @@ HARMS_MACHINE: Final = (*HARMS_STORE, Effect.LIMITS_RESOURCES)
 DEGRADES: Final = (*HARMS_MACHINE, Effect.DEGRADES_NETWORK)
 """Only the target works badly: packets from and to its host arrive late, if at all."""
 
-TOLERATED: Final = (Effect.CUTS_REDUNDANT_LINK, Effect.SHIFTS_CLOCK, Effect.FINALIZES_UPGRADE)
+TOLERATED: Final = (Effect.CUTS_REDUNDANT_LINK, Effect.SHIFTS_CLOCK, Effect.FINALIZES_UPGRADE, Effect.ALTERS_TOPIC)
 """No node is disturbed in anything that its group may depend on. That excuses no failure of the service."""
 
 CHANGES_ROLES: Final = (Effect.PROMOTES, Effect.TRANSFERS_LEADERSHIP, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)

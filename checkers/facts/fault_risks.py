@@ -64,7 +64,7 @@ class _Run:
         name = f"{window.title} at {window.inject_begin / 1e9:.1f} s"
         if hits_only_clients(self._history, window):
             return FaultRisk(name, Hit.CLIENTS, RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None)
-        if window.is_command:  # it may have done nothing, so it does not make up for faults without a risk
+        if window.is_command or window.has(Effect.ALTERS_TOPIC):  # these do not make up for faults without a risk
             return FaultRisk(name, Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))
         hits_brokers = (window.loses_packets or window.touches(self._brokers)) and not window.has_only(Effect.PROMOTES)
         return FaultRisk(name, Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))

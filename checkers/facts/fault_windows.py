@@ -113,6 +113,12 @@ class Window:
         return str(evidence.get("no_effect", "")) if isinstance(evidence, Mapping) else ""
 
     @property
+    def has_unknown_outcome(self) -> bool:
+        """Tell whether only the request of a step is proven, since another failure came before its confirmation."""
+        evidence = self.evidence.get("inject")
+        return isinstance(evidence, Mapping) and "unknown_outcome" in evidence
+
+    @property
     def roll(self) -> str:
         """Return the id of the roll of which this fault is a step; empty if it is none. The target of a step is down
         from the injection until the healing."""

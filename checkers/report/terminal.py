@@ -127,6 +127,8 @@ def loss_text(row: Mapping[str, Any] | None, words: Words) -> str:
 def _proof_text(fault: Mapping[str, Any]) -> str:
     injected, healed = fault["injection proven"], fault["healing proven"]
     words = {"true": "proven", "false": "DISPROVEN", "missing": "UNPROVEN", "unsupported": "UNPROVEN"}
+    if fault.get("outcome") == "unknown":
+        return "outcome unknown"
     if healed == "not needed":
         return words.get(str(injected), str(injected))
     if words.get(injected) == words.get(healed) == "proven":

@@ -61,7 +61,8 @@ class FaultReach:
         topology, is_cut = self._cluster.topology, effects.has(Effect.CUTS_NETWORK)
         brokers = set(topology.brokers)
         idle = brokers.difference(*map(self._cluster.roles.replicas, topology.groups))
-        hits_brokers = (is_cut or not brokers.isdisjoint(targets)) and not effects.has(Effect.PROMOTES)
+        is_operation = effects.has(Effect.PROMOTES, Effect.ALTERS_TOPIC)
+        hits_brokers = (is_cut or not brokers.isdisjoint(targets)) and not is_operation
         may_reach_others = is_cut or self._may_have_moved_replicas or effects.has(Effect.RESTARTS_PROCESS)
         return {
             "hit": (Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER).name,
@@ -72,6 +73,8 @@ class FaultReach:
 def proof_text(record: Record) -> str:
     """Return "proven", or why an injection or a healing is not."""
     reason = str(record.evidence.get("reason", ""))
+    if record.has_unknown_outcome:
+        return "not confirmed"
     return "proven" if record.verified is Verified.TRUE else ": ".join(filter(None, ("NOT proven", reason)))
 
 

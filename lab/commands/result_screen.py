@@ -266,7 +266,8 @@ def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str]) ->
     lost = f"{low:,}" if low == high else f"{low:,}–{high:,}"
     lost += ", same loss" if high and fault["rpo"].get("shared_with") else ""
     no_loss = NO_RISK_CELL if "no_risk" in fault else ""
-    cells = (period, visible(str(fault["title"])), recovery if proven else "not proven", lost if high else no_loss)
+    title = visible(str(fault["title"])) + (", outcome unknown" if fault.get("outcome") == "unknown" else "")
+    cells = (period, title, recovery if proven else "not proven", lost if high else no_loss)
     return _FaultRow(cells, _targets_text(fault), (high, not proven, seconds, -begin))
 
 

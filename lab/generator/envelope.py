@@ -77,6 +77,8 @@ def envelope_for(claims: Claims) -> Envelope:
         effects = effects_of(family)
         if effects.has(Effect.PROMOTES, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER, Need.BROKER_GROUPS, Need.FINAL_STEP):
             continue  # these are operations, which `with_operations` allows
+        if effects.has(Effect.ALTERS_TOPIC):
+            continue
         if (reach := _reach(claims, effects)) is None:
             left_out[family] = _why_left_out(claims, effects)
         elif (reason := claims.untried_faults.get(kind_of(family))) is not None:

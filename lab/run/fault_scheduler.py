@@ -388,4 +388,6 @@ def _spec_text(fault: Fault) -> str:
 def _proof(record: Record) -> str:
     if record.no_effect:
         return f"without effect: {record.no_effect}"
+    if record.has_unknown_outcome:
+        return "not confirmed"
     return {Verified.TRUE: "proven", Verified.FALSE: "NOT proven"}.get(record.verified, "unsupported")

@@ -35,14 +35,21 @@ class Roles:
         self.client_received: Callable[[str], int] = lambda host: 0
         self._taken: set[str] = set()  # spares that have been given to a caller
         self._replicas: dict[str, tuple[str, ...]] = {}
+        self._grown_replicas: dict[str, tuple[str, ...]] | None = None  # None until an operator asks for more
 
     def used_groups(self) -> list[Group]:
         """Return the groups that shall take sends now."""
         return [group for group in self._cluster.topology.groups if group.name not in self.unused_groups]
 
     def replicas(self, group: Group) -> tuple[str, ...]:
-        """Return the brokers that held a group when the cluster had started."""
-        return self._replicas.get(group.name, group.nodes)
+        """Return the brokers that held a group when the cluster had started, and those that its leader has named since
+        `expect_more_replicas`."""
+        first, grown = self._replicas.get(group.name, group.nodes), (self._grown_replicas or {}).get(group.name)
+        return tuple(node for node in group.nodes if node in (*first, *grown)) if grown else first
+
+    def expect_more_replicas(self) -> None:
+        """Take the replicas from the leaders from now on, since a request for more may or may not be carried out."""
+        self._grown_replicas = self._grown_replicas or {}
 
     def learn_replicas(self, group: Group, views: Views) -> None:
         """Take the replicas of a group from its leader, during the start: a partition need not be on all brokers."""
@@ -95,6 +102,10 @@ class Roles:
         if views is not None:
             self.last[node] = views
             self.progress.note(node, incarnation, views, self._cluster.clock.monotonic())
+            if self._grown_replicas is not None:
+                self._grown_replicas |= {
+                    name: view.voters for name, view in views.items() if view.leads and view.voters
+                }
         return views
 
     async def ask_all(self) -> dict[str, dict[str, View]]:

@@ -32,14 +32,13 @@ from lab.run.refusals import start_unless_refused
 from lab.run.restarts import NodeRestarts
 from lab.run.roles import Roles
 from lab.run.startup import ClusterStartup
+from lab.run.topic_operator import TopicOperator
 from lab.systems import product_of
 from lab.systems.interface.contract import System, Views
-from nemesis.active_faults import ActiveFaults
+from nemesis.active_faults import ZONES, ActiveFaults
 from nemesis.impairment import UNIMPAIRED, Impairment, render_deviations
 from nemesis.world import LeverError, NodeState, Pair, World
 
-ZONES: Final = "sites"
-"""Replaces the id of a fault for the delays between zones, which exist from the beginning."""
 ZONE_CHECKS: Final = 5
 RESTART_S: Final = 1.0
 """How long after its exit a node is started again, if its role says so."""
@@ -88,6 +87,8 @@ class TestCluster:
         self._membership = None if membership is None else Members(self, self.roles, self.guarantees, membership)
         self.operator = Operator(self, self.roles, self.guarantees, self._membership)
         self.restarts = NodeRestarts(self, self.roles, self._membership, folder, self.is_supervised)
+        topic_changes = self.system.abilities.topic_changes
+        self._topics = None if topic_changes is None else TopicOperator(self, self.roles, topic_changes)
         self.commands: HostCommands | None = None  # None where no program can run on the hosts
         if isinstance(self.infrastructure, LocalInfrastructure):
             self.commands = HostCommands(self, self.infrastructure, folder.path / "tools")
@@ -165,6 +166,7 @@ class TestCluster:
             broker_groups=None if group_calls is None else GroupOperator(self, self.roles, group_calls),
             commands=self.commands,
             files=infrastructure.files,
+            topics=self._topics,
         )
 
     def _zone_links(self) -> dict[Pair, Impairment]:

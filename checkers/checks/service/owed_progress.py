@@ -41,7 +41,10 @@ def participants(facts: Facts, group: str, at: int) -> Participants:
     for change in sorted(facts.observed.memberships, key=lambda membership: membership.time):
         if change.group == group and change.time <= at:
             voters, quorum = change.voters, change.quorum
-    if configured.needed_replicas is not None and configured.needed_replicas != configured.votes:
+    has_grown_in_sync_set = meta.elects(group) == "in-sync" and len(voters) > len(configured.electors)
+    if configured.needed_replicas is not None and (
+        configured.needed_replicas != configured.votes or has_grown_in_sync_set
+    ):
         added = max(0, len(voters) - len(configured.electors))  # more members need not tolerate more failures
         quorum = min(configured.needed_replicas + added, len(voters))
     elif not meta.abilities.commits_by_majority:  # acknowledgements may wait for more nodes than elections

@@ -25,6 +25,7 @@ from checkers.facts.serving_conditions import has_unknown_cut, is_process_fault,
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
 from checkers.facts.text import seconds_text, term_text
 from checkers.facts.time_index import BestBefore, FirstAnswers
+from checkers.facts.topic_requests import requested_queue_counts
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.ROUTES_LEAD_TO_LEADERS
@@ -295,7 +296,10 @@ class _Judge:
             other_listing = other.groups.get(group)
             if (due.seen or 0) < route.time or listing is None or other_listing is None:
                 continue
-            if listing.leader != other_listing.leader or listing.queues != other_listing.queues:
+            may_have_grown = bool(requested_queue_counts(self._facts.windows, topic, route.time))
+            if listing.leader != other_listing.leader or (
+                listing.queues != other_listing.queues and not may_have_grown
+            ):
                 text = (
                     f"{route.ns} told {listing_text(listing)} for {group} at {seconds_text(route.time)}, {ns} "
                     f"told {listing_text(other_listing)} "
@@ -343,6 +347,8 @@ class _Judge:
     def _queues(self, group: str, route: Route, listing: Listing | None) -> None:
         wanted = self._meta.topics.get(route.topic, {}).get(group)
         if listing is None or listing.queues is None or wanted is None or listing.leader is None:
+            return
+        if listing.queues in requested_queue_counts(self._facts.windows, route.topic, route.time):
             return
         if listing.queues != wanted and route.asked > self._facts.span.load_begin + self._bound(route):
             text = (

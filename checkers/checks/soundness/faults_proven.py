@@ -82,7 +82,7 @@ def check_fault_proof(facts: Facts) -> Record:
 
 
 def _has_tested(window: Window) -> bool:
-    return window.injected.holds and not window.no_effect
+    return window.injected.holds and not window.no_effect and not window.has_unknown_outcome
 
 
 def _sends_while_idle(facts: Facts, findings: Findings, step: Window) -> None:

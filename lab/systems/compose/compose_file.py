@@ -42,6 +42,7 @@ class ServicesSystem:
     """The system of a driver, with the roles and the programs that follow from the compose file."""
 
     add_member = remove_member = None  # the file has no service for a further node
+    alter_topic = None  # the shipped systems do that without the file's ports and logins
 
     def __init__(self, system: Any, project: Project, findings: Findings) -> None:
         self._system = system

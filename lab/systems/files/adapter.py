@@ -38,6 +38,7 @@ from lab.systems.files.pending import FilePending
 from lab.systems.files.plan_checks import fault_refusal
 from lab.systems.files.programs import node_spec, program_of, refused_faults
 from lab.systems.files.system_file import CallFailedError, system_file_of
+from lab.systems.files.topic_changes import FileTopicChanges
 from lab.systems.files.transactional_clients import OPEN_S, TransactionalClients
 from lab.systems.files.transactors import write_inputs
 from lab.systems.interface.contract import (
@@ -96,8 +97,10 @@ class SystemOfFile:
         self.declaration = self._declaration()
         programs = FilePrograms(file, plan, self._call, self.brokers)
         changes = FileChanges(file, topology, self._calls, self._call, self._version_of)
+        self._topic_changes = FileTopicChanges(file, self._call)
         groups = FilePending(file, len(topology.brokers), self.connection, self._group_name)
         self.abilities = Abilities(
+            topic_changes=self._topic_changes if file.has("alter_topic") else None,
             replicas=self if file.has("replica") and not self.promise.why_no_replica else None,
             promotion=self if file.has("promote") else None,
             membership=self,
@@ -444,6 +447,8 @@ class SystemOfFile:
             text = f"status() returned {len(statuses)} of the {len(self._partitions)} partitions"
             raise CallFailedError(f"{self.file.place(self.file.system.status)}: {text}", is_mistake=False)
         self._partition_counts[topic] = max(len(statuses), self._partition_counts.get(topic, 0))
+        if self._topic_changes.has_added_partitions and topic == self._plan.load.topic:
+            statuses = statuses[: len(self._partitions)]  # no fault shall aim at the leader of one without load
         return {self._group_name(number): self._view(node, status) for number, status in enumerate(statuses)}
 
     def _view(self, node: str, status: Status, is_ready: bool = False) -> View:

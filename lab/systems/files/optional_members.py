@@ -65,6 +65,8 @@ class OptionalAttributes(Protocol):
     """A glob pattern for the files of a store in which the fault ``corrupt`` looks for a message."""
     final_step: str
     """What `finalize` does, for results, such as ``"enabling all feature flags"``."""
+    topic_limit: str
+    """The setting that `alter_topic` changes as the limit, for results, such as ``"retention.ms"``."""
     hands_over_at_exit: bool
     """True if a leader hands over by itself when it is stopped, so that a roll leaves this to the node."""
 
@@ -153,6 +155,23 @@ class OptionalMethods(Protocol):
 
     def features(self, node: Node) -> Mapping[str, int | str]:
         """Return the version or state of each feature, such as Kafka's metadata.version, as this broker reports it."""
+        ...
+
+    def topic_changes(self, settings: Settings) -> Mapping[str, str]:
+        """Return the changes that `alter_topic` can make, of ``limit``, ``replicas``, ``partitions``, ``create-topic``
+        and ``delete-topic``. Each has an empty string, or the reason why it cannot work with these settings. With
+        `alter_topic` and `topic_value`, this enables the step ``alter``."""
+        ...
+
+    def alter_topic(self, node: Node, topic: str, change: str, value: int) -> None:
+        """Ask for a change through this node, which leads the first partition. ``value`` is the new number of replicas
+        (one on every broker) or of partitions. For ``limit`` it is above two billion: use it as a number of messages or
+        of milliseconds, in a limit that the plan does not set. The lab calls this again after an exception."""
+        ...
+
+    def topic_value(self, node: Node, topic: str, change: str) -> int | None:
+        """Return what this node, and no other, reports: the limit, the number of replicas that have caught up, the
+        number of partitions, or 1 if the topic exists and 0 if not. Return None if this node need not know it."""
         ...
 
     def topics(self, node: Node) -> Mapping[str, str]:

@@ -19,6 +19,7 @@ from lab.settings.declared import Scope
 from lab.systems.files.mode_plans import mode_mistakes, named_mode, with_mode_defaults
 from lab.systems.interface.plan_settings import setting_tables
 from lab.systems.interface.secret_settings import with_masked_settings
+from lab.systems.interface.topic_changes import step_refusal
 from lab.systems.product import NEEDS_OWN_NODES
 from lab.workloads.flaws import ClientFlaw
 from lab.workloads.transactions import INPUTS_MAX, MESSAGES, input_count
@@ -186,6 +187,8 @@ def fault_refusal(text: str, refused: Mapping[str, str], topology: Topology) -> 
     kind, words = kind_of(text), set(re.split(r"[][:/+,= ]+|isolate-", without_pattern(text).replace("namesrvs=", "")))
     if kind in refused:
         return f"the fault {kind} is refused: {refused[kind]}"
+    if refusal := step_refusal(text, refused):
+        return refusal
     if kind != "partition" and (helpers := sorted(words.intersection(topology.helpers).difference(WORDS))):
         return f"{text}: {helpers[0]} is no part of the cluster; only a partition can name it"
     if words & {"namesrv", "namesrvs"} and "namesrv" not in (*topology.others, *topology.nodes):

@@ -16,6 +16,7 @@ from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
 from lab.systems.files.api import Node, Program
 from lab.systems.files.system_file import SystemFile, short
+from lab.systems.files.topic_changes import refused_changes
 from nemesis.effects import Need
 from nemesis.restarting import Change
 from nemesis.vocabulary import kinds_with
@@ -123,6 +124,7 @@ def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
     refused |= dict.fromkeys(kinds_with(Need.BROKER_GROUPS), "it is for RocketMQ's groups; write add or remove")
     if missing := [method for method in ("features", "finalize") if not file.has(method)]:
         refused |= dict.fromkeys(kinds_with(Need.FINAL_STEP), f"{file.name} has no method {missing[0]}()")
+    refused |= refused_changes(file, plan)
     for node, program in _sample_programs(file, plan):
         if node.store.is_dir() and any(node.store.iterdir()):
             raise PlanError(

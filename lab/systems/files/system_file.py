@@ -70,6 +70,9 @@ OPTIONAL_METHODS: Final = {
     "why_unsupported": ("version", "next_version"),
     "features": ("node",),
     "finalize": ("node",),
+    "topic_changes": ("settings",),
+    "alter_topic": ("node", "topic", "change", "value"),
+    "topic_value": ("node", "topic", "change"),
     "topics": ("node",),
     "pending": ("nodes", "topic"),
     "guide": ("nodes",),
@@ -93,7 +96,7 @@ PARTITION_METHODS: Final = ("replica", "send", "ends", "read")
 LATER_NAMES: Final = (
     "step_down", "why_unsupported", "features", "finalize", "coordinates", "begin_checkpoint",
     "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
-    "habits", "transactor", "in_mode", "aging_signs", "pending",
+    "habits", "transactor", "in_mode", "aging_signs", "pending", "topic_changes", "alter_topic", "topic_value",
 )  # fmt: skip
 """A file for an earlier release may use these names for something else. They count only with the right arguments."""
 SWITCHES: Final = {"positions": True, "resends": False, "partitioned": False, "leaders": True, "other_settings": False}

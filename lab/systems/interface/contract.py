@@ -23,6 +23,7 @@ from lab.workloads.client_process import Sentinel
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.outcomes import Guarantee
 from nemesis.restarting import Change, Reported
+from nemesis.topic_lever import TopicRequest
 from nemesis.world import Elections, ProofTimeouts
 
 
@@ -240,6 +241,24 @@ class Features(Protocol):
         ...
 
 
+class TopicChanges(Protocol):
+    """The ability to make changes of topics that remove no message. Both methods raise LeverError."""
+
+    @property
+    def limit(self) -> tuple[str, int]:
+        """The setting that `TopicChange.LIMIT` changes, and a value above which it removes nothing in any run."""
+        ...
+
+    async def send(self, request: TopicRequest, leaders: Sequence[str], brokers: Sequence[str]) -> None:
+        """Have the cluster carry out a request, which may have been sent before. ``leaders`` lead the groups of the
+        load's topic, and are among its ``brokers``."""
+        ...
+
+    async def reported(self, request: TopicRequest, node: str) -> int | None:
+        """Return what one broker reports in place of the request's value; None if that broker need not know it."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class Listing:
     """One group in the route of a topic."""
@@ -372,6 +391,7 @@ class Abilities:
     membership: Membership | None = None
     changes: Changes | None = None
     features: Features | None = None
+    topic_changes: TopicChanges | None = None
     step_down: Callable[[str], Awaitable[str]] | None = None
     """Has a leader give up all that it leads to any other node, before its restart. Raises LeverError."""
     routes: Routes | None = None

@@ -23,6 +23,11 @@ def add_replicas(broker: Node, topics: Sequence[str], added: int) -> None:
     _await(broker, topics, lambda partition: added in partition.in_sync, "the new replicas are not in sync")
 
 
+def spread(broker: Node, topic: str, brokers: Sequence[int]) -> None:
+    """Ask for a replica of every partition on each of these brokers, without waiting. The preferred leaders stay."""
+    _reassign(broker, topic, lambda replicas: [*replicas, *(one for one in brokers if one not in replicas)])
+
+
 def remove_replicas(broker: Node, topics: Sequence[str], removed: int) -> None:
     """Take all replicas from a broker. Raises RuntimeError at once if it has the only one of a partition."""
     for topic in topics:

@@ -27,8 +27,10 @@ from lab.systems.kafka.servers import server_program
 from lab.systems.kafka.setting_checks import check_settings
 from lab.systems.kafka.settings import DECLARED, JAVA, PORTS, ZOOKEEPER, has_zookeeper
 from lab.systems.kafka.tools import tools
+from lab.systems.kafka.topic_changes import LIMIT, alter, offered_changes, reported_value
 from lab.systems.kafka.transactions import Transactor
 from lab.systems.kafka.voters import voters_of
+from nemesis.topic_lever import TopicChange
 
 SMALL_SEGMENT_BYTES = 1 << 20  # the least that Kafka 4 accepts
 FREQUENT_SNAPSHOTS = {"metadata.log.max.record.bytes.between.snapshots": "4096"}
@@ -43,6 +45,7 @@ class System:
     election_s = 30.0  # the controllers elect their own leader, and then wait 9 s for the broker's heartbeat
     start_s = 120.0
     final_step = f"raising {METADATA_VERSION} and the other features"
+    topic_limit = LIMIT
     hands_over_at_exit = True  # the controlled shutdown
     consumer_reconnects = True
     other_settings = True
@@ -67,6 +70,15 @@ class System:
 
     def topics(self, node: Node) -> dict[str, str]:
         return {name: "" for name in topics.all_topics(node) if not name.startswith("__")}
+
+    def topic_changes(self, settings: Settings) -> dict[str, str]:
+        return offered_changes(settings)
+
+    def alter_topic(self, node: Node, topic: str, change: str, value: int) -> None:
+        alter(node, topic, TopicChange(change), value)
+
+    def topic_value(self, node: Node, topic: str, change: str) -> int:
+        return reported_value(node, topic, TopicChange(change))
 
     def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:
         return pending_messages(nodes, topic)
@@ -171,6 +183,9 @@ class WithZooKeeper(System):
 
     def remove_member(self, leader: Node, node: Node, topic: str) -> None:
         super().remove_member(_controller(leader), node, topic)
+
+    def alter_topic(self, node: Node, topic: str, change: str, value: int) -> None:
+        super().alter_topic(_controller(node), topic, change, value)
 
     def leads(self, node: Node) -> bool:
         return zookeeper.is_leader(node) if node.role == ZOOKEEPER else controlling_broker(node) == node_id(node)

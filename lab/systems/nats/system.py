@@ -34,6 +34,8 @@ from lab.systems.nats.servers import SYSTEM_LOGIN, server_program, why_unsupport
 from lab.systems.nats.settings import DECLARED
 from lab.systems.nats.status import status_of, stream_and_servers, stream_state
 from lab.systems.nats.store import stored_messages
+from lab.systems.nats.topic_changes import LIMIT, alter, offered_changes, reported_value
+from nemesis.topic_lever import TopicChange
 
 __all__ = ["Client", "Consumer", "System"]
 
@@ -54,6 +56,7 @@ class System:
     settings: Mapping[str, str] = DECLARED.fixed_values()
     message_files = "jetstream/*/streams/**/*.blk"  # the Raft log has the messages, too
     hands_over_at_exit = True  # in lame duck mode
+    topic_limit = LIMIT
     _clients_never_block = True  # this does not count in a subclass, whose clients may
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
@@ -83,6 +86,15 @@ class System:
         async with await connect(node) as connection:
             names = [str(stream.config.name) for stream in await connection.jetstream(timeout=3).streams_info()]
         return {name: "" for name in names if not name.startswith(("KV_", "OBJ_"))}  # those are buckets
+
+    def topic_changes(self, settings: Settings) -> dict[str, str]:
+        return offered_changes(settings.resolved(DECLARED), settings.roles["broker"])
+
+    async def alter_topic(self, node: Node, topic: str, change: str, value: int) -> None:
+        await alter(node, topic, TopicChange(change), value)
+
+    def topic_value(self, node: Node, topic: str, change: str) -> int | None:
+        return reported_value(node, topic, TopicChange(change))
 
     async def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:
         return await pending_messages(nodes[0], topic)

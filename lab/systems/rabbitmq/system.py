@@ -41,7 +41,9 @@ from lab.systems.rabbitmq.promise import ELECTION_S, promise_of, stays_split_aft
 from lab.systems.rabbitmq.queue_state import CLASSIC_STATUS, MIRRORED_STATUS, QUORUM_STATUS
 from lab.systems.rabbitmq.server import COOKIE, PING
 from lab.systems.rabbitmq.settings import DECLARED
+from lab.systems.rabbitmq.topic_changes import LIMIT, limit_expression, offered_changes
 from lab.systems.servers import server_folder
+from nemesis.topic_lever import TopicChange
 
 EVALUATE_S = 5.0
 RETURN_LOOKS = 50
@@ -55,6 +57,7 @@ class System:
     election_s = ELECTION_S
     start_s = 180.0  # after all nodes were down, each waits for the tables of the others in steps of 30 s
     final_step = "enabling all feature flags"
+    topic_limit = LIMIT
     positions = False
     other_settings = True
     virtual_host = "/"
@@ -91,6 +94,10 @@ class System:
         if (joined := self.ask(node, "length(rabbit_nodes:all_running())")) < len(node.peers):
             raise RuntimeError(f"only {joined} of {len(node.peers)} nodes have joined the cluster")
         self.ask(node, self.policies_expression(node))
+        await self.declare(node, topic)
+
+    async def declare(self, node: Node, topic: str) -> None:
+        """Declare a queue with the plan's arguments."""
         arguments = self.queue_arguments(node)
         async with await self.connect(node) as connection:
             await (await connection.channel()).declare_queue(topic, durable=True, arguments=arguments, timeout=15)
@@ -116,6 +123,34 @@ class System:
         """A node counts only what its own channels have consumed, and only since its start."""
         queues = self.ask(node, f"Host = {erlang.binary(self.virtual_host)}, {TOPICS}")
         return {name: WHY_INCOMPLETE[facts.index(True)] if any(facts) else "" for name, *facts in queues}
+
+    def topic_changes(self, settings: Settings) -> dict[str, str]:
+        return offered_changes(self.values(settings))
+
+    async def alter_topic(self, node: Node, topic: str, change: str, value: int) -> None:
+        if change == TopicChange.LIMIT:
+            self.ask(node, limit_expression(self.virtual_host, topic, value))
+        elif change == TopicChange.REPLICAS:
+            for name, address in node.peers.items():
+                members.add(node, replace(node, name=name, address=address), COOKIE)
+        elif change == TopicChange.CREATE_TOPIC:
+            await self.declare(node, topic)
+        else:
+            async with await self.connect(node) as connection:
+                await (await connection.channel()).queue_delete(topic, timeout=15)
+
+    def topic_value(self, node: Node, topic: str, change: str) -> int:
+        """The limit comes from the state of the running queue. A member counts once it knows the leader."""
+        if change == TopicChange.LIMIT:
+            queue = self.about_queue(node, topic, read_back.QUORUM_QUEUE, read_back.CLASSIC_QUEUE)
+            return int(read_back.running_limits(queue).get(LIMIT, 0))
+        if change == TopicChange.REPLICAS:
+            status = self.status(node, topic)
+            return len(status.members) if status.leader else 0
+        try:
+            return int(self.about_queue(node, topic, "1", "1"))
+        except NoSuchTopic:
+            return 0
 
     def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:
         return [pending_messages(self, nodes[0], self.virtual_host, topic)]

@@ -11,6 +11,7 @@ from lab.systems.rocketmq.cleanup import cleanup_of
 from lab.systems.rocketmq.description import failover_s, recovery_s
 from lab.systems.rocketmq.migration import brokers_after_move
 from lab.systems.rocketmq.promise import send_ok_promise
+from lab.systems.rocketmq.refused_changes import refused_changes
 from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
 from lab.systems.rocketmq.setting_values import resolved, settings_of, values_of
 from nemesis.effects import Need
@@ -53,6 +54,7 @@ def claims_of(plan: Plan) -> Claims:
     is_release = plan.cluster.system == ROCKETMQ
     has_fixed_members = is_release and mode != MASTER_SLAVE
     hours = settings_of(plan, master=True).get("fileReservedTime", "")  # the default of days excuses no loss
+    member_refusals = dict.fromkeys(kinds_with(Need.MEMBERSHIP), FIXED_MEMBERS) if has_fixed_members else {}
     return Claims(
         abilities=_abilities(plan),
         replicas=max(plan.cluster.nodes),
@@ -75,7 +77,7 @@ def claims_of(plan: Plan) -> Claims:
         limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],
         replaces_former_store=mode == MASTER_SLAVE,
         topic_copy_s=TOPIC_COPY_S if is_release else 0.0,
-        untried_faults=dict.fromkeys(kinds_with(Need.MEMBERSHIP), FIXED_MEMBERS) if has_fixed_members else {},
+        untried_faults=member_refusals | refused_changes(plan),
         cleanup=cleanup_of(plan),
         operated_faults={"promote": EMPTIED} if plan.cluster.returns == EMPTY else {},
         return_procedure=_return_procedure(plan),

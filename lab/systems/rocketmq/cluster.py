@@ -15,6 +15,7 @@ from lab.plans.topology import BROKER_PORT, NAMESRV, PROXY, PROXY_PORT, Group, T
 from lab.recording.rundir import RunDir
 from lab.systems.interface.contract import Abilities, Declaration, NodeRole, Startup, View, Views
 from lab.systems.interface.programs import ProgramGuide
+from lab.systems.interface.topic_changes import step_refusal
 from lab.systems.interface.words import Words
 from lab.systems.rocketmq.calls import ReadsStores
 from lab.systems.rocketmq.changes import NodeChanges, weakest_plan
@@ -28,9 +29,11 @@ from lab.systems.rocketmq.node_calls import RocketMQNodes
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.systems.rocketmq.promotion import SlavePromotion
 from lab.systems.rocketmq.proxies import APACHE_STARTS, prepare_proxy
+from lab.systems.rocketmq.refused_changes import refused_changes
 from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
 from lab.systems.rocketmq.setting_values import resolved, values_of
 from lab.systems.rocketmq.startup import set_up
+from lab.systems.rocketmq.topic_changes import RocketMQTopicChanges
 from lab.systems.rocketmq.topics import Topics
 from lab.systems.rocketmq.views import view_of
 from lab.workloads.clients import ClientsFactory
@@ -80,6 +83,7 @@ class RocketMQ:
             patience=nodes.patience,
             poll_s=plan.poll_pause_s(POLL_S),
             log_patterns=nodes.log_patterns,
+            fault_refusal=lambda fault: step_refusal(fault, refused_changes(plan)),
             log_files=nodes.log_files,
         )
         self._promotion = SlavePromotion(plan, topology, nodes, lambda node: self.store_of(node))
@@ -91,6 +95,7 @@ class RocketMQ:
             promotion=self._promotion if is_appointed else None,
             membership=None if is_appointed else nodes,
             changes=NodeChanges(topology, nodes),
+            topic_changes=RocketMQTopicChanges(topology, nodes),
             routes=nodes,
             group_calls=RocketMQGroups(plan, nodes),
             consumer_groups=ConsumerGroupState(plan, topology, nodes, logs.dumps),

@@ -217,7 +217,15 @@ class RocketMQNodes(ABC):
         """Change the role of a running broker. Raises LeverError."""
 
     async def create_topic(self, node: str, topic: str, queues: int) -> str:
-        """Send UPDATE_AND_CREATE_TOPIC to one master."""
+        """Create a topic on one master; return why that failed, or an empty string."""
+        try:
+            await self.update_topic(node, topic, queues)
+        except LeverError as error:
+            return str(error)
+        return ""
+
+    async def update_topic(self, node: str, topic: str, queues: int) -> None:
+        """Send UPDATE_AND_CREATE_TOPIC to one master. Raises LeverError."""
         message_type = self._plan.cluster.topic_types.get(topic)
         attributes = f"+message.type={message_type}" if message_type else ""
         try:
@@ -225,8 +233,32 @@ class RocketMQNodes(ABC):
                 node, topic, read_queues=queues, write_queues=queues, attributes=attributes
             )
         except CommandFailed as error:
-            return f"{node}: {error.reason}"
-        return ""
+            raise LeverError(f"{node}: {error.reason}") from None
+
+    async def delete_topic(self, node: str, topic: str) -> None:
+        """Delete a topic from one master or name server. Raises LeverError."""
+        is_namesrv = node in self._topology.namesrvs
+        code = RequestCode.DELETE_TOPIC_IN_NAMESRV if is_namesrv else RequestCode.DELETE_TOPIC_IN_BROKER
+        answer = await self._call(node, request(code, {"topic": topic}), READ_TIMEOUT_S)
+        if answer is None or answer.code != ResponseCode.SUCCESS:
+            raise LeverError(f"{node}: {'no answer' if answer is None else answer.remark}")
+
+    async def queue_count(self, node: str, topic: str) -> int:
+        """Return how many queues of a topic a broker offers to both producers and consumers. Raises LeverError."""
+        try:
+            answer = await self._admin(READ_TIMEOUT_S).ask(node, RequestCode.GET_ALL_TOPIC_CONFIG)
+        except CommandFailed as error:
+            raise LeverError(f"{node}: {error.reason}") from None
+        if (config := answer["topicConfigTable"].get(topic)) is None:
+            return 0
+        return min(int(config["readQueueNums"]), int(config["writeQueueNums"]))
+
+    async def change_settings(self, node: str, settings: dict[str, str]) -> None:
+        """Send UPDATE_BROKER_CONFIG to one broker, which also rewrites its file. Raises LeverError."""
+        try:
+            await self._admin(READ_TIMEOUT_S).update_broker_config(node, settings)
+        except CommandFailed as error:
+            raise LeverError(f"{node}: {error.reason}") from None
 
     async def holdings(self, node: str) -> Holdings | None:
         """Return whether a broker has the load's topic; None if it does not tell.

@@ -54,6 +54,7 @@ from lab.systems.valkey.promise import election_s, promise_of
 from lab.systems.valkey.read_back import reported_settings
 from lab.systems.valkey.servers import node_program, tools, version_in_use, why_unsupported
 from lab.systems.valkey.settings import BLMOVE, BRPOP, DECLARED, RECEIVE, uses_list
+from nemesis.topic_lever import TopicChange
 
 __all__ = ["Client", "Consumer", "System"]
 
@@ -121,6 +122,22 @@ class System:
             schedules = dict.fromkeys(schedules_of(server), why_incomplete(server, SORTED_SET))
         queues = dict.fromkeys([*lists, *(self._topics if reason else ())], reason)
         return queues | schedules | dict.fromkeys(streams, "")
+
+    def topic_changes(self, settings: Settings) -> dict[str, str]:
+        """A key has no settings, and is on every replica."""
+        return {TopicChange.CREATE_TOPIC.value: "", TopicChange.DELETE_TOPIC.value: ""}
+
+    def alter_topic(self, node: Node, topic: str, change: str, value: int) -> None:
+        """Another topic is an empty stream with a consumer group."""
+        with server_of(node) as server:
+            if change == TopicChange.DELETE_TOPIC:
+                server.delete(topic)
+            elif not server.exists(topic):
+                server.xgroup_create(topic, "brokerlab", mkstream=True)
+
+    def topic_value(self, node: Node, topic: str, change: str) -> int:
+        with server_of(node) as server:
+            return int(server.exists(topic))
 
     def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:
         with contextlib.closing(self.client(nodes)) as client:

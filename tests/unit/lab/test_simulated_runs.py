@@ -221,6 +221,7 @@ EVERY_FAULT = [
     "add,back=yes",
     "remove:follower,back=yes",
     "promote:slave",
+    "alter:partitions",
 ]
 
 

@@ -5,7 +5,9 @@ from collections.abc import Sequence
 from lab.errors import PlanError
 from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, ROCKETMQ, Plan
 from lab.plans.topology import groups_of_faults
+from lab.systems.interface.topic_changes import step_refusal
 from lab.systems.product import NEEDS_OWN_NODES
+from lab.systems.rocketmq.refused_changes import refused_changes
 from nemesis.catalogue import ELECTED_KINDS, FaultSpec, effects_of
 from nemesis.effects import Effect, Need
 from nemesis.targets import MOMENT_WORDS
@@ -19,6 +21,8 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
     """Raise PlanError for a fault that RocketMQ does not allow in the plan's mode."""
     if spec.effects.has(Need.FINAL_STEP):
         raise PlanError(f"{spec.text}: an upgrade of RocketMQ has no final step")
+    if spec.effects.has(Effect.ALTERS_TOPIC) and (refusal := step_refusal(spec.text, refused_changes(plan))):
+        raise PlanError(refusal)
     if spec.effects.has(Need.BROKER_GROUPS):
         _changed_group(spec, plan)
     if plan.cluster.mode == CONTROLLER:

@@ -1,0 +1,19 @@
+"""The refusals of those changes of topics that a system lacks, or that cannot work with a plan."""
+
+from collections.abc import Mapping
+
+from nemesis.topic_lever import ALTER, TopicChange
+from nemesis.vocabulary import BY_WORD, kind_of, target_of
+
+
+def refused_steps(reasons: Mapping[TopicChange, str]) -> dict[str, str]:
+    """Return the changes that have a reason against them by their steps, as `Claims.untried_faults` has them."""
+    return {change.step: reason for change, reason in reasons.items() if reason}
+
+
+def step_refusal(fault: str, refused: Mapping[str, str]) -> str:
+    """Return a sentence if a fault, as a plan writes it, is among the `refused_steps`; else nothing."""
+    if kind_of(fault) != ALTER:
+        return ""
+    step = f"{ALTER}:{target_of(fault) or BY_WORD[ALTER].target}"
+    return f"the step {step} is refused: {refused[step]}" if step in refused else ""

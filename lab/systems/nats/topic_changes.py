@@ -1,0 +1,63 @@
+"""Changes streams in use, as `nats stream edit`, `add` and `rm` do. After an update, each server with a replica writes
+the stream's files meta.inf and meta.sum anew."""
+
+from typing import Final
+
+from lab.settings.resolved import Resolved
+from lab.systems.files.api import Node
+from lab.systems.nats.connections import monitoring, request, stream_in
+from lab.systems.nats.settings import DECLARED, REPLICAS_MAX
+from lab.systems.nats.units import api_value
+from nemesis.topic_lever import TopicChange
+
+LIMIT: Final = "max_msgs"
+FIELDS: Final = {TopicChange.LIMIT: LIMIT, TopicChange.REPLICAS: "num_replicas"}
+REQUEST_S: Final = 5.0
+LAST_WITHOUT_RAFT_SYNC: Final = (2, 10, 22)
+NOT_FOUND: Final = "stream not found"
+
+
+def offered_changes(values: Resolved, servers: int) -> dict[str, str]:
+    """Return the changes of a stream, each with the reason why it cannot work with these settings, or with an empty
+    string."""
+    reasons = {change: "" for change in TopicChange if change is not TopicChange.PARTITIONS}
+    if api_value(values[f"topic.{LIMIT}"]) not in (0, -1):
+        reasons[TopicChange.LIMIT] = f"it changes topic.{LIMIT}, which the plan sets itself"
+    if servers > REPLICAS_MAX:
+        reasons[TopicChange.REPLICAS] = f"it gives every server a replica, and a stream has {REPLICAS_MAX} at most"
+    elif values.has("topic.persist_mode", "async"):
+        reasons[TopicChange.REPLICAS] = "a stream with persist_mode=async has one replica"
+    elif values.has("sync_interval", "always") and values.version <= LAST_WITHOUT_RAFT_SYNC:
+        reasons[TopicChange.REPLICAS] = "this version does not sync the Raft log of replicas, which weakens the promise"
+    return {change.value: reason for change, reason in reasons.items()}
+
+
+async def alter(leader: Node, topic: str, change: TopicChange, value: int) -> None:
+    """Ask for a change through the leader of the load's stream. Another stream gets its storage and its replicas."""
+    if change is TopicChange.CREATE_TOPIC:
+        values = leader.settings.resolved(DECLARED)
+        fields = {name: api_value(values[f"topic.{name}"]) for name in ("storage", "num_replicas")}
+        await request(leader, f"STREAM.CREATE.{topic}", {"name": topic, "subjects": [topic], **fields}, REQUEST_S)
+    elif change is TopicChange.DELETE_TOPIC:
+        try:
+            await request(leader, f"STREAM.DELETE.{topic}", None, REQUEST_S)
+        except RuntimeError as error:
+            if str(error) != NOT_FOUND:  # the answer to a repetition
+                raise
+    elif (stream := stream_in(monitoring(leader, "jsz?streams=true&config=true"), topic)) is None:
+        raise LookupError(f"{leader.name} does not have the stream {topic}")
+    else:
+        await request(leader, f"STREAM.UPDATE.{topic}", stream["config"] | {FIELDS[change]: value}, REQUEST_S)
+
+
+def reported_value(node: Node, topic: str, change: TopicChange) -> int | None:
+    """Return what a server says about its own replica. The leader counts the replicas that have caught up."""
+    stream = stream_in(monitoring(node, "jsz?streams=true&config=true"), topic)
+    if stream is None:
+        return 0 if change in (TopicChange.REPLICAS, TopicChange.DELETE_TOPIC) else None
+    if change not in FIELDS:
+        return 1
+    group = stream.get("cluster") or {}
+    if change is TopicChange.REPLICAS and group.get("leader") in (node.name, None, ""):
+        return 1 + sum(bool(follower.get("current")) for follower in group.get("replicas") or ())
+    return int(stream["config"][FIELDS[change]])

@@ -1,0 +1,38 @@
+"""What changes queues in use, as rabbitmqctl set_operator_policy does, and which changes cannot work. Pure.
+
+The limit goes into an operator policy. RabbitMQ merges that with the queue's policy, while a further ordinary policy
+would replace it, and with it perhaps the mirroring.
+"""
+
+import json
+import re
+from typing import Final
+
+from lab.settings.resolved import Resolved
+from lab.systems.rabbitmq import erlang
+from lab.systems.rabbitmq.policies import OPERATOR_POLICY, highest, is_number, is_quorum
+from lab.systems.rabbitmq.queue_setup import SET_POLICIES
+from nemesis.topic_lever import TopicChange
+
+LIMIT: Final = "max-length"
+LIMIT_POLICY: Final = "brokerlab-limit"
+
+
+def offered_changes(values: Resolved) -> dict[str, str]:
+    """Return the changes of a queue, each with the reason why it cannot work with these settings, or with an empty
+    string."""
+    reasons = {change: "" for change in TopicChange if change is not TopicChange.PARTITIONS}
+    if is_number(values.get(f"topic.x-{LIMIT}")):
+        reasons[TopicChange.LIMIT] = f"it changes {LIMIT}, which the plan sets itself"
+    elif applied := highest(values, OPERATOR_POLICY):
+        reasons[TopicChange.LIMIT] = f"it sets an operator policy, which would replace the {applied[0]}"
+    if not is_quorum(values):
+        reasons[TopicChange.REPLICAS] = "the lab changes the members of quorum queues only"
+    return {change.value: reason for change, reason in reasons.items()}
+
+
+def limit_expression(virtual_host: str, queue: str, messages: int) -> str:
+    """Return the Erlang expression that limits the length of one queue."""
+    body = {"pattern": f"^{re.escape(queue)}$", "definition": {LIMIT: messages}, "priority": 0, "apply-to": "queues"}
+    policies = json.dumps([(OPERATOR_POLICY, LIMIT_POLICY, body)])
+    return f"Host = {erlang.binary(virtual_host)}, Policies = {erlang.binary(policies)}, {SET_POLICIES}"

@@ -1,0 +1,25 @@
+"""The changes of topics that cannot work on RocketMQ with a plan's settings and clients. Pure."""
+
+from typing import Final
+
+from lab.plans.plan import GRPC, PINNED, Plan
+from lab.systems.interface.topic_changes import refused_steps
+from lab.systems.rocketmq.setting_values import settings_of
+from nemesis.topic_lever import TopicChange
+
+RETENTION: Final = "fileReservedTime"
+
+
+def refused_changes(plan: Plan) -> dict[str, str]:
+    """Return the steps alter that cannot work with a plan, each with the reason."""
+    reasons = {TopicChange.REPLICAS: "RocketMQ replicates whole brokers and not topics; add gives a group a member"}
+    if any(RETENTION in settings_of(plan, master=master) for master in (True, False)):
+        reasons[TopicChange.LIMIT] = f"it changes {RETENTION}, which the plan sets itself"
+    load = plan.load
+    is_java_retry = load.client == "java" and load.retries > 0
+    if load.routing != PINNED or load.pops or load.client == GRPC or is_java_retry:
+        reasons[TopicChange.PARTITIONS] = (
+            "the client library would choose the new queue, and the lab reads only those of the plan; it needs "
+            f'load.routing = "{PINNED}" and pull or push consumers, and with the Java client load.retries = 0'
+        )
+    return refused_steps(reasons)

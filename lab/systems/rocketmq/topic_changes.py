@@ -1,0 +1,54 @@
+"""Changes topics in use, as mqadmin's updateTopic, deleteTopic and updateBrokerConfig do."""
+
+import asyncio
+from collections.abc import Awaitable, Iterable, Sequence
+from typing import Final
+
+from lab.plans.topology import Topology
+from lab.systems.rocketmq.node_calls import RocketMQNodes
+from lab.systems.rocketmq.refused_changes import RETENTION
+from nemesis.topic_lever import TopicChange, TopicRequest
+from nemesis.world import LeverError
+
+HARMLESS_HOURS: Final = 720
+
+
+class RocketMQTopicChanges:
+    """Implements `TopicChanges`. A topic has no limit of its own, so the retention of all its brokers is changed. The
+    other changes go to the masters and are read back from them, since slaves may copy topics only once a minute."""
+
+    limit = (RETENTION, HARMLESS_HOURS)
+
+    def __init__(self, topology: Topology, nodes: RocketMQNodes) -> None:
+        self._topology = topology
+        self._nodes = nodes
+
+    async def send(self, request: TopicRequest, leaders: Sequence[str], brokers: Sequence[str]) -> None:
+        """See `TopicChanges`."""
+        nodes, topic = self._nodes, request.topic
+        if request.change is TopicChange.LIMIT:
+            await _all_of(nodes.change_settings(node, {RETENTION: str(request.value)}) for node in brokers)
+        elif request.change is TopicChange.DELETE_TOPIC:
+            await _all_of(nodes.delete_topic(node, topic) for node in leaders)
+            await _all_of(nodes.delete_topic(node, topic) for node in self._topology.namesrvs)
+        else:  # a new topic has one queue, which is also the value of its request
+            await _all_of(nodes.update_topic(node, topic, request.value) for node in leaders)
+
+    async def reported(self, request: TopicRequest, node: str) -> int | None:
+        """See `TopicChanges`."""
+        if request.change is TopicChange.LIMIT:
+            hours = (await self._nodes.reported_settings(node)).get(RETENTION, "")
+            return int(hours) if hours.isdecimal() else 0
+        if (status := await self._nodes.status(node)) is None:
+            raise LeverError(f"{node} does not answer")
+        if not status.master:
+            return None
+        queues = await self._nodes.queue_count(node, request.topic)
+        return queues if request.change is TopicChange.PARTITIONS else min(queues, 1)
+
+
+async def _all_of(calls: Iterable[Awaitable[None]]) -> None:
+    """Await all calls at once, and then raise the first error, so that a silent node keeps no other from its call."""
+    for result in await asyncio.gather(*calls, return_exceptions=True):
+        if isinstance(result, BaseException):
+            raise result

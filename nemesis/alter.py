@@ -1,0 +1,186 @@
+"""The step alter: a change of a topic in use that removes no message, proven by reading it back from the brokers."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from nemesis.active_faults import ZONES
+from nemesis.fault import UNKNOWN_OUTCOME, Done, MissedError, Proof, UnsupportedError
+from nemesis.topic_lever import ALTER, TopicAdmin, TopicChange, TopicRequest
+from nemesis.waiting import poll
+from nemesis.world import LeverError, NodeState, World
+
+PAUSE_POLLS: Final = 5
+"""The pause between two attempts, in units of `ProofTimeouts.poll_s`. Each attempt opens new connections."""
+
+
+class Alter:
+    """Asks for one change and reads it back. Lasts.
+
+    A request that fails is sent again, unless a node is down or another fault is active. In that case an operator could
+    not tell whether the change was made, so the step records an unknown outcome. Without such a reason, a change that
+    the brokers do not report is not proven.
+    """
+
+    kind = ALTER
+    permanent = True
+
+    def __init__(self, asked: str, change: TopicChange) -> None:
+        self.asked = asked
+        self._change = change
+        self._proof = Proof.of(False, reason="nothing was requested")
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """Make the change. Raises MissedError if no leader answers, or if there is nothing to change."""
+        del fault_id
+        if (admin := world.topics) is None:
+            raise UnsupportedError(f"{ALTER}: the topics of this system cannot be changed")
+        async with admin.lock:
+            brokers = await _brokers(world, admin)
+            requests, begun_ns = await admin.requests(self._change), world.now_ns()
+            watch = _InterferenceWatch(world)
+            watching = asyncio.ensure_future(watch.run())
+            try:
+                for request in requests:
+                    attempt = _Attempt(world, admin, request, brokers)
+                    await attempt.carry_out(watch)
+                    if not attempt.is_confirmed:
+                        break
+            finally:
+                watching.cancel()
+        self._proof, outcome = attempt.outcome(watch.reason)
+        recorded = {"change": request.change.value, "topic": request.topic, "value": request.value}
+        what = f"asked to {request.text}; {outcome}"
+        return Done(tuple(brokers), what, attempt.answered_ns, {"request": recorded}, t_begun_ns=begun_ns)
+
+    async def prove_injected(self, world: World) -> Proof:
+        """The brokers report the change, or something else has kept them from it."""
+        del world
+        return self._proof
+
+    async def heal(self, world: World) -> Done:
+        """Nothing to heal: the change stays."""
+        return Done((), "nothing to heal: it is meant to last", world.now_ns())
+
+    async def prove_healed(self, world: World) -> Proof:
+        """Nothing was to be healed."""
+        del world
+        return Proof.of(True)
+
+
+async def _brokers(world: World, admin: TopicAdmin) -> Sequence[str]:
+    """Return the brokers of the topic as soon as each group has a leader. Raises MissedError."""
+    brokers: list[str] = []
+
+    async def have_leaders() -> bool:
+        brokers[:] = await admin.brokers()
+        return bool(brokers)
+
+    if not await poll(world, have_leaders, world.patience.elect_s):
+        raise MissedError("no leader answers")
+    return brokers
+
+
+class _InterferenceWatch:
+    """Notes the first thing that may keep the cluster from answering: another fault, or the end of a node."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        processes = world.processes
+        awake = (node for node in processes.nodes() if processes.state(node) is NodeState.RUNNING)
+        self._incarnations = {node: processes.incarnation(node) for node in awake}
+        self.reason = ""
+
+    async def run(self) -> None:
+        """Look until there is a reason, since a fault may begin and end during one request."""
+        while not self.has_seen():  # noqa: ASYNC110 - neither faults nor exits have an event
+            await asyncio.sleep(self._world.patience.poll_s)
+
+    def has_seen(self) -> bool:
+        """Look once more, and return whether anything has interfered so far."""
+        self.reason = self.reason or self._present_reason()
+        return bool(self.reason)
+
+    def _present_reason(self) -> str:
+        processes = self._world.processes
+        for node, incarnation in self._incarnations.items():
+            if processes.state(node) is NodeState.PAUSED:
+                return f"{node} was paused meanwhile"
+            if processes.state(node) is not NodeState.RUNNING or processes.incarnation(node) != incarnation:
+                return f"{node} ended meanwhile"
+        faults = [fault for fault in self._world.ledger.active() if fault != ZONES]
+        return f"the fault {faults[0]} was active" if faults else ""
+
+
+@dataclass(slots=True)
+class _Attempt:
+    """One request, from its first sending until the brokers report its value or the time is over."""
+
+    world: World
+    admin: TopicAdmin
+    request: TopicRequest
+    brokers: Sequence[str]
+    is_confirmed: bool = False
+    answered_ns: int = 0  # when the request was accepted, or failed for the last time
+    failure: str = ""  # why it was not accepted
+    values: dict[str, int] = field(default_factory=dict)  # what the brokers have last reported
+    silent: dict[str, str] = field(default_factory=dict)  # the brokers that did not, each with the reason
+
+    async def carry_out(self, watch: _InterferenceWatch) -> None:
+        """Send and read back. After an interference, the brokers that still answer get only a short time."""
+        patience, clock = self.world.patience, asyncio.get_running_loop().time
+        deadline = clock() + max(patience.member_s, patience.start_s)
+        await self._send()
+        while True:
+            await self._read_back()
+            is_disturbed = watch.has_seen()
+            agree = set(self.values.values()) == {self.request.value}
+            self.is_confirmed = agree and (not self.silent or (is_disturbed and not self.failure))
+            if is_disturbed:
+                deadline = min(deadline, clock() + patience.refuse_s)
+            if self.is_confirmed or clock() >= deadline:
+                return
+            await asyncio.sleep(PAUSE_POLLS * patience.poll_s)
+            if self.failure and not watch.has_seen():
+                await self._send()
+
+    def outcome(self, interference: str) -> tuple[Proof, str]:
+        """Return the proof, and the same in words."""
+        if self.is_confirmed:
+            return Proof.of(True, reported=self.values), f"read back from {', '.join(self.values)}"
+        doubt = self._doubt()
+        if interference:
+            proof = Proof.of(True, reported=self.values, reason=doubt, **{UNKNOWN_OUTCOME: interference})
+            return proof, f"the outcome is unknown, since {interference}"
+        return Proof.of(False, reported=self.values, reason=doubt), doubt
+
+    def _doubt(self) -> str:
+        if self.failure:
+            return f"the request failed: {self.failure}"
+        doubts = [f"{node} reports {value}" for node, value in self.values.items() if value != self.request.value]
+        doubts += [f"{node} does not tell: {reason}" for node, reason in self.silent.items()]
+        return "; ".join(doubts) or "no broker reports it"
+
+    async def _send(self) -> None:
+        try:
+            await self.admin.send(self.request)
+            self.failure = ""
+        except LeverError as error:
+            self.failure = str(error) or "no answer"
+        self.answered_ns = self.world.now_ns()
+
+    async def _read_back(self) -> None:
+        answers = dict(zip(self.brokers, await asyncio.gather(*map(self._answer_of, self.brokers)), strict=True))
+        self.values = {node: answer for node, answer in answers.items() if isinstance(answer, int)}
+        self.silent = {node: str(answer) for node, answer in answers.items() if isinstance(answer, LeverError)}
+
+    async def _answer_of(self, node: str) -> int | LeverError | None:
+        if (state := self.world.processes.state(node)) is not NodeState.RUNNING:
+            return LeverError(f"it is {state.value}")
+        try:
+            return await self.admin.reported(self.request, node)
+        except LeverError as error:
+            return error

@@ -1,0 +1,60 @@
+"""The changes of topics that the step alter can ask for, and the Protocol through which it does."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final, Protocol
+
+ALTER: Final = "alter"
+
+
+class TopicChange(StrEnum):
+    """A change that removes no message of the load. The values stand in plans and histories."""
+
+    LIMIT = "limit"
+    REPLICAS = "replicas"
+    PARTITIONS = "partitions"
+    CREATE_TOPIC = "create-topic"
+    DELETE_TOPIC = "delete-topic"
+
+    @property
+    def step(self) -> str:
+        """The step that makes this change, as plans write it."""
+        return f"{ALTER}:{self.value}"
+
+
+@dataclass(frozen=True, slots=True)
+class TopicRequest:
+    """One request of an operator. ``value`` is what brokers report once it is carried out: the limit, the number of
+    replicas or partitions, or 1 for a topic that exists and 0 for one that does not."""
+
+    change: TopicChange
+    topic: str
+    value: int
+    text: str  # such as "raise the replicas of orders to 3"
+
+
+class TopicAdmin(Protocol):
+    """An operator's access to the topics of a cluster. Its methods raise LeverError."""
+
+    lock: asyncio.Lock
+    """Held during a whole step, so that no later change hides this one before it is read back."""
+
+    async def brokers(self) -> Sequence[str]:
+        """Return the brokers that may have the load's topic; none while a group has no leader that answers."""
+        ...
+
+    async def requests(self, change: TopicChange) -> Sequence[TopicRequest]:
+        """Return the requests that make this change now, in their order. Raises MissedError if it has no occasion."""
+        ...
+
+    async def send(self, request: TopicRequest) -> None:
+        """Send a request to the present leaders, and return when they have accepted it. It may be sent again."""
+        ...
+
+    async def reported(self, request: TopicRequest, node: str) -> int | None:
+        """Return what one broker reports in place of the request's value; None if that broker need not know it."""
+        ...
