@@ -36,10 +36,10 @@ class Injection(msgspec.Struct, frozen=True):
         """Whether the fault was seen to have its effect."""
         return self.verified is True and not self.is_skipped
 
-    @property
-    def is_failed_promotion(self) -> bool:
-        """Whether it is a promotion that was not carried out. One whose node then fails to lead has a target."""
-        return effects_of(self.kind).has(Effect.PROMOTES) and not self.targets
+    def is_unfinished(self, *effects: Effect) -> bool:
+        """Return whether it was to have one of these effects, and the lab did not get to its end. A fault that was
+        carried out has targets, even if its proof has failed."""
+        return effects_of(self.kind).has(*effects) and not self.targets
 
 
 def injections(folder: RunDir) -> list[Injection]:

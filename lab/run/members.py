@@ -90,7 +90,9 @@ class Members:
         self._may_be_out.add(node)
         for group in (group for group in self._cluster.topology.groups if node in (*group.nodes, *group.spares)):
             self._guarantees.weaken(group, majority(self._voters(group)))  # before the change takes effect
-        done = await self._ask_leader(node, self._calls.remove_member, _is_removed, first=by)
+        # A removal may have several steps with an election between them, and must not be left half done.
+        within_s = max(LEADER_S, self._cluster.system.declaration.recover_s)
+        done = await self._ask_leader(node, self._calls.remove_member, _is_removed, first=by, within_s=within_s)
         if node not in self._roles.left:
             self._roles.left.append(node)
         if stop and self._cluster.supervisor.state(node) is NodeState.RUNNING:
@@ -122,9 +124,11 @@ class Members:
             raise LeverError(f"{node} is not a broker")
         return group
 
-    async def _ask_leader(self, node: str, call: Call, is_done: IsDone, *, first: str = "") -> str:
+    async def _ask_leader(
+        self, node: str, call: Call, is_done: IsDone, *, first: str = "", within_s: float = LEADER_S
+    ) -> str:
         """Have the group's leader make the change. If it is deposed meanwhile, the next leader is asked, until
-        `LEADER_S` seconds have passed.
+        ``within_s`` seconds have passed.
 
         A leader that was deposed meanwhile may have made the change. So after a failure the next leader's status is
         checked first. ``first`` names a node that is asked before all others, even if it does not serve as leader yet.
@@ -136,7 +140,7 @@ class Members:
                 return await call(first, node)
             except LeverError as error:
                 refused = str(error)
-        deadline = self._cluster.clock.monotonic() + LEADER_S
+        deadline = self._cluster.clock.monotonic() + within_s
         while True:
             leader = await self._leader(group)
             if leader is not None and refused and is_done(leader, node):

@@ -21,7 +21,7 @@ from checkers.safe_files import read_regular
 from checkers.summary import ENDLESS_STALLS
 from checkers.text.escaping import clipped
 from lab.batch.real_search.log_lines import log_kinds
-from lab.batch.repeatable_plans import injections, repeatable_plan
+from lab.batch.repeatable_plans import Injection, injections, repeatable_plan
 from lab.batch.same_failure import HEALTH, STALL_CHECKS
 from lab.errors import PlanError
 from lab.plans.plan import Plan
@@ -29,11 +29,12 @@ from lab.plans.planfile import write_plan
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import SURVIVAL, Outcome
 from lab.stored.settings import stored_plan
+from nemesis.effects import Effect
 
 LOSSES: Final = ("lost", "vanished")
 SHOWN_EVIDENCE: Final = 8
 WHOLE_TOPIC: Final = "whole-topic"
-NOT_PROMOTED: Final = "the lab could not promote a follower, so the faults may have exceeded the promise"
+UNFINISHED_OPERATION: Final = "the run failed after an operation that the lab could not finish"
 CONFIGURATION_SUFFIXES: Final = (".conf", ".config", ".properties")
 CONFIGURATION_BYTES: Final = 4000
 
@@ -140,10 +141,10 @@ def examine(outcome: Outcome) -> Outcome:
         for store in folder.nodes.glob(f"*/{STORE}"):
             shutil.rmtree(store, ignore_errors=True)
         return ExaminedRun(**known, doubts=_doubts(outcome, verdict))
-    if any(fault.is_failed_promotion for fault in faults) and stored_plan(folder).nemesis.adaptive:
-        known.update(verdict="unknown")
-        return ExaminedRun(**known, doubts={NOT_PROMOTED: clipped(outcome.reason)})
     symptom, evidence = _symptom(verdict.records, outcome)
+    if _may_follow_from_unfinished_operation(symptom, faults) and stored_plan(folder).nemesis.adaptive:
+        known.update(verdict="unknown")
+        return ExaminedRun(**known, doubts={UNFINISHED_OPERATION: clipped(outcome.reason)})
     return ExaminedRun(
         **known,
         symptom=symptom,
@@ -155,6 +156,15 @@ def examine(outcome: Outcome) -> Outcome:
         schedule=write_plan(_schedule(folder)),
         timeline=tuple(replace(fault, done=fault.done.replace(f"{folder.path}/", "")) for fault in verdict.faults),
     )
+
+
+def _may_follow_from_unfinished_operation(symptom: Symptom, faults: Sequence[Injection]) -> bool:
+    """Without its promotion, a leader's failure exceeds the promise. Half a change of members may stall a cluster, but
+    excuses nothing else."""
+    effects = [Effect.PROMOTES]
+    if symptom.category is Category.STALL:
+        effects += [Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER]
+    return any(fault.is_unfinished(*effects) for fault in faults)
 
 
 def not_run(reason: str) -> ExaminedRun:

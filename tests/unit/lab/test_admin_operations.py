@@ -1,5 +1,6 @@
 """The operations of a search: which clusters get them, how soon, and what a run does with them."""
 
+import asyncio
 import dataclasses
 import json
 import tomllib
@@ -9,7 +10,7 @@ from msgspec.structs import replace
 
 from checkers.verdict import Validity
 from lab.batch.process import outcome_of
-from lab.batch.real_search.examined_run import NOT_PROMOTED, examine
+from lab.batch.real_search.examined_run import UNFINISHED_OPERATION, examine
 from lab.batch.simulated_runs import with_listed_faults
 from lab.batch.smaller_plans import smaller
 from lab.errors import PlanError
@@ -24,6 +25,7 @@ from lab.plans.planfile import build_plan
 from lab.run.operator_actions import Operator
 from lab.systems import envelope_of, product_of
 from lab.systems.files import programs
+from lab.systems.rocketmq.own_nodes import PythonSystem
 from nemesis.catalogue import kind_of
 from nemesis.world import LeverError
 from tests.simulated import SMALL, simulate
@@ -215,4 +217,19 @@ def test_a_loss_after_a_promotion_that_the_lab_could_not_make_is_no_finding(monk
     monkeypatch.setattr(Operator, "promote", promote_once)
     examined = examine(outcome_of(simulate(pair("empty"), tmp_path).folder))
     assert (examined.verdict, examined.symptom) == ("unknown", None)
-    assert NOT_PROMOTED in examined.doubts
+    assert UNFINISHED_OPERATION in examined.doubts
+
+
+@pytest.mark.slow
+def test_a_removal_is_finished_although_the_cluster_refuses_it_for_the_time_of_a_slow_election(monkeypatch, tmp_path):
+    remove, asked_s = PythonSystem.remove_member, []
+
+    async def remove_late(self, leader, node):
+        asked_s.append(asyncio.get_running_loop().time())
+        if asked_s[-1] - asked_s[0] < 12:
+            raise LeverError("timeout")
+        return await remove(self, leader, node)
+
+    monkeypatch.setattr(PythonSystem, "remove_member", remove_late)
+    run = simulate({**SMALL, "fault": [{"kind": "remove:follower", "at": "2s"}]}, tmp_path)
+    assert proven(run) == ["remove"]
