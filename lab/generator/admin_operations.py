@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from checkers.claims import Claims
-from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, SAME, Cluster, Plan
+from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, SAME, SWITCH, Cluster, Plan
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
 
@@ -71,6 +71,8 @@ def _why_no_promotion(plan: Plan, claims: Claims) -> str:
         return "a node that restarts may lose its copy"
     if plan.cluster.returns == AS_IT_WAS:
         return "the former leader would return as a second leader"
+    if plan.cluster.promote_by == SWITCH:
+        return f"cluster.promote_by = {SWITCH} needs a leader that answers"
     return _untried(claims, PROMOTE, "kill")
 
 

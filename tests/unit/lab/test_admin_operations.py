@@ -61,6 +61,7 @@ def names(plan):
         ({"broker": SYNC, "cluster": {"returns": "empty"}}, {EMPTY}),
         ({"broker": SYNC, "cluster": {"returns": "copied"}}, {"promotion-and-return-with-copy"}),
         ({"broker": SYNC, "cluster": {"returns": "as-it-was"}}, set()),
+        ({"broker": SYNC, "cluster": {"promote_by": "switch"}}, set()),
         ({"broker": SYNC, "cluster": {"replicas": 3}}, set()),
         ({**APACHE_PAIR, "broker": {"brokerRole": "SYNC_MASTER"}}, set()),
         ({}, set()),
