@@ -4,6 +4,7 @@ Each is one that vendors document or operators commonly use, and is drawn only w
 loses nothing. Its steps are in `lab.generator.operation_episodes`. A further kind is one more entry of `OPERATIONS`.
 """
 
+import dataclasses
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -11,9 +12,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from checkers.claims import Claims
+from checkers.text.formatting import listed
 from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, SAME, SWITCH, Cluster, Plan
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
+from nemesis.topic_lever import ALTER, TopicChange
 
 ROUND: Final = 11
 """The operations take turns in rounds of so many seeds. It is a prime above the number of kinds of faults that take
@@ -23,6 +26,7 @@ PROMOTE: Final = "promote"
 ADD: Final = "add"
 REMOVE: Final = "remove"
 IDLE: Final = "idle"
+TOPIC_CHANGES: Final = tuple(change.step for change in TopicChange)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,6 +59,13 @@ class Operation:
     def needs_old_store(self) -> bool:
         """Whether a node has to copy a whole store, which shows little while that has a single file."""
         return self.returns in (EMPTY, COPIED)
+
+    def within(self, claims: Claims) -> "Operation":
+        """Return the operation without the words that a system refuses. Its rule then says which ones are left."""
+        words = tuple(word for word in self.words if word not in claims.untried_faults)
+        if words == self.words:
+            return self
+        return dataclasses.replace(self, words=words, rule=f"{self.rule} This cluster has {listed(words)}.")
 
 
 def _untried(claims: Claims, *kinds: str) -> str:
@@ -112,6 +123,11 @@ def _why_no_member_change(plan: Plan, claims: Claims) -> str:
     return _untried(claims, ADD, REMOVE, "kill")
 
 
+def _why_no_topic_change(plan: Plan, claims: Claims) -> str:
+    reasons = [_untried(claims, word) for word in TOPIC_CHANGES]
+    return reasons[0] if all(reasons) else _untried(claims, ALTER)
+
+
 _PROMOTION_RULE: Final = (
     "When the leader has ended, an operator promotes a follower, and the former leader returns as a follower {}. "
     "The new leader may fail, also with its disk, once sends are acknowledged and all replicas are level."
@@ -163,6 +179,18 @@ OPERATIONS: Final = (
         rule="The producers may be idle at any time, also during faults.",
         refusal=lambda _, claims: _untried(claims, IDLE),
         turns=(0, 3, 5, 9),
+    ),
+    Operation(
+        name="topic-change",
+        words=TOPIC_CHANGES,
+        plural="changes of topics",
+        rule=(
+            "An operator may set a limit that removes nothing, add replicas or partitions, and create and delete other "
+            "topics, also just before a fault or during one."
+        ),
+        refusal=_why_no_topic_change,
+        turns=(1, 5, 7, 9),
+        needs_sound_stores=True,
     ),
 )
 """All operations. Any four consecutive seeds have a turn of each."""

@@ -17,6 +17,14 @@ from nemesis.effects import Effect, Effects, Need
 from nemesis.vocabulary import BY_WORD, DRAWN, effects_of, kind_of
 
 SLOW_DISK: Final = "disk,how=slow"
+OF_OPERATIONS: Final = (
+    Effect.PROMOTES,
+    Effect.ADDS_MEMBER,
+    Effect.REMOVES_MEMBER,
+    Effect.ALTERS_TOPIC,
+    Need.BROKER_GROUPS,
+    Need.FINAL_STEP,
+)
 
 
 class Reach(Enum):
@@ -75,10 +83,8 @@ def envelope_for(claims: Claims) -> Envelope:
     alone: set[str] = set()
     for family in (*BY_WORD, SLOW_DISK):
         effects = effects_of(family)
-        if effects.has(Effect.PROMOTES, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER, Need.BROKER_GROUPS, Need.FINAL_STEP):
+        if effects.has(*OF_OPERATIONS):
             continue  # these are operations, which `with_operations` allows
-        if effects.has(Effect.ALTERS_TOPIC):
-            continue
         if (reach := _reach(claims, effects)) is None:
             left_out[family] = _why_left_out(claims, effects)
         elif (reason := claims.untried_faults.get(kind_of(family))) is not None:
@@ -101,7 +107,7 @@ def envelope_for(claims: Claims) -> Envelope:
 def with_operations(envelope: Envelope, plan: Plan, claims: Claims) -> Envelope:
     """Return the envelope of these claims with the operations that the plan's cluster promises to survive."""
     reasons = {operation: operation.refusal(plan, claims) for operation in OPERATIONS}
-    allowed = tuple(operation for operation in OPERATIONS if not reasons[operation])
+    allowed = tuple(operation.within(claims) for operation in OPERATIONS if not reasons[operation])
     refused: dict[Operation, str] = {}
     for operation in OPERATIONS:
         if all(other.kinds != operation.kinds for other in (*allowed, *refused)):

@@ -4,7 +4,6 @@ An operation that has gone wrong seldom loses a message at once: it leaves fewer
 each is followed by the failure that makes clients depend on its result.
 """
 
-from dataclasses import replace
 from typing import Final
 
 from lab.generator.admin_operations import ADD, IDLE, PROMOTE, REMOVE, WITH_STORE, is_operation
@@ -12,8 +11,10 @@ from lab.generator.aiming import Aim, FaultWord, Step
 from lab.generator.envelope import Envelope
 from lab.generator.episodes import Episode
 from lab.generator.search_plans import log_uniform
+from lab.generator.topic_changes import TopicChangeEpisodes
 from lab.plans.plan import COPIED, EMPTY, Plan
 from lab.recording.randomness import random_stream
+from nemesis.topic_lever import ALTER
 
 TAIL_TIMEOUTS: Final = 4
 """A leader is cut off for so many of the clients' timeouts, in each of which every client leaves it one more send."""
@@ -42,30 +43,29 @@ class OperationEpisodes:
         self._tail_s = min(max(TAIL_S[0], TAIL_TIMEOUTS * plan.load.operation_timeout.s), TAIL_S[1])
         words = [FaultWord.parse(text) for text in plan.nemesis.faults if is_operation(text)]
         self._kinds = {word.kind for word in words}
-        self._accompanying = [word for word in words if word.kind not in _CLOSING_KINDS]
+        self._accompanying = [word for word in words if word.kind not in (*_CLOSING_KINDS, ALTER)]
         self._untried = self._rng.sample(self._accompanying, len(self._accompanying))
+        self._topic_changes = TopicChangeEpisodes(plan, envelope, seed)
 
     def accompanied(self, episode: Episode) -> Episode:
         """Return an episode of faults, at times with an operation that begins before them and lasts until they are
         over. The operations that the run has not had come first."""
+        episode = self._topic_changes.accompanied(episode)
         needs_sends = any(step.moment or step.word.kind in ("hold", "corrupt") for step in episode.steps)
         if needs_sends or not self._accompanying:
             return episode
         if not self._untried and self._rng.random() >= ACCOMPANIED_SHARE:
             return episode
         word = self._untried.pop() if self._untried else self._rng.choice(self._accompanying)
-        position, lead_s = len(episode.steps), log_uniform(self._rng, *LEAD_S)
-        steps = [
-            replace(step, during=position, delay_s=lead_s) if step.after is None and step.during is None else step
-            for step in episode.steps
-        ]
-        operation = Step(word, Aim.AS_WRITTEN, lead_s, outlasts=tuple(range(position)))
-        return replace(episode, steps=(*steps, operation))
+        lead_s = log_uniform(self._rng, *LEAD_S)
+        operation = Step(word, Aim.AS_WRITTEN, lead_s, outlasts=tuple(range(len(episode.steps))))
+        return episode.preceded_by(operation, lead_s)
 
     def closing(self) -> list[Episode]:
         """Return the episodes that follow all faults of the run. Each may begin only if the cluster has acknowledged
         sends since the one before, and all its replicas are level: an operator then takes it for safe."""
         episodes = [Episode((Step(word, Aim.AS_WRITTEN, log_uniform(self._rng, *LEAD_S)),)) for word in self._untried]
+        episodes += self._topic_changes.closing()
         if PROMOTE in self._kinds:
             episodes += self._failover_and_failback()
         if not self._kinds.isdisjoint((ADD, REMOVE)):

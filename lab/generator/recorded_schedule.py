@@ -13,6 +13,7 @@ from lab.plans.duration import Duration
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from nemesis.fault import Record
 from nemesis.targets import RESTARTED, THAT_NODE
+from nemesis.topic_lever import ALTER
 
 CALM_S: Final = 20
 """The time after the last healing in a plan whose load does not wait for its faults."""
@@ -46,7 +47,7 @@ def _step(injected: InjectedFault, record: Record) -> FaultStep:
     if isinstance(moment := record.evidence.get("moment"), dict):
         options["of"] = moment["node"]
         target = target.replace(THAT_NODE, moment["node"])
-    takes_nodes = fault.kind != "partition" and (bool(target) or not is_operation(fault.kind))
+    takes_nodes = fault.kind not in ("partition", ALTER) and (bool(target) or not is_operation(fault.kind))
     if takes_nodes and record.targets and target != RESTARTED:
         target = "+".join(record.targets)
     if options.get("when") == "elected" and THAT_NODE in fault.target:  # another node may win in the next run
