@@ -64,6 +64,7 @@ class NodeRestarts:
         self._left_versions: set[str] = set()  # those with which some node has run before a change
         self._closed_versions: set[str] = set()  # those of them that were left before the upgrade was finalized
         self._failed: dict[str, int] = {}  # by node: the incarnation that did not come back
+        self._given_up: set[str] = set()  # the drain has found that no supervisor can start them
         self._crashed: set[str] = set()  # the nodes that were started after a crash with the store that they had left
 
     @property
@@ -319,16 +320,18 @@ class NodeRestarts:
             is_final=is_final,
             line=self.complaint(node),
         )
+        if is_final and not fault_id:
+            self._given_up.add(node)
         if self._failed.get(node) != supervisor.incarnation(node):
             self._failed[node] = supervisor.incarnation(node)
             self.record(FAILED_START, msgspec.to_builtins(failure))
         return f"{failure.sentence} {failure.quotation}"
 
     def has_failed(self, node: str) -> bool:
-        """Return whether the node has ended after its last start, and nothing will start it again."""
+        """Return whether the node has ended after its last start, and nothing will start it again with success."""
         supervisor = self._cluster.supervisor
         is_dead = supervisor.state(node) is NodeState.DEAD and not self._is_supervised(node)
-        return is_dead and self._failed.get(node) == supervisor.incarnation(node)
+        return node in self._given_up or (is_dead and self._failed.get(node) == supervisor.incarnation(node))
 
     def _log_files(self) -> Sequence[str]:
         return self._cluster.system.declaration.log_files or USUAL_LOG_FILES

@@ -6,6 +6,9 @@ import asyncio
 import time
 from types import SimpleNamespace
 from typing import cast
+from unittest import mock
+
+import pytest
 
 from lab.run.drain_target import DrainTarget
 from lab.run.fault_scheduler import FaultScheduler
@@ -59,3 +62,25 @@ def test_a_node_that_cannot_be_restarted_is_told_and_the_drain_goes_on() -> None
     assert "three cannot be started" in description
     assert "one does not answer" not in description, "it is asked, however late the lab comes to it"
     assert processes.running_pids() == {"one": 1}
+
+
+@pytest.mark.parametrize(
+    ("exits", "silent", "is_final"),
+    [(3, ["one"], True), (2, ["one"], False), (3, ["one", "two"], False)],
+)
+def test_a_supervised_node_has_failed_for_good_if_it_keeps_exiting_alone(exits, silent, is_final):
+    cluster = mock.Mock(clock=time)
+    cluster.system.declaration.patience = ProofTimeouts(start_s=0.0)
+    cluster.topology.helpers = cluster.roles.left = cluster.roles.excluded.return_value = ()
+    cluster.running_nodes.return_value = cluster.operator.unreplaced = {}
+    cluster.operator.replace_destroyed = cluster.operator.demote_strays = mock.AsyncMock(return_value=[])
+    cluster.is_supervised.return_value = True
+    supervisor = cluster.supervisor
+    supervisor.nodes.return_value = silent
+    supervisor.state.return_value = NodeState.DEAD
+    supervisor.incarnation.return_value = exits + 1
+    supervisor.start = mock.AsyncMock(return_value="started")
+    supervisor.port = mock.AsyncMock(return_value=PortState.REFUSES)
+    supervisor.exits = [SimpleNamespace(node="one", expected=number == 0) for number in range(exits + 1)]
+    assert not asyncio.run(DrainTarget(cluster, None, None).revive())[0]
+    cluster.restarts.report_failed_start.assert_any_call("one", "", is_final=is_final)

@@ -1,0 +1,79 @@
+"""How the lab finds out that a crashed broker of RocketMQ lacks its topic, even if a send has created it again."""
+
+import asyncio
+from types import SimpleNamespace
+from unittest import mock
+
+import pytest
+
+from lab.plans.planfile import build_plan
+from lab.plans.topology import topology_of
+from lab.recording.rundir import RunDir
+from lab.run import holdings_watch
+from lab.systems.interface.contract import Holdings
+from lab.systems.rocketmq.own_nodes import PythonSystem
+from nodes.log import EventLog
+from nodes.remoting.codes import ResponseCode
+
+NODE = "broker-a-0"
+PLAN = build_plan({}, "plan")
+HAS, LACKS, RECREATED = Holdings(has_topic=True), Holdings(has_topic=False), Holdings(has_topic=True, topic_creations=1)
+
+
+@pytest.mark.parametrize(
+    ("code", "created", "holdings"),
+    [
+        (ResponseCode.SUCCESS, {"topic": PLAN.load.topic, "by": "send"}, RECREATED),
+        (ResponseCode.SUCCESS, {"topic": f"{PLAN.load.topic}-1", "by": "send"}, HAS),
+        (ResponseCode.SUCCESS, {"topic": PLAN.load.topic, "by": "admin"}, HAS),
+        (ResponseCode.TOPIC_NOT_EXIST, {}, LACKS),
+        (ResponseCode.SYSTEM_ERROR, {}, None),
+    ],
+)
+def test_a_broker_tells_whether_it_has_the_topic_and_its_log_who_created_it(code, created, holdings, tmp_path):
+    folder = RunDir(tmp_path)
+    folder.node(NODE).mkdir(parents=True)
+    log = EventLog(NODE, folder.node(NODE) / "log.jsonl")
+    log.event("topic-created", **created)
+    log.close()
+    nodes = PythonSystem(PLAN, topology_of(PLAN), folder, mock.Mock())
+
+    async def answer(node, command, *_, **__):
+        return command.reply(code.value, body=b'{"offsetTable":{}}')
+
+    nodes._call = answer
+    assert asyncio.run(nodes.holdings(NODE)) == holdings
+
+
+@pytest.mark.parametrize(
+    ("answers", "has_crashed", "recorded"),
+    [
+        ([HAS, LACKS], True, [False]),
+        ([HAS, RECREATED], True, [True]),
+        ([HAS, LACKS, HAS], True, []),
+        ([HAS, LACKS], False, []),
+        ([LACKS, LACKS], True, []),
+        ([RECREATED, RECREATED], True, []),
+        ([HAS, None], True, []),
+    ],
+)
+def test_only_what_a_crashed_node_has_had_and_still_lacks_is_recorded(answers, has_crashed, recorded, monkeypatch):
+    monkeypatch.setattr(holdings_watch, "POLL_S", 0)
+    ticks, left, events = iter(range(1000)), list(answers), []
+
+    async def holdings(node):
+        return left.pop(0) if left[1:] else left[0]
+
+    cluster = mock.Mock(plan=PLAN, clock=SimpleNamespace(monotonic=lambda: next(ticks)))
+    cluster.topology.brokers = cluster.members.return_value = [NODE]
+    cluster.roles.used_groups.return_value = ["broker-a"]
+    cluster.restarts.has_crashed.return_value = has_crashed
+    cluster.system.abilities.holdings = holdings
+    watch = holdings_watch.HoldingsWatch(cluster, lambda f, value: events.append(value), mock.Mock())
+
+    async def story():
+        await watch.remember()
+        await watch.record_vanished(10)
+
+    asyncio.run(story())
+    assert [event.get("is_recreated", False) for event in events] == recorded
