@@ -47,6 +47,7 @@ from lab.events.exposures import defects_after_advice, exposures_of
 from lab.events.timers import timer_spread_s
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.upgrade import first_version
+from lab.plans.aging_table import ROLLED_FILE
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.settings.assignments import role_and_key
@@ -371,6 +372,9 @@ class CandidateRuns:
             notes.append(f"This event had only {cell.plan.load.rate} sends a second, since {reason}.")
         elif cell.plan is not None and cell.plan.load.rate > cell.variant.plan.load.rate:
             notes.append(f"This event needs more load, and had {cell.plan.load.rate} sends a second.")
+        if cell.plan is not None and cell.plan.aging.until == ROLLED_FILE:
+            size = f"{cell.plan.load.message_bytes:,} bytes"
+            notes.append(f"To age the store, this event had small log files and messages of {size}.")
         includes_start = row.needs_promotion or cell.event.victim is Victim.ALL_BROKERS or row.stalls
         if includes_start and found.run.outcome.ran:
             notes += filter(None, [product_of(self.users.plan).start_note])

@@ -43,6 +43,7 @@ def test_a_loss_without_the_procedure_is_told_and_changes_no_exit_code(pair):
     assessment, row, plans = pair(lambda plan: defect if plan.name == UNPREPARED else SURVIVED, downtime=1.0)
     assert [(plan.name, plan.cluster.returns) for plan in plans] == [(NAME, "copied"), (UNPREPARED, "as-slave")]
     assert plans[0].aging.until == "rolled-file"
+    assert any(f"{plans[0].load.message_bytes:,} bytes" in note for note in row.notes)
     assert (assessment.exit_code, row.lost, row.advice) == (0, 0, None)
     told = row.to_json()["without_procedure"]
     assert (told["verdict"], told["lost"], told["known_losses"]) == ("invalid", 40, ["returning-slave-ahead"])
