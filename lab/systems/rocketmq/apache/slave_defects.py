@@ -24,7 +24,8 @@ _WAITING_NS: Final = 10_000_000_000
 
 def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
     """A slave reported more than the master's log held even afterwards, and the master began to acknowledge the lost
-    messages before its log was as long."""
+    messages before its log was as long. If the history proves that the slave was ahead, the master's last report is
+    enough, since it may have failed right after the slave had connected."""
     if trace.outcome != LOST or trace.cause not in (FOLLOWER_AHEAD, UNKNOWN) or trace.claims.copies < 2:
         return None
     for master in sorted(trace.acknowledgers):
@@ -33,6 +34,8 @@ def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
         awaited = [one for one in reports if trace.first_sent < one[0] <= trace.first_sent + _WAITING_NS]
         for time, match, entry in (*in_force, *awaited):
             later = _first_bounds_after(trace, master, max(time + RESOLUTION_NS, trace.first_sent))
+            if later is None and trace.cause == FOLLOWER_AHEAD:
+                later = next(reversed(trace.bounds.get(master, ())), None)
             if later is not None and later.end < int(match["end"]):
                 return (entry,)
     return None
