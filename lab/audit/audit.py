@@ -22,6 +22,7 @@ from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.topology import topology_of
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place
+from lab.settings.grouping import grouped
 from lab.sources.user_files import UnappliedFiles
 from lab.systems.reading.configuration import Configuration
 from lab.systems.reading.inventory import Inventory, TopicId
@@ -114,9 +115,7 @@ def _plan_of(configuration: Configuration) -> Plan:
 
 
 def _with_equal_settings(topics: Mapping[TopicId, Hashable]) -> list[list[TopicId]]:
-    alike: dict[Hashable, list[TopicId]] = {}
-    for topic, settings in topics.items():
-        alike.setdefault(settings if len(topics) > READ_SINGLY else topic, []).append(topic)
+    alike = grouped(topics, lambda topic: topics[topic] if len(topics) > READ_SINGLY else topic)
     return [*alike.values()] or [[]]
 
 

@@ -43,9 +43,10 @@ from lab.settings.declared import Scope
 from lab.settings.deployment import BROKER
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place, places_text
+from lab.settings.grouping import grouped
 from lab.systems.product import Product
 from lab.systems.reading.configuration import Configuration
-from lab.systems.reading.inventory import Client, Dropped, Inventory, TopicId
+from lab.systems.reading.inventory import Client, Inventory, TopicId
 from lab.systems.registry import product_of
 
 CLIENTS_JUDGED_SINGLY: Final = 200
@@ -269,10 +270,7 @@ def _unjudged_settings(subject: Subject) -> Iterator[Omission]:
 
 def _dropped_settings(subject: Subject) -> Iterator[Omission]:
     """Yield one omission for the settings that are left out for each reason."""
-    by_reason: dict[str, list[Dropped]] = {}
-    for setting in subject.unbuilt.dropped:
-        by_reason.setdefault(setting.reason, []).append(setting)
-    for reason, settings in by_reason.items():
+    for reason, settings in grouped(subject.unbuilt.dropped, lambda setting: setting.reason).items():
         what = f"the lab leaves out {places_text(setting.key for setting in settings)} ({reason})"
         digest = digest_of(*sorted({f"{setting.key} {setting.digest}" for setting in settings}))
         yield Omission(Omitted.SETTING, settings[0].place, what, Weight.MINOR, digest=digest)

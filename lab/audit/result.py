@@ -13,6 +13,7 @@ from lab.findings.forecast import Forecast
 from lab.findings.omission import Omission
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import places_text
+from lab.settings.grouping import grouped
 from lab.systems.reading.configuration import Configuration
 from lab.systems.reading.inventory import Client, Guess, TopicId
 
@@ -188,9 +189,7 @@ class Audits:
 
 def merged(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Return the findings, the worst first, with one for those that differ only in their topics and places."""
-    alike: dict[tuple[object, ...], list[Finding]] = {}
-    for one in findings:
-        alike.setdefault((one.kind, one.severity, one.is_error, one.sentence, one.change), []).append(one)
+    alike = grouped(findings, lambda one: (one.kind, one.severity, one.is_error, one.sentence, one.change))
     return tuple(sorted(map(_merged, alike.values()), key=lambda one: (one.severity, not one.is_error)))
 
 

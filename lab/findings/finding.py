@@ -139,8 +139,34 @@ class Fix:
         return {"setting": self.setting, "value": self.value, "places": places}
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Details:
+    """What a check tells about a problem beside its texts, and what its finding takes over."""
+
+    setting: str = ""  # the key of the one at which it stands
+    role: str = BROKER  # of the nodes that have it
+    basis: Basis = Basis.STATED
+    extent: Extent = Extent()  # empty if it is about the cluster as a whole
+    location: Location | None = None  # the first of its places
+    places: tuple[Place, ...] = ()  # for the screen, which quotes their lines
+    cause: str = ""  # findings with the same one have one entry on the screen
+    is_general: bool = False  # every cluster has it that keeps the vendor's defaults, or that is deployed in this way
+    brief: str = ""  # for a general error: a few words that stand for it when it is folded
+    fixes: tuple[Fix, ...] = ()  # the part of `change` that settings can make
+    event: str = ""  # of an assessment, which shows the harm with the user's own settings
+    command: str = ""  # shows the harm on real servers
+    condition: str = ""  # what it takes for granted: "unless an option of the command line sets it"
+    source: str = ""  # in the vendor's documentation or code
+    topics: tuple[str, ...] = ()  # those that have it; empty if it is about the whole cluster
+    harmed_by: tuple[frozenset[Failure], ...] = ()
+    """An event with all failures of one of these sets does the harm, although the lab's run may not show it."""
+    service: Service = Service.CONTINUES  # the best that remains when a leader fails
+    service_without_fault: Service = Service.CONTINUES
+    is_undecided: bool = False  # it makes the exit code 3 unless it is accepted
+
+
 @dataclass(frozen=True, slots=True)
-class Finding:
+class Finding(Details):
     """One problem: what it is, where it is set, what it can cost, and what to change. The texts are clauses."""
 
     kind: str
@@ -154,34 +180,14 @@ class Finding:
     _: KW_ONLY
     rule: str = ""  # the id of its rule, with which `kind` begins
     replaces: str = ""  # the id of the common rule that it stands in for
-    setting: str = ""  # the key of the one at which it stands
-    role: str = BROKER  # of the nodes that have it
     counted: Counted = Counted.IF_NEW
-    basis: Basis = Basis.STATED
-    extent: Extent = Extent()  # empty if it is about the cluster as a whole
-    location: Location | None = None  # the first of its places
-    places: tuple[Place, ...] = ()  # for the screen, which quotes their lines
     about: str = ""  # as of its rule
-    cause: str = ""  # findings with the same one have one entry on the screen
-    is_general: bool = False  # every cluster has it that keeps the vendor's defaults, or that is deployed in this way
     is_chosen: bool = False  # it only repeats what the owner has evidently decided
     footprint: Footprint | None = None  # the deployment from which it follows
-    brief: str = ""  # for a general error: a few words that stand for it when it is folded
     caution: str = ""  # the end of `change`, which says why a more obvious fix is wrong
     marks_key: bool = False  # the screen marks the whole setting in its line, and not only the value
     effects: tuple[str, ...] = ()  # the parts of `cost`, if it has several
-    fixes: tuple[Fix, ...] = ()  # the part of `change` that settings can make
-    event: str = ""  # of an assessment, which shows the harm with the user's own settings
-    command: str = ""  # shows the harm on real servers
-    condition: str = ""  # what it takes for granted: "unless an option of the command line sets it"
-    source: str = ""  # in the vendor's documentation or code
-    topics: tuple[str, ...] = ()  # those that have it; empty if it is about the whole cluster
-    harmed_by: tuple[frozenset[Failure], ...] = ()
-    """An event with all failures of one of these sets does the harm, although the lab's run may not show it."""
-    service: Service = Service.CONTINUES  # the best that remains when a leader fails
-    service_without_fault: Service = Service.CONTINUES
     is_error: bool = False  # it makes the exit code 1 unless it is accepted
-    is_undecided: bool = False  # it makes the exit code 3 unless it is accepted
     is_accepted: bool = False
 
     @property

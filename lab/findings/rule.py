@@ -2,14 +2,13 @@
 
 import pkgutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import KW_ONLY, dataclass, field, replace
+from dataclasses import KW_ONLY, dataclass, field, fields, replace
 from importlib import import_module
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from lab.findings.finding import Basis, Counted, Extent, Finding, Fix, Location, Severity, Where, level_of
-from lab.findings.forecast import Failure, Service
-from lab.settings.deployment import BROKER
+from lab.findings.finding import Basis, Counted, Details, Finding, Location, Severity, Where, level_of
+from lab.findings.forecast import Failure
 from lab.settings.formats.text_files import Place
 
 T = TypeVar("T")
@@ -17,37 +16,18 @@ Check = Callable[[T], Iterable["Match"]]
 
 
 @dataclass(frozen=True, slots=True)
-class Match:
+class Match(Details):
     """What a check has found. Fields that it leaves empty get the values of its rule."""
 
     problem: str
     place: Where | str
     _: KW_ONLY
-    location: Location | None = None  # if `place` does not tell it
-    places: tuple[Place, ...] = ()  # likewise
-    cause: str = ""
     severity: Severity | None = None
-    basis: Basis = Basis.STATED
     cost: str = ""
     change: str = ""
     amount: str = ""  # fills {amount} in the cost of the rule
     suffix: str = ""  # completes the id of a rule that has one finding for each of several things
     subject: str = ""  # the group or broker that has the problem; equal matches of several are merged
-    extent: Extent = field(default_factory=Extent)
-    setting: str = ""
-    role: str = BROKER  # of the nodes that have the problem
-    fixes: tuple[Fix, ...] = ()
-    event: str = ""
-    command: str = ""
-    condition: str = ""
-    source: str = ""
-    topics: tuple[str, ...] = ()
-    harmed_by: tuple[frozenset[Failure], ...] = ()
-    service: Service = Service.CONTINUES
-    service_without_fault: Service = Service.CONTINUES
-    is_undecided: bool = False
-    is_general: bool = False  # it says nothing about one cluster, whatever its basis is
-    brief: str = ""  # as of a `Finding`
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -91,6 +71,15 @@ class Rule(Generic[T]):
         location = match.location
         if location is None and isinstance(match.place, Where) and paths and (path := paths.get(match.place.file)):
             location = Location(path, match.place.line or None, "")
+        match = replace(
+            match,
+            location=location,
+            places=match.places or _places_of(match.place, paths or {}),
+            cause=match.cause or self.cause,
+            is_general=match.is_general or (self.is_general and match.basis is Basis.VENDOR_DEFAULT),
+            source=match.source or self.source or (sources or {}).get(self.about, ""),
+            harmed_by=match.harmed_by or (self.harmed_by if severity is Severity.LOSS else ()),
+        )
         return Finding(
             f"{self.id}-{match.suffix}" if match.suffix else self.id,
             severity,
@@ -101,30 +90,12 @@ class Rule(Generic[T]):
             match.subject,
             rule=self.id,
             replaces=self.replaces,
-            setting=match.setting,
-            role=match.role,
             counted=self.counted,
-            basis=match.basis,
-            extent=match.extent,
-            location=location,
-            places=match.places or _places_of(match.place, paths or {}),
             about=self.about,
             marks_key=self.marks_key,
-            cause=match.cause or self.cause,
-            is_general=match.is_general or (self.is_general and match.basis is Basis.VENDOR_DEFAULT),
             is_chosen=self.is_chosen and match.basis is Basis.STATED,
-            brief=match.brief,
-            fixes=match.fixes,
-            event=match.event,
-            command=match.command,
-            condition=match.condition,
-            source=match.source or self.source or (sources or {}).get(self.about, ""),
-            topics=match.topics,
-            harmed_by=match.harmed_by or (self.harmed_by if severity is Severity.LOSS else ()),
-            service=match.service,
-            service_without_fault=match.service_without_fault,
             is_error=self.is_error(severity),
-            is_undecided=match.is_undecided,
+            **{member.name: getattr(match, member.name) for member in fields(Details)},
         )
 
     @property

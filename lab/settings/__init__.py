@@ -6,4 +6,5 @@
 * `read_back`: compares those values with what a running server reports
 * `sentences`: what users read about all this
 * `formats`: turns the text of configuration files into keys and values with their lines
+* `grouping`: sorts values by a key, for these and for the audit
 """

@@ -78,13 +78,9 @@ def _node_count(cluster: Found) -> int:
     return count.value if count else 0
 
 
-def _is_same_system(found: Found, form: Unread) -> bool:
-    return found.system == form.system
-
-
 def _stands_for(cluster: Found, form: Unread, environment: str, rendered: set[str]) -> bool:
     """Return whether a cluster is what a form yields: its dump, or its output in the same folder or at the top."""
-    if not _is_same_system(cluster, form) or not cluster.unwrapped.has_servers:
+    if not cluster.is_of(form.system) or not cluster.unwrapped.has_servers:
         return False
     if cluster.environment not in ("", environment) and (environment or cluster.is_for_development):
         return False
@@ -100,7 +96,7 @@ def _stands_for(cluster: Found, form: Unread, environment: str, rendered: set[st
 
 def _is_part_of(cluster: Found, form: Unread, environment: str) -> bool:
     """Return whether native files are only a part of what a form deploys, so that alone they give another cluster."""
-    if not _is_same_system(cluster, form) or cluster.unwrapped.form is not Form.NATIVE:
+    if not cluster.is_of(form.system) or cluster.unwrapped.form is not Form.NATIVE:
         return False
     if not cluster.unwrapped.has_servers:
         is_shared = not cluster.environment and not is_development(environment)

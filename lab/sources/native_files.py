@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from lab.settings.formats import spring
 from lab.settings.formats.text_files import TextFile
+from lab.settings.grouping import grouped
 from lab.sources.found import Found, nearest_clusters
 from lab.sources.joining import joined, with_dumps_joined
 from lab.sources.layout import environment_of_topics, is_development, is_stage, nearness
@@ -146,9 +147,7 @@ def _of_named_cluster(part: Found, clusters: Sequence[Found], has_stages: bool) 
 
 def _by_folder(piece: Found) -> list[Found]:
     """Split the topics of manifests, since those of each folder may have other servers beside them."""
-    folders: dict[str, list[TextFile]] = {}
-    for file in piece.unwrapped.topics:
-        folders.setdefault(posixpath.dirname(file.place().name), []).append(file)
+    folders = grouped(piece.unwrapped.topics, lambda file: posixpath.dirname(file.place().name))
     if piece.unwrapped.form is not Form.MANIFEST or len(folders) < 2:
         return [piece]
     parts = []

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import TextFile
+from lab.settings.grouping import grouped
 from lab.sources.found import Found
 from lab.sources.layout import home_of, is_development
 from lab.sources.listing import YAML, is_compose, mounted_names
@@ -14,9 +15,7 @@ from lab.systems.registry import product_named, readers
 
 def unwrapped_pieces(files: Sequence[TextFile], environments: Mapping[str, str]) -> Iterator[Found]:
     """Yield what the unwrappers make of each environment. One that is incomplete alone gets the shared files, too."""
-    groups: dict[str, list[TextFile]] = {"": []}
-    for file in files:
-        groups.setdefault(environments[file.name], []).append(file)
+    groups = {"": [], **grouped(files, lambda file: environments[file.name])}
     shared = _unwrapped(_with_mounted(groups[""], files), "")
     completed: set[tuple[str, str]] = set()
     for environment, own in groups.items():

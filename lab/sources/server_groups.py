@@ -7,8 +7,10 @@ from dataclasses import dataclass
 from typing import Final
 
 from lab.settings.formats.text_files import TextFile
+from lab.settings.grouping import grouped
 from lab.sources.layout import home_of
 from lab.sources.unread import plain_text
+from lab.systems.reading.mentions import LOOPBACK
 from lab.systems.reading.signs import Signs
 
 SERVERS_OF_A_HOST: Final = 2  # such as a server and its Sentinel; a folder with more is a cluster of its own
@@ -28,9 +30,7 @@ class _Group:
 def server_groups(servers: Sequence[TextFile], signs: Signs, environments: Mapping[str, str]) -> list[list[TextFile]]:
     """Return the files of each cluster. Servers belong together if their folders differ only as those of nodes do, or
     if they name the same peers."""
-    homes: dict[tuple[str, tuple[str, ...]], list[TextFile]] = {}
-    for file in servers:
-        homes.setdefault((environments[file.name], home_of(file.name, signs.words)), []).append(file)
+    homes = grouped(servers, lambda file: (environments[file.name], home_of(file.name, signs.words)))
     candidates = [
         _group_of(files, environment, len(home), signs)
         for (environment, home), of_home in homes.items()
@@ -50,9 +50,7 @@ def server_groups(servers: Sequence[TextFile], signs: Signs, environments: Mappi
 
 def _alternatives(files: list[TextFile], signs: Signs) -> list[list[TextFile]]:
     """Return the files of one home as one list, or folder by folder if each has all the servers of a cluster."""
-    folders: dict[str, list[TextFile]] = {}
-    for file in files:
-        folders.setdefault(posixpath.dirname(file.name), []).append(file)
+    folders = grouped(files, lambda file: posixpath.dirname(file.name))
     members = {frozenset(_group_of(of_folder, "", 0, signs).members) for of_folder in folders.values()}
     are_copies = len(members) == 1 and len(members.pop()) > SERVERS_OF_A_HOST
     return [*folders.values()] if are_copies else [files]
@@ -67,5 +65,5 @@ def _group_of(files: list[TextFile], environment: str, depth: int, signs: Signs)
             group.ties |= {(environment, tie) for tie in member.ties}
         elif len(files) <= SERVERS_OF_A_HOST:
             peers = re.findall(signs.identity, text, re.MULTILINE)
-            group.ties |= {(environment, depth, peer) for peer in peers if not re.search(r"localhost|127\.0|\$", peer)}
+            group.ties |= {(environment, depth, peer) for peer in peers if not re.search(rf"{LOOPBACK}|\$", peer)}
     return group

@@ -302,12 +302,6 @@ def _surveyed(
         raise PlanError(printable(f"{error.where}: {error}")) from None
 
 
-def configuration_of_files(source: Path, options: RunOptions, topic: str | None) -> Configuration | None:
-    """Return the `UsersCluster.configuration` of a source with one cluster; None if it has none."""
-    cluster = users_cluster(source, Choice(options.system))
-    return None if cluster is None else cluster.configuration(options, topic)
-
-
 def is_compose_file(path: Path) -> bool:
     """Return whether a file has the ending of a compose file and services, unlike Spring's or Kubernetes' YAML."""
     file = text_file(path, path.name) if stands_for_default_plan(path) else None

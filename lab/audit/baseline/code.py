@@ -7,16 +7,18 @@ import contextlib
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 from difflib import SequenceMatcher
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from lab.audit.baseline.rules import IN_BASELINE, NOT_COMPARED, PROMISES_LESS
+from lab.audit.baseline.rules import IN_BASELINE, NOT_COMPARED, PROMISES_LESS, not_compared
+from lab.audit.case import at_places
 from lab.audit.result import Audit
-from lab.findings.finding import Finding, Location, Severity
-from lab.findings.rule import Match
+from lab.findings.finding import Finding, Severity
 from lab.settings.formats.dependencies import version_in
 from lab.settings.formats.text_files import Place
+from lab.settings.grouping import grouped
 from lab.sources.applications import deciding_lines
 from lab.sources.applications.deciding_lines import BUILD_FILE, DATA_FILE, PROGRAM, Code, snake_case
 from lab.sources.applications.deployed import deployed_names, ignored_by_git
@@ -118,9 +120,9 @@ def _moved_files(
     before: Collection[str],
 ) -> dict[str, str]:
     """Return the former name of each new file that has the same deciding statements as one that is gone."""
-    gone: dict[object, list[str]] = {}
-    for name in (name for name in removed if name not in now):
-        gone.setdefault(tuple(one.tokens for one in removed[name]), []).append(name)
+    gone = grouped(
+        (name for name in removed if name not in now), lambda name: tuple(one.tokens for one in removed[name])
+    )
     fitting = ((name, gone.get(tuple(one.tokens for one in added[name]))) for name in added if name not in before)
     return {name: names.pop(0) for name, names in fitting if names}
 
@@ -143,10 +145,12 @@ def _of_file(now: Sequence[_Statement], before: Sequence[_Statement], new: _Side
         if not regressions:
             places.append(statement.place)
     if places:
-        yield _not_compared("a line that may decide a loss is new or has changed", places)
+        more = f", like {len(places) - 1} more in this file" if places[1:] else ""
+        match = at_places(f"a line that may decide a loss is new or has changed{more}", places[:1])
+        yield NOT_COMPARED.finding(replace(match, change=_TO_REVIEW, is_undecided=True))
     elif gone:
-        problem, place = "a line that may decide a loss is removed", IN_BASELINE.format(gone[0].place)
-        yield NOT_COMPARED.finding(Match(problem, place, change=_TO_REVIEW, is_undecided=True))
+        problem = "a line that may decide a loss is removed"
+        yield not_compared(problem, IN_BASELINE.format(gone[0].place), change=_TO_REVIEW)
 
 
 def _unresolved(
@@ -217,17 +221,7 @@ def _regressions(value: ClientValue, place: Place, new: _Side) -> list[Finding]:
     if (harm := next(harms, None)) is None:
         return []
     problem = f"this line has become weaker: {value.meaning or f'{value.setting}={value.text}'}"
-    location = Location(place.path, place.line, "")
-    match = Match(problem, str(place), location=location, places=(place,), cost=harm.cost, change=value.fix)
-    return [PROMISES_LESS.finding(match)]
-
-
-def _not_compared(problem: str, places: Sequence[Place]) -> Finding:
-    first = places[0]
-    location = Location(first.path, first.line, "")
-    problem += f", like {len(places) - 1} more in this file" if places[1:] else ""
-    match = Match(problem, str(first), location=location, places=(first,), change=_TO_REVIEW, is_undecided=True)
-    return NOT_COMPARED.finding(match)
+    return [PROMISES_LESS.finding(replace(at_places(problem, [place]), cost=harm.cost, change=value.fix))]
 
 
 def _has_option(code: Code, index: int, systems: Collection[str]) -> bool:

@@ -16,6 +16,7 @@ from lab.findings.finding import Counted, Finding, Severity
 from lab.findings.omission import Omission
 from lab.findings.rule import Match
 from lab.settings.assignments import Assignment
+from lab.settings.grouping import grouped
 from lab.systems.reading.inventory import Location
 
 _OF_NODES: Final = (Counted.IF_NEW, Counted.IF_NEW_WITH_REPLICAS, Counted.BY_MEASURE)
@@ -54,13 +55,13 @@ def new_findings(now: Iterable[Finding], before: Iterable[Finding], counting: se
         if spreading:
             yield from (replace(finding, is_error=True) for finding in spreading)
         elif len(found) > len(known):
-            places = {(finding.problem, finding.location and finding.location.file.name) for finding in known}
-            added = [
-                finding
-                for finding in found
-                if (finding.problem, finding.location and finding.location.file.name) not in places
-            ]
+            places = {*map(_problem_and_file, known)}
+            added = [finding for finding in found if _problem_and_file(finding) not in places]
             yield from (replace(finding, is_error=True) for finding in added or found)
+
+
+def _problem_and_file(finding: Finding) -> tuple[str, str]:
+    return finding.problem, finding.location.file.name if finding.location else ""
 
 
 def _has_spread(finding: Finding, found: Sequence[Finding], known: Sequence[Finding]) -> bool:
@@ -202,9 +203,7 @@ def _of_nodes(now: Judged, before: Judged, titles: Sequence[str]) -> Finding:
 
 
 def _regression(problem: str, where: str, change: str, now: Judged, before: Judged, titles: Sequence[str]) -> Finding:
-    alike: dict[tuple[str, str], list[str]] = {}
-    for title in titles:
-        alike.setdefault((now.measures[title].text, before.measures[title].text), []).append(title)
+    alike = grouped(titles, lambda title: (now.measures[title].text, before.measures[title].text))
     is_outage = all(now.measures[title].kind.startswith(("fragile-", "manual-", "disruption-")) for title in titles)
     severity = Severity.OUTAGE if is_outage else Severity.LOSS
     effects = tuple(f"{', '.join(same)}: was {former}, now {text}" for (text, former), same in alike.items())

@@ -21,6 +21,7 @@ from lab.errors import PlanError
 from lab.findings.finding import Finding, Severity
 from lab.findings.rule import Match
 from lab.settings.declared import Scope
+from lab.settings.grouping import grouped
 from lab.systems.reading.inventory import Client, Description, Inventory, TopicId
 
 TOPICS_WITH_LINES: Final = 10
@@ -211,9 +212,7 @@ class _Topics:
     def _of_added_topics(self, added: Sequence[TopicId]) -> Iterator[Finding]:
         """Yield the errors that new topics and consumers have by their own settings."""
         new, old = self._new, self._old
-        alike: dict[Hashable, list[TopicId]] = {}
-        for topic in added:
-            alike.setdefault((bool(topic.consumer), new.signature(topic)), []).append(topic)
+        alike = grouped(added, lambda topic: (bool(topic.consumer), new.signature(topic)))
         firsts = (next(iter(group.topics), None) for group in old.audit.groups)
         everywhere = (
             set.intersection(*(old.errors(topic and TopicId(topic.name)) for topic in firsts)) if added else set()

@@ -1,12 +1,10 @@
 """Rules about what producers and consumers do with failures, duplicates and time. Pure."""
 
 from checkers.claims import Claims
-from checkers.outlook import Hazard, HazardKind
-from lab.audit.case import Case
-from lab.audit.hazard_checks import hazard_check
-from lab.findings.finding import Counted, Severity
+from checkers.outlook import Hazard
+from lab.audit.hazard_rule import HazardRule
+from lab.findings.finding import Severity
 from lab.findings.forecast import Failure
-from lab.findings.rule import Rule
 
 
 def _severity_of_duplicates(hazard: Hazard, _: Claims) -> Severity:
@@ -25,7 +23,7 @@ def _failures_that_fail_sends(claims: Claims) -> tuple[Failure, ...]:
     return (Failure.LEADER_ALONE if claims.replicas > 1 else Failure.BROKER_DOWN, Failure.ALL_DOWN)
 
 
-IGNORED_SEND_RESULT = Rule[Case](
+IGNORED_SEND_RESULT = HazardRule(
     id="ignored-send-result",
     finds="a discarded future of Kafka, an unread confirm of RabbitMQ, or an unchecked `SendStatus` of RocketMQ",
     severity=Severity.LOSS,
@@ -33,16 +31,11 @@ IGNORED_SEND_RESULT = Rule[Case](
     cost="when a broker fails, a message may count as sent although it is not stored safely",
     change="check the result, and send again",
     about="producers",
-    counted=Counted.BY_MEASURE,
-    check=hazard_check(
-        HazardKind.IGNORED_RESULT,
-        "a producer does not check whether a send has succeeded ({setting})",
-        Severity.LOSS,
-        _failures_that_fail_sends,
-    ),
+    problem="a producer does not check whether a send has succeeded ({setting})",
+    harmful=_failures_that_fail_sends,
 )
 
-DUPLICATES = Rule[Case](
+DUPLICATES = HazardRule(
     id="duplicates",
     finds="a producer that retries without idempotence",
     severity=Severity.RISK,
@@ -50,13 +43,11 @@ DUPLICATES = Rule[Case](
     cost="a message whose acknowledgement is lost is stored twice",
     change="let consumers drop duplicates by a key of the message",
     about="producers",
-    counted=Counted.BY_MEASURE,
-    check=hazard_check(
-        HazardKind.DUPLICATES, "a producer retries without idempotence ({setting})", _severity_of_duplicates
-    ),
+    problem="a producer retries without idempotence ({setting})",
+    severity_of=_severity_of_duplicates,
 )
 
-FAILED_MESSAGE_DROPPED = Rule[Case](
+FAILED_MESSAGE_DROPPED = HazardRule(
     id="failed-message-dropped",
     finds="a framework that rejects or skips a message whose handler fails, without a dead-letter queue",
     severity=Severity.RISK,
@@ -64,23 +55,16 @@ FAILED_MESSAGE_DROPPED = Rule[Case](
     cost="a handler that fails for a while, as without its database, leaves messages unhandled",
     change="give such messages a dead-letter queue",
     about="consumers",
-    counted=Counted.BY_MEASURE,
-    check=hazard_check(
-        HazardKind.FAILED_MESSAGE_DROPPED,
-        "a consumer gives a message up after {amount} ({setting})",
-        _severity_of_dropping,
-    ),
+    problem="a consumer gives a message up after {amount} ({setting})",
+    severity_of=_severity_of_dropping,
 )
 
-LITTLE_HANDLING_TIME = Rule[Case](
+LITTLE_HANDLING_TIME = HazardRule(
     id="little-handling-time",
     finds="a short `max.poll.interval.ms` for its `max.poll.records`, `ack_wait`, `consumer_timeout` and the like",
     severity=Severity.RISK,
     cost="a slower consumer gets the same messages again, and may never get ahead",
     change="raise it above the slowest handling",
     about="consumers",
-    counted=Counted.BY_MEASURE,
-    check=hazard_check(
-        HazardKind.HANDLING_TIME, "with {setting} the handling of one message may take at most {amount}", Severity.RISK
-    ),
+    problem="with {setting} the handling of one message may take at most {amount}",
 )

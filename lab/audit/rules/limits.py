@@ -5,10 +5,10 @@ from dataclasses import replace
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.outlook import DeadLetters, Hazard, HazardKind
+from checkers.outlook import DeadLetters, Hazard
 from lab.audit.case import Case, at_setting
-from lab.audit.hazard_checks import hazard_check
-from lab.findings.finding import Counted, Severity
+from lab.audit.hazard_rule import HazardRule
+from lab.findings.finding import Severity
 from lab.findings.forecast import Failure
 from lab.findings.hazards import limit_severity, size_text
 from lab.findings.rule import Match, Rule
@@ -29,7 +29,7 @@ def _severity_of_attempts(limit: Hazard, claims: Claims) -> Severity:
     return Severity.LOSS if limit.amount <= 1 and not claims.to_acknowledge_late else Severity.RISK
 
 
-AGE_LIMIT = Rule[Case](
+AGE_LIMIT = HazardRule(
     id="age-limit",
     finds="retention and TTLs",
     severity=Severity.LOSS,
@@ -40,14 +40,12 @@ AGE_LIMIT = Rule[Case](
     cause="age limit",
     is_general=True,
     is_chosen=True,
-    counted=Counted.BY_MEASURE,
     harmed_by=_BY_CONSUMER,
-    check=hazard_check(
-        HazardKind.AGE_LIMIT, "{setting} {deletes} messages after {amount}, read or not", limit_severity
-    ),
+    problem="{setting} {deletes} messages after {amount}, read or not",
+    severity_of=limit_severity,
 )
 
-IDLE_LIMIT = Rule[Case](
+IDLE_LIMIT = HazardRule(
     id="idle-limit",
     finds="`x-expires`, auto-delete, `inactive_threshold` on an interest stream",
     severity=Severity.LOSS,
@@ -55,14 +53,12 @@ IDLE_LIMIT = Rule[Case](
     cost=_AWAY,
     change=_LONGER,
     about="limits",
-    counted=Counted.BY_MEASURE,
     harmed_by=_BY_CONSUMER,
-    check=hazard_check(
-        HazardKind.IDLE_LIMIT, "{setting} discards the waiting messages when no consumer is connected", limit_severity
-    ),
+    problem="{setting} discards the waiting messages when no consumer is connected",
+    severity_of=limit_severity,
 )
 
-LENGTH_LIMIT = Rule[Case](
+LENGTH_LIMIT = HazardRule(
     id="length-limit",
     finds="a topic with too many messages drops the oldest",
     severity=Severity.RISK,
@@ -71,11 +67,11 @@ LENGTH_LIMIT = Rule[Case](
     change=_HIGHER,
     about="limits",
     cause="length limit",
-    counted=Counted.BY_MEASURE,
-    check=hazard_check(HazardKind.LENGTH_LIMIT, "{setting} {deletes} the oldest messages, read or not", limit_severity),
+    problem="{setting} {deletes} the oldest messages, read or not",
+    severity_of=limit_severity,
 )
 
-SIZE_LIMIT = Rule[Case](
+SIZE_LIMIT = HazardRule(
     id="size-limit",
     finds="a topic with too many bytes drops its oldest messages",
     severity=Severity.RISK,
@@ -84,11 +80,11 @@ SIZE_LIMIT = Rule[Case](
     change=_HIGHER,
     about="limits",
     cause="size limit",
-    counted=Counted.BY_MEASURE,
-    check=hazard_check(HazardKind.SIZE_LIMIT, "{setting} {deletes} the oldest messages, read or not", limit_severity),
+    problem="{setting} {deletes} the oldest messages, read or not",
+    severity_of=limit_severity,
 )
 
-PROGRESS_EXPIRES = Rule[Case](
+PROGRESS_EXPIRES = HazardRule(
     id="progress-expires",
     finds="consumer offsets that are deleted after an absence",
     severity=Severity.RISK,
@@ -97,13 +93,11 @@ PROGRESS_EXPIRES = Rule[Case](
     change=_LONGER,
     about="consumers",
     is_general=True,
-    counted=Counted.BY_MEASURE,
-    check=hazard_check(
-        HazardKind.PROGRESS_EXPIRES, "{setting} deletes the offsets of an idle consumer group", limit_severity
-    ),
+    problem="{setting} deletes the offsets of an idle consumer group",
+    severity_of=limit_severity,
 )
 
-DELIVERY_LIMIT = Rule[Case](
+DELIVERY_LIMIT = HazardRule(
     id="delivery-limit",
     finds="a message is given up after some attempts",
     severity=Severity.LOSS,
@@ -112,70 +106,61 @@ DELIVERY_LIMIT = Rule[Case](
     change="add a dead-letter exchange for such messages",
     about="limits",
     is_general=True,
-    counted=Counted.BY_MEASURE,
     harmed_by=_BY_CONSUMER,
-    check=hazard_check(
-        HazardKind.DELIVERY_LIMIT, "{setting} {deletes} a message after {amount}", _severity_of_attempts
-    ),
+    problem="{setting} {deletes} a message after {amount}",
+    severity_of=_severity_of_attempts,
 )
 
-EVICTION = Rule[Case](
+EVICTION = HazardRule(
     id="eviction",
     finds="`maxmemory` with an `allkeys-` policy",
     severity=Severity.LOSS,
     cost="consumers may be away until {amount} are in use",
     change="refuse writes instead",
     about="limits",
-    counted=Counted.BY_MEASURE,
     harmed_by=_BY_CONSUMER,
-    check=hazard_check(HazardKind.EVICTION, "{setting} evicts whole queues when the memory is full", limit_severity),
+    problem="{setting} evicts whole queues when the memory is full",
+    severity_of=limit_severity,
 )
 
-DISK_CLEANUP = Rule[Case](
+DISK_CLEANUP = HazardRule(
     id="disk-cleanup",
     finds="RocketMQ's forced cleaning",
     severity=Severity.FACT,
     cost="consumers may be away until the disk is {amount} full",
     change="watch the disk",
     about="limits",
-    counted=Counted.BY_MEASURE,
-    check=hazard_check(
-        HazardKind.DISK_CLEANUP, "{setting} deletes unexpired messages when the disk fills up", Severity.FACT
-    ),
+    problem="{setting} deletes unexpired messages when the disk fills up",
 )
 
-COMPACTION = Rule[Case](
+COMPACTION = HazardRule(
     id="compaction",
     finds="Kafka's compaction",
     severity=Severity.FACT,
     cost="a consumer that falls behind misses the earlier ones",
     change="keep events in a topic without compaction",
     about="limits",
-    counted=Counted.BY_MEASURE,
-    check=hazard_check(HazardKind.COMPACTION, "{setting} keeps only the last message of each key", Severity.FACT),
-)
-
-_late_alarms = hazard_check(
-    HazardKind.LATE_DISK_ALARM, "{setting} blocks producers only when {amount} are left", Severity.RISK
+    problem="{setting} keeps only the last message of each key",
 )
 
 
-def _late_alarms_on_volume(case: Case) -> Iterator[Match]:
-    """Advise only a limit that fits the volumes, where their size is known."""
-    subject = case.subject
-    reserve, volume = subject.claims.outlook.disk_reserve, subject.configuration.deployment.smallest_volume()
-    for match in _late_alarms(case):
-        if reserve is None or volume is None:
-            yield match
-        elif fitting_gb := min(int(_RESERVED_SHARE * volume.value / _GIGABYTE), _LARGEST_RESERVE_GB):
-            fitted = at_setting(subject, match.problem, reserve.setting, {reserve.setting: f"{fitting_gb}GB"})
-            yield replace(match, change=fitted.change, fixes=fitted.fixes)
-        else:
-            change = f"enlarge the volume of {size_text(volume.value)} ({volume.place}), and then raise the limit"
-            yield replace(match, change=change, fixes=())
+class _DiskAlarmRule(HazardRule):
+    def matches(self, case: Case) -> Iterator[Match]:
+        """Advise only a limit that fits the volumes, where their size is known."""
+        subject = case.subject
+        reserve, volume = subject.claims.outlook.disk_reserve, subject.configuration.deployment.smallest_volume()
+        for match in super().matches(case):
+            if reserve is None or volume is None:
+                yield match
+            elif fitting_gb := min(int(_RESERVED_SHARE * volume.value / _GIGABYTE), _LARGEST_RESERVE_GB):
+                fitted = at_setting(subject, match.problem, reserve.setting, {reserve.setting: f"{fitting_gb}GB"})
+                yield replace(match, change=fitted.change, fixes=fitted.fixes)
+            else:
+                change = f"enlarge the volume of {size_text(volume.value)} ({volume.place}), and then raise the limit"
+                yield replace(match, change=change, fixes=())
 
 
-LATE_DISK_ALARM = Rule[Case](
+LATE_DISK_ALARM = _DiskAlarmRule(
     id="late-disk-alarm",
     finds="a `disk_free_limit` below 1 GB",
     severity=Severity.RISK,
@@ -183,8 +168,7 @@ LATE_DISK_ALARM = Rule[Case](
     change="raise it",
     about="store",
     is_general=True,
-    counted=Counted.BY_MEASURE,
-    check=_late_alarms_on_volume,
+    problem="{setting} blocks producers only when {amount} are left",
 )
 
 

@@ -17,6 +17,7 @@ from lab.audit.rules.placement import shared_host
 from lab.audit.rules.settings import NEW_GROUP_SKIPS, NO_ACKNOWLEDGEMENT
 from lab.findings.finding import Basis, Counted, Finding, Severity
 from lab.settings.declared import Scope
+from lab.settings.grouping import grouped
 from lab.systems.registry import readers
 
 SHOWN_OF_A_RULE: Final = 8
@@ -50,10 +51,7 @@ class Entry:
     @property
     def by_sentence(self) -> list[list[Finding]]:
         """Its findings, with those together that have the same words and figures. The first begins the first list."""
-        alike: dict[tuple[str, str, str], list[Finding]] = {}
-        for finding in self.findings:
-            alike.setdefault((finding.kind, finding.sentence, finding.change), []).append(finding)
-        return [*alike.values()]
+        return [*grouped(self.findings, lambda finding: (finding.kind, finding.sentence, finding.change)).values()]
 
     @property
     def parts(self) -> list["Entry"]:

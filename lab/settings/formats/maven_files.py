@@ -9,6 +9,7 @@ from xml.parsers import expat
 from lab.settings.formats.dependencies import Build, Dependency, Ecosystem, version_in
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import Place, TextFile
+from lab.settings.grouping import grouped
 
 _BOOT: Final = re.compile(r"org\.springframework\.boot:spring-boot-(?:starter-parent|dependencies)")
 DEPTH_MAX: Final = 50  # of elements, and of parents
@@ -74,9 +75,7 @@ def pom_of(file: TextFile) -> Pom:
 
 def maven_builds(poms: Sequence[Pom]) -> Iterator[Build]:
     """Yield the build of each module. One that only collects others has no dependencies."""
-    by_artifact: dict[str, list[Pom]] = {}
-    for pom in poms:
-        by_artifact.setdefault(pom.project.value("artifactId"), []).append(pom)
+    by_artifact = grouped(poms, lambda pom: pom.project.value("artifactId"))
     for pom in poms:
         build = _build_of(pom, by_artifact)
         is_parent = pom.project.value("packaging") == "pom" and pom.project.below("modules")

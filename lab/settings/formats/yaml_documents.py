@@ -86,8 +86,3 @@ def line_of(value: Any) -> int:
 def words_of(value: Any) -> str:
     """Return a command, which is written as a text or as a list of words, as a text."""
     return " ".join(map(str, value)) if isinstance(value, list) else str(value or "")
-
-
-def count_of(value: Any) -> int:
-    """Return a number of replicas. It is 1 if the value is none, and limited, since each has a row of its own."""
-    return max(1, min(int(str(value)[:9]), REPLICAS_MAX)) if str(value).isdecimal() else 1

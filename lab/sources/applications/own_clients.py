@@ -4,6 +4,7 @@ import posixpath
 from collections.abc import Iterator, Sequence
 
 from lab.settings.formats.text_files import Place
+from lab.settings.grouping import grouped
 from lab.sources.applications.source_files import SourceFile, first_place
 from lab.systems.reading.libraries import Library, Option, OwnClient, Side
 
@@ -13,9 +14,7 @@ def places_with_default(
 ) -> tuple[Place, ...]:
     """Return the lines at which ``files``, which use the library, make a client that keeps the default of an option.
     ``all_files`` are those of the whole application."""
-    folders: dict[str, list[SourceFile]] = {}
-    for file in files:
-        folders.setdefault(posixpath.dirname(file.name), []).append(file)
+    folders = grouped(files, lambda file: posixpath.dirname(file.name))
     places = (
         place
         for client in option.own_clients

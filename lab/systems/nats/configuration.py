@@ -14,6 +14,7 @@ from checkers.text.formatting import many
 from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.nats_conf import Block, Parser
 from lab.settings.formats.text_files import TextFile, places_text
+from lab.settings.grouping import grouped
 from lab.systems.nats.admission import LOGIN_ENTRY, admission_mistakes, note_missing_names
 from lab.systems.nats.replica_states import outages_of
 from lab.systems.nats.settings import CONSUMER_COUNT, CONSUMER_FIELDS, DECLARED, FILTER_GAP
@@ -362,9 +363,7 @@ def _note_missed_subjects(
 
 def _read_streams(reading: Reading, streams: Sequence[Part], consumers: Sequence[tuple[str, Part]]) -> None:
     """Apply the chosen stream with its first consumer, and list each stream with each of its consumers."""
-    by_name: dict[str, list[Part]] = {}
-    for stream in streams:
-        by_name.setdefault(stream.value("name", stream.file.path.stem), []).append(stream)
+    by_name = grouped(streams, lambda stream: stream.value("name", stream.file.path.stem))
     consumers_of: dict[str, list[Description]] = {"": []}
     for stream_name, consumer in consumers:
         consumers_of.setdefault(stream_name, []).append(_consumer_description(reading, consumer))

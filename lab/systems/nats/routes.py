@@ -2,30 +2,18 @@
 the loopback. Servers with ports of their own may share a host, and pass."""
 
 from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from checkers.text.formatting import many
 from lab.findings.setup_mistakes import MistakeKind, SetupMistake, damage_of_missing
 from lab.settings.formats.entries import Part
 from lab.settings.formats.text_files import Place
-from lab.systems.reading.identities import is_literal, is_loopback, place_of
+from lab.systems.reading.identities import Address, is_literal, place_of
 
 ROUTES: Final = "cluster.routes"
 NO_ROUTES: Final = "no-routes"
 """In cluster.node_values: a server with the number 1 has no routes."""
 _LISTENER_KEYS: Final = ("cluster.listen", "cluster.host", "cluster.net", "cluster.port")
-
-
-class Address(NamedTuple):
-    """Where a server listens for routes, or where a route leads. An empty host stands for all interfaces."""
-
-    host: str
-    port: str
-
-    @property
-    def is_loopback(self) -> bool:
-        """Whether only its own host reaches it."""
-        return is_loopback(self.host)
 
 
 def route_mistakes(nodes: Sequence[Part]) -> Iterator[SetupMistake]:

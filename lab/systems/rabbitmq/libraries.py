@@ -5,7 +5,7 @@ from typing import Final
 from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.rabbitmq import source_rules as rules
 from lab.systems.rabbitmq.source_rules import AUTO_ACK, CONFIRMS
-from lab.systems.reading import celery_brokers as celery
+from lab.systems.reading.celery_brokers import OWN_APP, SHARED_SETTINGS, celery_library
 from lab.systems.reading.libraries import ATTEMPTS, CHECKS_RESULT, Library, Option, OwnClient, Side
 from lab.systems.reading.mentions import NOTHING
 
@@ -147,36 +147,10 @@ AIO_PIKA: Final = Library(
     source="aio-pika, connection.py and message.py",
 )
 
-CELERY: Final = Library(
-    name="celery",
-    ecosystem=Ecosystem.PYPI,
-    packages="celery",
-    cues=celery.CELERY_CUES,
-    produces=celery.CELERY_PRODUCES,
-    consumes=celery.CELERY_CONSUMES,
-    options=(
-        _no_confirms(
-            'broker_transport_options={"confirm_publish": True}',
-            celery.OWN_APP,
-            r"confirm_publish\W{1,6}True",
-            celery.SHARED_SETTINGS,
-        ),
-        Option(
-            Side.CONSUMER,
-            AUTO_ACK,
-            "true",
-            celery.TO_ACK_LATE,
-            signs={celery.ACKS_LATE: None, celery.NOT_LATE: "true"},
-            weakest=("true",),
-            set_by=celery.SETS_ACKS_LATE,
-            own_clients=celery.EARLY_TASKS,
-            meaning=celery.ACKS_EARLY,
-        ),
-    ),
-    rules=(celery.lost_worker_rule("amqp", AUTO_ACK, "true"),),
-    source="Celery, app/defaults.py; py-amqp, connection.py",
-    fits=lambda has: celery.celery_transport(has) == "amqp",
+_CELERY_CONFIRMS: Final = _no_confirms(
+    'broker_transport_options={"confirm_publish": True}', OWN_APP, r"confirm_publish\W{1,6}True", SHARED_SETTINGS
 )
+CELERY: Final = celery_library("amqp", _CELERY_CONFIRMS, AUTO_ACK, "true", "py-amqp, connection.py")
 
 AMQPLIB: Final = Library(
     name="amqplib",

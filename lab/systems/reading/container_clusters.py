@@ -1,9 +1,9 @@
 """Finds the clusters of one system among the workloads of Kubernetes and the services of compose files."""
 
 import re
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from lab.settings.deployment import BROKER, Deployment, Fact, NodeSet, Spread
 from lab.settings.formats.compose_files import services_in
@@ -16,14 +16,13 @@ from lab.settings.formats.kubernetes_files import workloads_in
 from lab.settings.formats.kubernetes_resources import Resource, Resources
 from lab.settings.formats.placed_texts import common_length
 from lab.settings.formats.text_files import TextFile, places_text
+from lab.settings.grouping import grouped
 from lab.systems.reading.container_mistakes import compare_replicas, container_mistakes
 from lab.systems.reading.container_servers import Images, Server
 from lab.systems.reading.unwrapping import Form, SourceFiles, Unwrapped
 
 WORKLOADS_MAX: Final = 500
 """Of one system in one environment."""
-
-T = TypeVar("T")
 
 
 def container_clusters(files: SourceFiles, images: Images) -> Iterator[Unwrapped]:
@@ -86,14 +85,6 @@ def with_sources(cluster: Unwrapped) -> Unwrapped:
     return replace(cluster, sources=[*dict.fromkeys([*cluster.sources, *(place.name for place in places)])])
 
 
-def grouped(items: Iterable[T], key: Callable[[T], Hashable]) -> list[list[T]]:
-    """Return the items with equal keys, in the order of their first ones."""
-    groups: dict[Hashable, list[T]] = {}
-    for item in items:
-        groups.setdefault(key(item), []).append(item)
-    return [*groups.values()]
-
-
 def _with_unset_variables(images: Images, workloads: Sequence[Workload]) -> Images:
     """Return images that include each variable without a value from which a server is known to start, such as
     ${BROKER_IMAGE}. All containers with that expression have the same program."""
@@ -115,9 +106,9 @@ def _may_run(container: Container, images: Images) -> bool:
 
 def _neighbours(workloads: Sequence[Workload]) -> Iterator[list[Workload]]:
     """Yield the workloads that may be one cluster. Where names repeat, each folder or file is an alternative."""
-    for same in grouped(workloads, lambda one: (one.scope, one.release)):
-        for folder in grouped(same, lambda one: one.place.path.parent) if _repeats(same) else [same]:
-            for file in grouped(folder, lambda one: one.place.path) if _repeats(folder) else [folder]:
+    for same in grouped(workloads, lambda one: (one.scope, one.release)).values():
+        for folder in grouped(same, lambda one: one.place.path.parent).values() if _repeats(same) else [same]:
+            for file in grouped(folder, lambda one: one.place.path).values() if _repeats(folder) else [folder]:
                 yield [*{one.name: one for one in file}.values()]
 
 
@@ -136,7 +127,7 @@ def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: 
             places_by_mistake.setdefault(str(error), []).append(error.where)
     mistakes = [f"{places_text(places)}: {mistake}" for mistake, places in places_by_mistake.items()]
     form = _form_of(workloads[0])
-    clusters = grouped(servers, lambda server: images.cluster_of(server, servers))
+    clusters = grouped(servers, lambda server: images.cluster_of(server, servers)).values()
     if mistakes:
         name = workloads[0].scope if form is not Form.MANIFEST else _name(workloads)
         yield Unwrapped(form, name, [*dict.fromkeys(one.place.name for one in workloads)], mistakes=mistakes)
@@ -176,7 +167,8 @@ def _servers(workload: Workload, files: Sequence[TextFile], images: Images) -> I
 
 def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -> Unwrapped:
     brokers = [server for server in servers if BROKER in server.roles]
-    nodes = [_nodes(of_pod, servers, images) for of_pod in grouped(servers, lambda server: server.start.workload)]
+    pods = grouped(servers, lambda server: server.start.workload)
+    nodes = [_nodes(of_pod, servers, images) for of_pod in pods.values()]
     if form is Form.COMPOSE and brokers[0].peers > sum(server.count.value for server in servers if server.count):
         # Each host has a compose file of its own, so only the settings tell the size.
         nodes = [replace(one, count=None, hosts=None, zones=None) for one in nodes]

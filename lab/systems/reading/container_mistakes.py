@@ -44,7 +44,7 @@ def _varying_lines(lines: Sequence[str], others: Sequence[str]) -> frozenset[int
 
 def container_mistakes(servers: Sequence[Server]) -> Iterator[SetupMistake]:
     """Yield the mistakes of each server of one cluster, and those among them."""
-    nodes = sum(server.count.value if server.count else 1 for server in servers)
+    nodes = sum(map(_replicas, servers))
     own = [mistake for server in servers for mistake in server.mistakes]
     yield from _merged([mistake for mistake in own if nodes > 1 or mistake.damage is Damage.NO_SERVICE])
     yield from _read_only_stores(servers)

@@ -12,7 +12,9 @@ from typing import Final, NamedTuple
 
 from lab.settings.formats.entries import Entry, Part
 from lab.settings.formats.text_files import Place, TextFile
+from lab.settings.grouping import grouped
 from lab.systems.reading.file_reading import NODES_MAX, Reading, may_be_configuration
+from lab.systems.reading.mentions import LOOPBACK
 
 PLACEHOLDER: Final = re.compile(
     r"\$|\{\{|%[({]|<[\w%= -]+>|^(__\w+__|%\w+%|@\w+@|#\{\w+\}#?|\{\w+\}|\[\w+\])$"
@@ -29,6 +31,18 @@ class RepeatedId(NamedTuple):
     places: tuple[Place, ...]
 
 
+class Address(NamedTuple):
+    """Where a node listens, or where it looks for another. An empty host stands for all interfaces."""
+
+    host: str
+    port: str
+
+    @property
+    def is_loopback(self) -> bool:
+        """Whether it reaches only the machine that uses it."""
+        return is_loopback(self.host)
+
+
 def is_literal(value: str) -> bool:
     """Return whether a value is no placeholder that something fills in later."""
     return PLACEHOLDER.search(value) is None
@@ -36,7 +50,7 @@ def is_literal(value: str) -> bool:
 
 def is_loopback(host: str) -> bool:
     """Return whether a host's name or address reaches only the machine that uses it."""
-    return re.fullmatch(r"127\.[\d.]+|\[?::1\]?|localhost", host) is not None
+    return re.fullmatch(rf"{LOOPBACK}|\[?::1\]?", host) is not None
 
 
 def place_of(entry: Entry) -> Place:
@@ -71,10 +85,7 @@ def ids_of(nodes: Sequence[Part], exact: set[TextFile], *names: str) -> list[Ent
 
 def repeated_ids(ids: Sequence[Entry | None]) -> Iterator[RepeatedId]:
     """Yield each id that several nodes have."""
-    by_value: dict[str, list[Entry]] = {}
-    for entry in filter(None, ids):
-        by_value.setdefault(entry.value, []).append(entry)
-    for entries in by_value.values():
+    for entries in grouped(filter(None, ids), lambda entry: entry.value).values():
         if len(entries) > 1:
             yield RepeatedId(entries[0], len(entries), tuple(dict.fromkeys(map(place_of, entries))))
 

@@ -35,12 +35,11 @@ class Side(StrEnum):
 class Since(NamedTuple):
     """A default that has changed between the releases of a library."""
 
-    values: Mapping[Version, str | None]  # by the first version that has the value
+    values: Mapping[Version, str | None]  # by the first version that has the value, beginning with ()
 
     def at(self, version: Version) -> str | None:
         """Return the value in one version."""
-        reached = [first for first in self.values if first <= version]
-        return self.values[max(reached)] if reached else None
+        return self.values[max(first for first in self.values if first <= version)]
 
 
 class OwnClient(NamedTuple):
@@ -139,10 +138,6 @@ class Library:
                 default = inherited[option.setting][1]
             inherited[option.setting] = option, default
         return inherited
-
-    def defaults(self, version: Version = ()) -> dict[str, str]:
-        """Return what the audit assumes for a version, by setting. For other settings it assumes the lab's client."""
-        return {setting: default for setting, (_, default) in self.options_at(version).items() if default is not None}
 
 
 def version_by(versions: Mapping[Version, Version], version: Version) -> Version:

@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 ANYTHING: Final = ""
 NOTHING: Final = "(?!)"
+LOOPBACK: Final = r"localhost|(?<![\w.])127\.[\d.]+"
 GAP: Final = r"""(?:\\\n|\n(?=[ \t]*(?:- |--|["']|args:))|[^\n;&|]){0,400}?"""
 """What may stand between two words of one command, in a script or in a list of YAML."""
 _VARIABLE_AS_PROGRAM: Final = r"""(?:^|[;&|]|\b(?:do|then|if|exec|sudo) )[ \t@]*"?\$[({]?\w+[)}]?"?(?=[ \t])"""

@@ -2,13 +2,13 @@
 
 import re
 from collections.abc import Collection, Iterable, Sequence
-from pathlib import Path
 from typing import Final
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats.entries import Entry, FormatError
 from lab.settings.formats.spring import Document, active_documents, active_profiles, documents_in, filled_value, merged
 from lab.settings.formats.text_files import TextFile
+from lab.settings.grouping import grouped
 from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.signs import Signs
 from lab.systems.reading.spring_variables import with_variables
@@ -23,9 +23,7 @@ def applications_in(
 ) -> list[dict[str, Entry]]:
     """Return the properties of each application that names a system, which is a folder of these files. They are
     overruled by the variables of containers for the keys in ``variables``."""
-    folders: dict[Path, list[TextFile]] = {}
-    for file in files:
-        folders.setdefault(file.path.parent, []).append(file)
+    folders = grouped(files, lambda file: file.path.parent)
     has_binder = any(not use.library.cues for use in reading.inventory.libraries)  # its bindings need not name it
     applications = []
     for own in folders.values():

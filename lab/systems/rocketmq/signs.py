@@ -5,6 +5,7 @@ from typing import Final
 
 from lab.systems.reading.mentions import (
     GAP,
+    LOOPBACK,
     NOTHING,
     Extent,
     Mention,
@@ -25,7 +26,7 @@ def _member(text: str) -> Member | None:
         return None
     cluster, group = settings.get("brokerclustername", "defaultcluster"), settings["brokername"]
     addresses = settings.get("namesrvaddr", "").split(";")
-    name_servers = [address for address in addresses if address and not re.search(r"localhost|127\.0|\$", address)]
+    name_servers = [address for address in addresses if address and not re.search(rf"{LOOPBACK}|\$", address)]
     ties = frozenset((cluster, tie) for tie in (group, *name_servers))
     return Member((group, settings.get("brokerid", "0")), ties)
 

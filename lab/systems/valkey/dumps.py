@@ -7,6 +7,7 @@ from typing import Final
 
 from lab.settings.deployment import BROKER, Fact, NodeSet
 from lab.settings.formats.text_files import Place, TextFile
+from lab.settings.grouping import grouped
 from lab.systems.reading.dump_reading import ONLY_RELEVANT, Dump, Values, text_of, unwrap_dumps, without_minor_defaults
 from lab.systems.reading.file_reading import NODES_MAX
 from lab.systems.reading.unwrapping import Lack, SourceFiles, Unwrapped
@@ -143,9 +144,7 @@ def _settings_in(info: Values) -> Values:
 
 def _read_sentinels(dump: Dump, masters: Sequence[Values]) -> None:
     """Add a file for each Sentinel that was asked. As that of a Sentinel that has run, it lists the other nodes."""
-    by_name: dict[str, list[Values]] = {}
-    for master in masters:
-        by_name.setdefault(text_of(master, "name") or "master", []).append(master)
+    by_name = grouped(masters, lambda master: text_of(master, "name") or "master")
     for index in range(max(map(len, by_name.values()))):
         lines: Values = {}
         for name, views in by_name.items():

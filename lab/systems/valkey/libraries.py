@@ -3,7 +3,7 @@
 from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
-from lab.systems.reading import celery_brokers as celery
+from lab.systems.reading.celery_brokers import celery_library
 from lab.systems.reading.libraries import RESENDS, Library, Option, OwnClient, Side, SourceRule
 from lab.systems.reading.source_queries import call, in_scripts
 from lab.systems.valkey.settings import BRPOP, RECEIVE
@@ -64,31 +64,7 @@ BULLMQ: Final = Library(
     source="BullMQ, classes/worker.ts; ioredis, RedisOptions.ts",
 )
 
-CELERY: Final = Library(
-    name="celery",
-    ecosystem=Ecosystem.PYPI,
-    packages="celery",
-    cues=celery.CELERY_CUES,
-    produces=celery.CELERY_PRODUCES,
-    consumes=celery.CELERY_CONSUMES,
-    options=(
-        _NO_WAIT,
-        Option(
-            Side.CONSUMER,
-            RECEIVE,
-            BRPOP,
-            celery.TO_ACK_LATE,
-            signs={celery.ACKS_LATE: None, celery.NOT_LATE: BRPOP},
-            weakest=(BRPOP,),
-            set_by=celery.SETS_ACKS_LATE,
-            own_clients=celery.EARLY_TASKS,
-            meaning=celery.ACKS_EARLY,
-        ),
-    ),
-    rules=(celery.lost_worker_rule("redis", RECEIVE, BRPOP),),
-    source="Celery, app/defaults.py; kombu, transport/redis.py",
-    fits=lambda has: celery.celery_transport(has) == "redis",
-)
+CELERY: Final = celery_library("redis", _NO_WAIT, RECEIVE, BRPOP, "kombu, transport/redis.py")
 
 SIDEKIQ: Final = Library(
     name="sidekiq",

@@ -6,8 +6,9 @@ import pytest
 
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions
+from lab.sources.choice import Choice
 from lab.sources.reading import configuration_text
-from lab.sources.user_files import configuration_of_files
+from lab.sources.user_files import users_cluster
 
 SECRET = "hunter2"
 QUEUE = {"name": "orders", "vhost": "/", "durable": True}
@@ -63,7 +64,8 @@ ORIGINS = {
 def read(folder, files, encoding="utf-8", newline="\n", settings=()):
     for name, text in files.items():
         (folder / name).write_bytes(text.replace("\n", newline).encode(encoding))
-    return configuration_of_files(folder, RunOptions(settings=settings), None)
+    cluster = users_cluster(folder, Choice())
+    return cluster and cluster.configuration(RunOptions(settings=settings), None)
 
 
 @pytest.mark.parametrize("system", FILES)

@@ -3,7 +3,7 @@
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from checkers.text.formatting import many
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake, damage_of_missing
@@ -13,7 +13,7 @@ from lab.systems.kafka.configuration.ids import KEYS, VOTERS
 from lab.systems.kafka.configuration.nodes import CONNECT, QUORUM_KEYS, roles_of, uses_zookeeper
 from lab.systems.kafka.settings import BROKER, CONTROLLER
 from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.identities import exact_files, ids_of, is_literal, is_loopback, of_each_node, place_of
+from lab.systems.reading.identities import Address, exact_files, ids_of, is_literal, is_loopback, of_each_node, place_of
 
 OPTIONS: Final = r"(?i)advertised[._]listeners|inter[._]broker|zookeeper[._]connect|--override"
 _ADDRESS: Final = r"(?!0\.0\.0\.0|\[::\])(?P<host>[a-z\d][\w.-]*|\[[\da-f:]+\]):(?P<port>[1-9]\d*)"
@@ -21,15 +21,6 @@ _ADDRESS: Final = r"(?!0\.0\.0\.0|\[::\])(?P<host>[a-z\d][\w.-]*|\[[\da-f:]+\]):
 _ADVERTISED: Final = ("advertised.listeners", "listeners")
 _LOCAL_LISTENER: Final = re.compile("HOST|LOCAL|ADMIN")
 """Is found in the name of a listener that is meant only for the broker's own machine."""
-
-
-class _Address(NamedTuple):
-    host: str
-    port: str
-
-    @property
-    def is_loopback(self) -> bool:
-        return is_loopback(self.host)
 
 
 def address_mistakes(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
@@ -110,7 +101,7 @@ def _listeners_on_loopback(brokers: Sequence[Part]) -> Iterator[SetupMistake]:
             yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, change)
 
 
-def _misleads_clients(broker: Part, address: _Address | None, users: Counter[_Address]) -> bool:
+def _misleads_clients(broker: Part, address: Address | None, users: Counter[Address]) -> bool:
     """Return whether an advertised address is on the loopback, and no port that a container publishes for itself. A
     port that is made of a replica's number ends with 0, since the first replica is read."""
     if address is None or not address.is_loopback:
@@ -173,28 +164,28 @@ def _client_listeners(broker: Part) -> set[str]:
     return {name for name in names if name not in internal and not _LOCAL_LISTENER.search(name)}
 
 
-def _advertised(broker: Part) -> dict[str, _Address]:
+def _advertised(broker: Part) -> dict[str, Address]:
     return _listeners(next(filter(None, map(broker.value, _ADVERTISED)), ""))
 
 
-def _listeners(text: str) -> dict[str, _Address]:
+def _listeners(text: str) -> dict[str, Address]:
     """Return the literal addresses in a list of listeners, by their names in capitals."""
     parts = (listener.strip().partition("://") for listener in text.split(","))
     matches = {name.upper(): re.fullmatch(_ADDRESS, address) for name, _, address in parts}
     return {
-        name: _Address(found["host"], found["port"])
+        name: Address(found["host"], found["port"])
         for name, found in matches.items()
         if found and is_literal(found["host"])
     }
 
 
-def _voters(server: Part) -> dict[str, _Address]:
+def _voters(server: Part) -> dict[str, Address]:
     """Return the literal addresses of the voters by their ids."""
     matches = (re.fullmatch(rf"(?P<id>\d+)@{_ADDRESS}", voter.strip()) for voter in server.value(VOTERS).split(","))
-    return {found["id"]: _Address(found["host"], found["port"]) for found in matches if found}
+    return {found["id"]: Address(found["host"], found["port"]) for found in matches if found}
 
 
-def _shows_several_hosts(addresses: Iterable[_Address]) -> bool:
+def _shows_several_hosts(addresses: Iterable[Address]) -> bool:
     """Return whether different hosts have the same port. All addresses of the loopback count as one host."""
     distinct = {address._replace(host="") if address.is_loopback else address for address in addresses}
     return len({address.port for address in distinct}) < len(distinct)

@@ -46,6 +46,7 @@ from lab.systems.reading.file_reading import (
     without,
 )
 from lab.systems.reading.inventory import NodeValue, node_values
+from lab.systems.reading.mentions import LOOPBACK
 from lab.systems.reading.refused_lines import without_refused
 from lab.systems.reading.too_few_nodes import judge_with_fewer_replicas
 
@@ -223,7 +224,7 @@ def _note_features(reading: Reading) -> None:
 
 def _has_remote_voters(server: Part) -> bool:
     addresses = "".join(map(server.value, (CONNECT, *QUORUM_KEYS)))
-    return bool(addresses) and not re.search(r"localhost|127\.0\.0\.1", addresses)
+    return bool(addresses) and not re.search(LOOPBACK, addresses)
 
 
 def _without_example_of_zookeeper(reading: Reading, servers: Sequence[Part]) -> Sequence[Part]:

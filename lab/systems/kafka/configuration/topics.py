@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from checkers.text.formatting import many
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import TextFile
+from lab.settings.grouping import grouped
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, known_by, plain_value, properties_of
 from lab.systems.kafka.settings import (
     BROKER,
@@ -62,10 +63,7 @@ def topics_in(
     topics = [_of_properties(reading, file) for file in properties]
     topics += [topic for file in descriptions for topic in _described(file)]
     reading.used |= {file.name for file in descriptions}
-    by_name: dict[str, list[Topic]] = {}
-    for topic in topics:
-        by_name.setdefault(topic.name, []).append(topic)
-    return by_name
+    return grouped(topics, lambda topic: topic.name)
 
 
 def keep_internal_topics(reading: Reading, topics: Mapping[str, Sequence[Topic]]) -> None:

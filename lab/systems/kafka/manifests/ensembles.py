@@ -17,9 +17,10 @@ from lab.settings.formats.entries import FormatError
 from lab.settings.formats.kubernetes_files import workloads_in
 from lab.settings.formats.kubernetes_resources import Resources
 from lab.settings.formats.placed_texts import Placed, defaults, whole_text
+from lab.settings.grouping import grouped
 from lab.systems.kafka.configuration.nodes import CONNECT
 from lab.systems.kafka.settings import CONTROLLER, ENSEMBLE_SETTINGS, ZOOKEEPER
-from lab.systems.reading.container_clusters import grouped, with_sources
+from lab.systems.reading.container_clusters import with_sources
 from lab.systems.reading.container_mistakes import container_mistakes
 from lab.systems.reading.container_servers import Server, property_of
 from lab.systems.reading.unwrapping import Form, SourceFiles, Unwrapped
@@ -70,7 +71,8 @@ def _near(cluster: Unwrapped, files: SourceFiles) -> list[Workload]:
     else:
         workloads = [*workloads_in(files.parsed(Resources), "zookeeper|k8szk|zkServer")]
     near = []
-    for same in grouped((one for one in workloads if any(map(_runs_zookeeper, one.containers))), lambda one: one.name):
+    of_zookeeper = (one for one in workloads if any(map(_runs_zookeeper, one.containers)))
+    for same in grouped(of_zookeeper, lambda one: one.name).values():
         beside = [one for one in same if one.place.name in cluster.sources] or same
         near += beside if len(beside) == 1 else []
     return near

@@ -15,6 +15,7 @@ from lab.systems.kafka.configuration.servers import DEFAULT_STORE
 from lab.systems.kafka.manifests.isolation import mark_own_loopbacks
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED
 from lab.systems.reading.container_servers import Images, Server, property_of, version_in
+from lab.systems.reading.mentions import LOOPBACK
 
 MAJORS: Final = range(2, 6)
 KAFKA_OF_PLATFORM: Final = {4: (1, 0), 5: (2, 0), 6: (2, 6), 7: (3, 0), 8: (4, 0)}
@@ -117,7 +118,7 @@ def _created_topics(server: Server) -> Iterator[TextFile]:
 def _quorum(voters: str) -> str:
     """Return the same text for all nodes of a quorum. A node may call itself localhost."""
     members = sorted(voter.strip() for voter in voters.split(","))
-    if not re.search(r"localhost|127\.0\.0\.1", voters):
+    if not re.search(LOOPBACK, voters):
         return ",".join(members) if voters and "$" not in voters else "unknown"
     return "unknown" if members[1:] else ""
 

@@ -15,10 +15,11 @@ from lab.settings.formats.placed_texts import Placed, defaults, native_file
 from lab.settings.formats.pod_facts import with_pins_compared
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_tables import Table
+from lab.settings.grouping import grouped
 from lab.systems.kafka.manifests.images import MAJORS
 from lab.systems.kafka.manifests.strimzi_pods import STRIMZI, Pods
 from lab.systems.kafka.settings import BROKER, CONTROLLER, ZOOKEEPER
-from lab.systems.reading.container_clusters import grouped, operator_clusters, topics_alone, with_strays
+from lab.systems.reading.container_clusters import operator_clusters, topics_alone, with_strays
 from lab.systems.reading.container_servers import version_in
 from lab.systems.reading.unwrapping import Form, Unwrapped
 
@@ -48,7 +49,7 @@ def strimzi_clusters(resources: Resources) -> Iterator[Unwrapped]:
             if one.label(CLUSTER_LABEL) == kafka.name
             and kafka in one.nearest(namesakes, kafka.namespace if watched and one.namespace == watched else "")
         )
-        return [only_one(same) for same in grouped(own, lambda one: one.name)]
+        return [only_one(same) for same in grouped(own, lambda one: one.name).values()]
 
     names = {kafka.name for kafka in kafkas}
     strays = [one for one in (*pools, *topics) if one.label(CLUSTER_LABEL) not in names]
@@ -58,7 +59,7 @@ def strimzi_clusters(resources: Resources) -> Iterator[Unwrapped]:
         mistake = f"{pools[0].body.place}: the resource Kafka of this pool is missing; {ALL_RESOURCES}"
         yield Unwrapped(Form.MANIFEST, pools[0].name, [pools[0].body.file.name], mistakes=[mistake])
     elif not kafkas:
-        for same in grouped(topics, lambda topic: topic.label(CLUSTER_LABEL)):
+        for same in grouped(topics, lambda topic: topic.label(CLUSTER_LABEL)).values():
             yield topics_alone(same[0], _topic_files(same), "Kafka", str(same[0].label(CLUSTER_LABEL)))
 
 

@@ -14,8 +14,9 @@ from lab.settings.formats.pod_facts import host_storage, with_pod_facts
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.volume_sizes import claimed_size, size_of
 from lab.settings.formats.yaml_tables import Table, json_of_value
+from lab.settings.grouping import grouped
 from lab.systems.rabbitmq.manifests.images import MAJORS, erlang_options
-from lab.systems.reading.container_clusters import grouped, operator_clusters, topics_alone, with_strays
+from lab.systems.reading.container_clusters import operator_clusters, topics_alone, with_strays
 from lab.systems.reading.container_servers import image_version
 from lab.systems.reading.unwrapping import Form, Unwrapped
 
@@ -60,7 +61,7 @@ def operated_clusters(resources: Resources) -> Iterator[Unwrapped]:
         return with_strays(_cluster(cluster, own, resources), strays)
 
     yield from operator_clusters(clusters, read)
-    for same in () if clusters else grouped(objects, lambda resource: resource.spec.text(REFERENCE, "name")):
+    for same in () if clusters else grouped(objects, lambda resource: resource.spec.text(REFERENCE, "name")).values():
         owner = str(same[0].spec.text(REFERENCE, "name"))
         yield topics_alone(same[0], [*_definitions(same)], "RabbitmqCluster", owner)
 

@@ -18,6 +18,7 @@ from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE
 from lab.plans.planfile import tables_text
 from lab.plans.synonyms import nearest
 from lab.plans.toml_reader import BYTES_MAX, read_source
+from lab.settings.grouping import grouped
 from lab.systems.rocketmq.setting_values import with_defaults
 from nodes.config.rocketmq_keys import OTHER_SPELLINGS
 from nodes.remoting.client import split_address
@@ -213,12 +214,8 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     @property
     def groups(self) -> dict[str, list[Broker]]:
         """The brokers by group, masters first."""
-        groups: dict[str, list[Broker]] = {}
-        for broker in sorted(
-            self.broker, key=lambda broker: (broker.group, not broker.master, broker.id, broker.address)
-        ):
-            groups.setdefault(broker.group, []).append(broker)
-        return groups
+        ordered = sorted(self.broker, key=lambda broker: (broker.group, not broker.master, broker.id, broker.address))
+        return grouped(ordered, lambda broker: broker.group)
 
 
 TABLES: Final[dict[str, type[Struct]]] = {
@@ -328,8 +325,4 @@ def spelled(key: str) -> str:
 
 def by_domain(nodes: Iterable[Any], domain: str) -> dict[str, list[Any]]:
     """Group nodes by the host, disk, line or room that they share."""
-    nodes_by_domain: dict[str, list[Any]] = {}
-    for node in nodes:
-        if name := getattr(node, domain, ""):
-            nodes_by_domain.setdefault(name, []).append(node)
-    return nodes_by_domain
+    return grouped((node for node in nodes if getattr(node, domain, "")), lambda node: getattr(node, domain))

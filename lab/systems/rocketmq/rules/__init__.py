@@ -9,6 +9,7 @@ from typing import Final
 from lab.findings.finding import Extent, Finding, Where, joined_places
 from lab.findings.rule import Check, Match, Rule, rules_in
 from lab.settings.formats.text_files import places_text
+from lab.settings.grouping import grouped
 from lab.systems.rocketmq.deployment.cluster import Cluster
 
 SOURCE: Final = "RocketMQ, BrokerStartup.java, BrokerConfig.java and MessageStoreConfig.java"
@@ -30,9 +31,7 @@ def findings(cluster: Cluster, paths: Mapping[str, Path] | None = None) -> tuple
 
 
 def _merged_matches(check: Check[Cluster], cluster: Cluster) -> Iterator[Match]:
-    alike: dict[Match, list[Match]] = {}
-    for match in check(cluster):
-        alike.setdefault(replace(_with_subject(match, _SUBJECT), place=""), []).append(match)
+    alike = grouped(check(cluster), lambda match: replace(_with_subject(match, _SUBJECT), place=""))
     names = frozenset(name for broker in cluster.broker for name in (broker.name, broker.group))
     for pattern, matches in alike.items():
         affected = frozenset(match.subject or str(match.place) for match in matches)
