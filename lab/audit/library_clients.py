@@ -89,7 +89,8 @@ def with_libraries(subject: Subject, clients: Sequence[Client]) -> LibrarySubjec
         shape = msgspec.structs.replace(shape, load=msgspec.structs.replace(shape.load, client=load_client))
     members = {member.name: getattr(subject, member.name) for member in fields(Subject)}
     values = (value for client in clients for value in client.values)
-    unknown = frozenset(subject.name_of(value.setting) for value in values if value.evidence is Evidence.UNKNOWN)
+    unresolved = (Evidence.UNKNOWN, Evidence.UNKNOWN_DEFAULT)
+    unknown = frozenset(subject.name_of(value.setting) for value in values if value.evidence in unresolved)
     return replace(LibrarySubject(**members, remedies=remedies, unknown=unknown), shape=shape)
 
 

@@ -84,7 +84,8 @@ class _Side:
         """Return whether a line of a build file gives a known library the version whose defaults were judged."""
         text = statement.code.statement(statement.place.line - 1)
         versions = {version_in(version) for version in re.findall(r"\d+\.\d[\w.-]*", text)}
-        is_read = any(_is_at(statement, [use.place]) or use.version in versions for use in self.uses)
+        judged = (use for use in self.uses if not use.unknown_defaults)
+        is_read = any(_is_at(statement, [use.place]) or use.version in versions for use in judged)
         return is_read or not re.search(r"\d|\$", text)
 
 
@@ -195,7 +196,7 @@ def _is_repair(now: _Statement, before: _Statement | None, new: _Side, old: _Sid
         ]
         has_sign = any(re.search(sign, now.code.lines[now.place.line - 1]) for one in options for sign in one.signs)
         return is_insertion or has_sign or "".join(edits[0]).lower() == "false"
-    defaults = {value.setting for value in old.values if value.evidence is Evidence.DEFAULT}
+    defaults = {value.setting for value in old.values if value.evidence in (Evidence.DEFAULT, Evidence.UNKNOWN_DEFAULT)}
     return is_insertion and bool(signs) and signs <= defaults
 
 

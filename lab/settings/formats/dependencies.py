@@ -25,6 +25,7 @@ class Dependency(NamedTuple):
     version: tuple[int, ...]  # empty if the file leaves it open
     place: Place
     extras: str = ""  # of a package of Python, as in celery[redis]
+    has_unread_version: bool = False  # an expression gives it one, so that Spring Boot does not choose it
 
 
 @dataclass(slots=True)

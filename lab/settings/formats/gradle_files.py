@@ -10,7 +10,7 @@ from typing import Any, Final
 from lab.settings.formats.dependencies import Build, Dependency, Ecosystem, version_in
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.program_texts import without_comments
-from lab.settings.formats.text_files import TextFile
+from lab.settings.formats.text_files import Place, TextFile
 
 SCRIPTS: Final = ("build.gradle", "build.gradle.kts")
 PROPERTIES: Final = "gradle.properties"
@@ -74,13 +74,19 @@ def gradle_builds(folders: Mapping[str, GradleFolder]) -> Iterator[Build]:
 def _lines_with_packages(folder: GradleFolder, chain: Sequence[GradleFolder]) -> Iterator[tuple[str, list[Dependency]]]:
     """Yield each line of a script that names packages. ``chain`` has its project's folder and those above it."""
     for number, line in enumerate(folder.lines, 1):
-        named = [*_COORDINATES.findall(line), *_PLUGIN.findall(line)]
+        joined = re.sub(r""":["'] ?\+ ?([\w.]+)""", r':$\1"', line)  # a version that is appended with +
+        named = [*_COORDINATES.findall(joined), *_PLUGIN.findall(line)]
         named += [(f"{group}:{name}", version) for group, name, version in _NAMED.findall(line)]
         for alias in map(_usual_alias, _ALIAS.findall(line)):
             named += next((one.aliases[alias] for one in chain if alias in one.aliases), [])
         if named and folder.script is not None:
             place = folder.script.place(number)
-            yield line, [Dependency(package, _filled(version, chain), place) for package, version in named]
+            yield line, [_dependency(package, version, place, chain) for package, version in named]
+
+
+def _dependency(package: str, text: str, place: Place, chain: Sequence[GradleFolder]) -> Dependency:
+    version = _filled(text, chain)
+    return Dependency(package, version, place, has_unread_version=bool(text) and not version)
 
 
 def _filled(version: str, chain: Sequence[GradleFolder]) -> tuple[int, ...]:

@@ -54,7 +54,7 @@ def _assumptions(values: Sequence[ClientValue]) -> Iterator[str]:
     if options := [str(value.places[0]) for value in signs if value.setting != CHECKS_RESULT]:
         yield f"The options in {places_text(options)} are assumed to hold for all their clients."
     if waits := [str(value.places[0]) for value in signs if value.setting == CHECKS_RESULT]:
-        yield f"Producers are assumed to wait for the result of each send, and to check it ({places_text(waits)})."
+        yield f"Producers are assumed to wait for the result of each send, and to check it ({places_text(waits, 1)})."
     unknown = (value for value in values if value.evidence is Evidence.UNKNOWN)
     if names := [f"{value.setting.removeprefix('client.')} in {value.places[0]}" for value in unknown]:
         yield f"The lab cannot resolve {places_text(names)}; the forecast holds only for a safe value."
@@ -83,7 +83,7 @@ def _completed(client: Client, use: LibraryUse) -> Client:
         is_assumed = side not in use.shown_sides
     values = {value.setting: value for value in client.values}
     for value in use.values[side]:
-        if value.evidence not in (Evidence.DEFAULT, Evidence.UNKNOWN) or value.setting not in values:
+        if value.evidence in (Evidence.SIGN, Evidence.CALL) or value.setting not in values:
             values[value.setting] = value
     return replace(_with_values(client, tuple(values.values())), is_assumed=is_assumed)
 

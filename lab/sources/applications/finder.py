@@ -15,7 +15,7 @@ from lab.sources.applications.calls import PARSED_LANGUAGES, CallFinder, has_par
 from lab.sources.applications.deployed import deployed_names
 from lab.sources.applications.modules import Application, Module, Unreadable, applications_in
 from lab.sources.applications.source_files import SourceFile, is_in_other_language, source_with
-from lab.sources.applications.unjudged import locked_libraries, unknown_imports, unknown_packages
+from lab.sources.applications.unjudged import locked_libraries, unknown_defaults, unknown_imports, unknown_packages
 from lab.sources.applications.uses import ApplicationCode
 from lab.sources.found import Found, clusters_concerned
 from lab.sources.layout import environment_of_folder
@@ -50,7 +50,7 @@ class Applications:
             found = self._of_system[system] = SystemUses(omissions={None: [*self._unreadable_builds(system)]})
             for use, files in self._uses(system):
                 found.uses.append(use)
-                found.omissions[use] = [*self._unjudged_code(use, files)]
+                found.omissions[use] = [*self._unjudged_code(use, files), *unknown_defaults(use)]
             found.omissions[None] += dict.fromkeys(self._unknown_clients(system, found.uses))
         return self._of_system[system]
 

@@ -1,15 +1,17 @@
-"""Names the clients of a system that no `LibraryUse` covers: other libraries, those that only a lock file shows, and
-programs in other languages."""
+"""Names what no `LibraryUse` covers of a system's clients: other libraries, those that only a lock file shows,
+programs in other languages, and the defaults of unknown versions."""
 
 import functools
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from checkers.text.formatting import listed
 from lab.findings.omission import Omission, Omitted, Weight
 from lab.settings.formats.text_files import Place
 from lab.sources.applications.modules import Application
 from lab.sources.applications.source_files import SourceFile
+from lab.systems.reading.client_values import LibraryUse
 from lab.systems.reading.libraries import Library
 
 IMPORTS_WITHIN: Final = 10_000
@@ -30,9 +32,17 @@ _COST: Final = "the lab's own, careful client is assumed in its place"
 def unknown_packages(modules: Application, clients: str, libraries: Sequence[Library]) -> Iterator[Omission]:
     """Yield the packages in the build files whose names have the pattern ``clients``, and that are no known library."""
     for build in (build for module in modules for build in module.builds):
-        for package, _, place, _ in build.dependencies:
+        for package, _, place, *_ in build.dependencies:
             if is_client(package, clients) and not _library_named(package, libraries):
                 yield _omission(place, f"the lab does not know the defaults of {_shown(package)}")
+
+
+def unknown_defaults(use: LibraryUse) -> Iterator[Omission]:
+    """Yield an omission if the code keeps deciding defaults that depend on a version which no file tells."""
+    if settings := use.unknown_defaults:
+        what = f"the version of {use.library.name} is unknown, and so is its default of {listed(settings)}"
+        cost, step = "the forecast holds only for safe values", "state the version in the build file, or set the values"
+        yield Omission(Omitted.SOURCE, use.place, what, Weight.MINOR, step, cost=cost)
 
 
 def locked_libraries(
@@ -43,7 +53,7 @@ def locked_libraries(
     declared = {
         dependency.package for module in modules for build in module.builds for dependency in build.dependencies
     }
-    for package, _, place, _ in modules[0].locked:
+    for package, _, place, *_ in modules[0].locked:
         library = _library_named(package, libraries)
         may_send = not (library.is_general or library.fits) if library else is_client(package, clients)
         if may_send and package not in declared and not any(re.fullmatch(pattern, package) for pattern in used):

@@ -12,7 +12,8 @@ from lab.sources.applications.modules import Application
 from lab.sources.applications.own_clients import places_with_default
 from lab.sources.applications.source_files import SourceFile, all_places, first_place
 from lab.systems.reading.client_values import ClientValue, Evidence, LibraryUse
-from lab.systems.reading.libraries import Library, Option, Side, SourceRule, Version, version_by
+from lab.systems.reading.libraries import OLDEST, Library, Option, Side, SourceRule, Version, version_by
+from lab.systems.reading.mentions import NOTHING
 from lab.systems.reading.signs import Declaration
 
 
@@ -21,7 +22,7 @@ class _Release(NamedTuple):
 
     version: Version
     title: str
-    place: Place | None  # of the line that decides it
+    is_unread: bool = False  # a build file has it, so that neither Spring Boot nor a framework chooses it
 
 
 class ApplicationCode:
@@ -90,14 +91,16 @@ class ApplicationCode:
             for one in managed
             if re.fullmatch(library.packages, one.package) or one.package == library.version_property
         ]
-        for dependency in (self._locked(library), self._declared(library), *chosen):
-            if dependency is not None and dependency.version:
-                return _Release(dependency.version, f"{library.name} {_text(dependency.version)}", dependency.place)
+        for dependency in filter(None, (self._locked(library), self._declared(library), *chosen)):
+            if dependency.version:
+                return _Release(dependency.version, f"{library.name} {_text(dependency.version)}")
+            if dependency.has_unread_version:
+                return _Release((), library.name, is_unread=True)
         boot = next((build.boot for build in self._builds if build.boot and build.boot.version), None)
         if boot is None or not library.by_boot:
-            return _Release((), library.name, None)
+            return _Release((), library.name)
         title = f"{library.name} with Spring Boot {_text(boot.version)}"
-        return _Release(version_by(library.by_boot, boot.version), title, boot.place)
+        return _Release(version_by(library.by_boot, boot.version), title)
 
     def _use_of(self, library: Library, place: Place) -> LibraryUse | None:
         """Return None if nothing shows that the application sends or receives with a library that it has."""
@@ -105,11 +108,16 @@ class ApplicationCode:
         shown = frozenset(side for side in Side for pattern in library.patterns_of(side) if first_place(pattern, files))
         if not shown and (library.is_general or not self._declared(library)):
             return None
-        base_version = self._release(library.base).version if library.base else ()
-        options = library.options_at(release.version, base_version)
+        base = self._release(library.base) if library.base else _Release((), "")
+        options = library.options_at(release.version, base.version)
+        of_oldest = library.options_at(release.version or OLDEST, OLDEST if base.is_unread else base.version)
         values: dict[Side, dict[str, ClientValue]] = {side: {} for side in Side}
         for setting, (option, default) in options.items():
-            if value := self._value_of(library, option, default, release.title, place):
+            value = self._value_of(library, option, default, release.title, place)
+            is_default = value is None or value.evidence is Evidence.DEFAULT
+            if is_default and option.set_by != NOTHING and default != of_oldest[setting][1]:
+                value = ClientValue(setting, "", Evidence.UNKNOWN_DEFAULT, (place,))
+            if value:
                 values[option.side][setting] = value
         weak = [value for option, _ in options.values() for value in self._weak_signs(option, release.title)]
         for side, of_call in reversed([*self._calls_in(files, library, release.title)]):  # the first counts

@@ -93,7 +93,7 @@ KAFKA_CLIENTS: Final = Library(
 
 _RECOVERS: Final = (
     r"DeadLetterPublishingRecoverer|@RetryableTopic|RetryTopicConfiguration|ConsumerRecordRecoverer"
-    r"|CommonContainerStoppingErrorHandler|UNLIMITED_ATTEMPTS|SeekToCurrentErrorHandler\(\s*(?:\(|\w*[rR]ecoverer)"
+    r"|CommonContainerStoppingErrorHandler|UNLIMITED_ATTEMPTS|SeekToCurrentErrorHandler\(\s*(?:\(|-1|\w*[rR]ecoverer)"
 )
 
 SPRING_KAFKA: Final = Library(
@@ -112,7 +112,7 @@ SPRING_KAFKA: Final = Library(
             ATTEMPTS,
             Since({(): "1", (2, 5): "10"}),
             "an error handler with a DeadLetterPublishingRecoverer",
-            signs={_RECOVERS: None},
+            signs={_RECOVERS: None, r"\bnew SeekToCurrentErrorHandler\(\s*\)": "10"},
             meaning="the default error handler",
         ),
     ),
@@ -219,6 +219,7 @@ KAFKA_GO: Final = Library(
     load_client=JAVA,
 )
 
+_FRANZ_START: Final = r"\.Consume(?:Reset|Start)Offset\("
 FRANZ_GO: Final = Library(
     name="franz-go",
     ecosystem=Ecosystem.GO,
@@ -248,8 +249,9 @@ FRANZ_GO: Final = Library(
             _START,
             "earliest",
             "kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())",
-            signs={r"\.Consume(?:Reset|Start)Offset\(\s*[\w.]*NewOffset\(\)\.AtEnd\(": "latest"},
+            signs={rf"{_FRANZ_START}\s*[\w.]*NewOffset\(\)\.AtEnd\(": "latest"},
             weakest=("latest",),
+            set_by=rf"{_FRANZ_START}(?!\s*[\w.]*NewOffset\(\)\.AtStart\()",
         ),
         _commits_late("leave out kgo.GreedyAutoCommit()"),
     ),

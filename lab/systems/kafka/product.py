@@ -40,7 +40,9 @@ class Kafka(ShippedProduct):
     refusal_lines = RefusalLines(
         at_start=(
             r"Unable to register .*DUPLICATE_BROKER_REGISTRATION",
+            r"Broker \d+ sent a heartbeat request but received error STALE_BROKER_EPOCH",  # both registered at once
             "Error while creating ephemeral at /brokers/ids",
+            r"Connection to node \d+ \(\S*/127\.0\.0\.1:\d+\) could not be established",
         )
     )
 

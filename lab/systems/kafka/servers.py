@@ -3,7 +3,7 @@
 import json
 from typing import Final
 
-from lab.plans.node_values import first_with_same_id
+from lab.plans.node_values import first_with_same_id, number_of
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.systems.files.api import Node, Program
@@ -14,6 +14,7 @@ from lab.systems.kafka.settings import (
     BROKER,
     COMBINED,
     CONTROLLER,
+    CONTROLLERS_ON_LOOPBACK,
     DECLARED,
     ENSEMBLE_SETTINGS,
     FEATURES,
@@ -67,6 +68,9 @@ def _with_kraft(node: Node, combined: int) -> dict[str, str]:
     brokers = [address for name, address in node.roles[BROKER].items() if name not in node.spares]
     voters = dict(enumerate(brokers[:combined], FIRST_IDS[BROKER]))
     voters |= enumerate(node.roles[CONTROLLER].values(), FIRST_IDS[CONTROLLER])
+    index = node_id(node) - FIRST_IDS[BROKER]
+    if node.role == BROKER and number_of(node.settings.node_values, CONTROLLERS_ON_LOOPBACK, index):
+        voters = dict.fromkeys(voters, "127.0.0.1")
     roles = [BROKER, CONTROLLER] if node.role == BROKER and node_id(node) in voters else [node.role]
     return {
         "process.roles": ",".join(roles),

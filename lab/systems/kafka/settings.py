@@ -12,6 +12,8 @@ BROKER, CONTROLLER = "broker", "controller"
 KRAFT: Final = "kraft"
 ZOOKEEPER: Final = "zookeeper"  # a mode, and the role of its servers
 PORTS: Final = {BROKER: 9092, CONTROLLER: 9093}
+CONTROLLERS_ON_LOOPBACK: Final = "controllers-on-loopback"
+"""In cluster.node_values: a broker with the number 1 looks for the controllers on its own loopback."""
 JAVA: Final = "java"
 TRANSACTIONAL_WORKLOADS: Final = ("transactions", "pipeline")
 

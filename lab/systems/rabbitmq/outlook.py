@@ -26,6 +26,9 @@ from lab.systems.rabbitmq.settings import (
 from lab.systems.reading.client_hazards import library_hazards, whole_number
 
 DISK_LIMIT: Final = "disk_free_limit.absolute"
+DEFAULT_DISK_LIMIT: Final = "50MB"
+NEW_UNITS: Final = (3, 13)
+"""From this version on, a node knows Gi and TB, reads G as GB, and refuses a size that it cannot read."""
 ENOUGH_FREE_BYTES: Final = 10**9
 SCALED_EXPIRY_S: Final = 20  # a new queue must last until its first consumer has connected
 USUAL_TIMEOUT_MS: Final = 1_800_000
@@ -190,12 +193,17 @@ def _of_nodes(values: Resolved, nodes: int) -> Iterator[Hazard]:
 
 
 def _disk_reserve(values: Resolved) -> DiskReserve | None:
-    """Return None for a limit that is relative to the memory. Only a unit such as GB is decimal; G and GiB are not."""
+    """Return None for a limit that is relative to the memory. Before `NEW_UNITS`, a node takes the default in place of
+    a size that it cannot read."""
     is_relative = values.get("disk_free_limit.relative") and not values.get(DISK_LIMIT)
-    size = re.fullmatch(r"(\d+)\s*([kmgtp]?)(i?b?)", values.get(DISK_LIMIT, "50MB").lower())
+    text, is_old = values.get(DISK_LIMIT, DEFAULT_DISK_LIMIT).lower(), values.version < NEW_UNITS
+    if is_old and text[:1].isdecimal() and not re.fullmatch(r"\d+([kmg](i?b)?)?", text):
+        text = DEFAULT_DISK_LIMIT.lower()
+    size = re.fullmatch(r"(\d+)\s*([kmgtp]?)(i?b?)", text)
     if is_relative or size is None:
         return None
-    unit = (1000 if size[3] == "b" else 1024) ** " kmgtp".index(size[2] or " ")
+    is_binary = "i" in size[3] or (is_old and not size[3])
+    unit = (1024 if is_binary else 1000) ** " kmgtp".index(size[2] or " ")
     return DiskReserve(int(size[1]) * unit, DISK_LIMIT)
 
 

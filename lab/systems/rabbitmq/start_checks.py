@@ -1,10 +1,9 @@
 """Finds the lines with which RabbitMQ does not start, among those about settings that the lab declares or advises."""
 
-import re
 from typing import Final
 
 from lab.settings.declared import Scope
-from lab.systems.rabbitmq.outlook import DISK_LIMIT
+from lab.systems.rabbitmq.outlook import DISK_LIMIT, NEW_UNITS
 from lab.systems.rabbitmq.settings import DECLARED, DEFAULT_GROUP_SIZE, PARTITION_HANDLING
 from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.refused_lines import POSITIVE, Allowed, one_of, spelling_problem, value_problem
@@ -26,7 +25,6 @@ def line_problem(reading: Reading, key: str, value: str) -> str:
         if name in DECLARED and DECLARED.scope_of(name) is not Scope.SERVER:
             owner = "a queue" if DECLARED.scope_of(name) is Scope.TOPIC else "a client"
             return f"{name.partition('.')[2]} is a setting of {owner}, and not of a node"
-    is_new_unit = re.fullmatch(r"(?i)\d+([kmg]i|[tp]i?b?)", value) and not reading.is_overruled(key)
-    if key == DISK_LIMIT and is_new_unit and (3, 0) <= reading.settings.version < (3, 13):
-        return f"{key} takes this unit only from version 3.13 on; GB and GiB work in all"
+    if key == DISK_LIMIT and reading.settings.version < NEW_UNITS:  # these start with their default instead
+        return ""
     return value_problem(reading, _ALLOWED, key, value) or spelling_problem(key, _OF_SERVERS)

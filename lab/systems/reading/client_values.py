@@ -15,6 +15,7 @@ class Evidence(Enum):
     DEFAULT = auto()  # it is that of the library, which the code may change
     SIGN = auto()  # the source code has a word for it somewhere
     UNKNOWN = auto()  # the source code gives it a value that the lab cannot resolve, so the default does not hold
+    UNKNOWN_DEFAULT = auto()  # it depends on the version of the library, which no file tells
     CALL = auto()  # a `SourceRule` has found it
     FILE = auto()  # a file of settings has it, although no client of the lab can be given it
 
@@ -58,6 +59,12 @@ class LibraryUse:
     def sides(self) -> list[Side]:
         """The sides that the application has, or may have."""
         return [side for side in Side if side in self.shown_sides or not self.shown_sides]
+
+    @property
+    def unknown_defaults(self) -> list[str]:
+        """The settings that keep a default which depends on the version, if no file tells that."""
+        values = (value for side in self.sides for value in self.values[side])
+        return [value.setting for value in values if value.evidence is Evidence.UNKNOWN_DEFAULT]
 
 
 def default_values(library: Library, version: Version, side: Side, place: Place) -> tuple[ClientValue, ...]:

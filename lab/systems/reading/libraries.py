@@ -12,6 +12,7 @@ from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.reading.mentions import NOTHING
 
 Version = tuple[int, ...]
+OLDEST: Final[Version] = (0,)
 NEWEST: Final[Version] = (10**6,)
 
 CHECKS_RESULT: Final = "client.checks_result"
@@ -63,7 +64,9 @@ class Option:
     """By a pattern of source code, the value that an application with such code is assumed to have in place of the
     default. The first that a file has counts for it. A sign is no proof, so results list its value as assumed."""
     weakest: tuple[str, ...] = ()  # the unsafe values of signs, the weakest first; they count before all others
-    set_by: str = NOTHING  # source code that gives it a value; that is unknown in a line without a sign or a rule
+    set_by: str = NOTHING
+    """Source code that gives it a value; that is unknown in a line without a sign or a rule. The default of such an
+    option is unknown, too, if it depends on a version that no file tells."""
     own_clients: tuple[OwnClient, ...] = ()  # each keeps the default unless its own file has a sign
     meaning: str = ""  # stands for the default in sentences, if the lab's setting only resembles it
 

@@ -103,5 +103,6 @@ def _of_producer(settings: Mapping[str, Entry]) -> Iterator[ClientValue]:
 def _of_consumer(settings: Mapping[str, Entry]) -> Iterator[ClientValue]:
     if (start := settings.get("consumer.consumefromwhere")) and re.fullmatch(r"consume_from_\w{1,20}", start.value):
         yield stated_value(libraries.START, start.value.upper(), start)
-    if (model := settings.get("consumer.messagemodel")) and model.value == "broadcasting":
+    retries = any(key.endswith(".orderly") and entry.value == "true" for key, entry in settings.items())
+    if (model := settings.get("consumer.messagemodel")) and model.value == "broadcasting" and not retries:
         yield stated_value(ATTEMPTS, "1", model, libraries.TO_CLUSTER, libraries.BROADCASTS)

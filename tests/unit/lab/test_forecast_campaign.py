@@ -16,6 +16,9 @@ from lab.campaigns.forecasts.draws import Draw, draw_of, hits_leader, is_safe
 from lab.campaigns.forecasts.score import Agreement, Comparison, exit_code_of, report_lines
 from lab.errors import ExitCode, PlanError
 from lab.findings.forecast import Failure, Forecast, Loss, Service
+from lab.sources.reading import configuration_of
+from lab.sources.shipped_examples import example_files
+from lab.systems.kafka.settings import CONTROLLERS_ON_LOOPBACK
 from tests.assessments import LOSING, LUCKY, UNDECIDED, UNTRIED
 
 SAFE = Forecast("kill-leader", Loss.NONE, Service.CONTINUES)
@@ -99,6 +102,16 @@ def test_one_group_degrades_the_service_only_if_it_does_not_resume_by_itself(fai
     outage = GroupOutage("broker-a", 9.0, 200, until_healed)
     row = replace(LUCKY, groups_down=(outage,), forecast=replace(SAFE, failures={failure}))
     assert measured_service(row) is service
+
+
+def test_the_lab_builds_the_brokers_that_look_for_controllers_on_the_loopback(tmp_path):
+    files = example_files("kafka")
+    for edit in choices_of("kafka").choice["addresses"]["controllers-on-loopback"].edits:
+        files = edited(files, edit)
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    cluster = configuration_of(tmp_path).tables["cluster"]
+    assert cluster["node_values"] == {CONTROLLERS_ON_LOOPBACK: [1, 1, 1]}
 
 
 def test_an_interrupted_call_does_not_pass():

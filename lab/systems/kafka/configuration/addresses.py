@@ -11,7 +11,7 @@ from lab.settings.formats.entries import Entry, Part
 from lab.settings.formats.text_files import TextFile
 from lab.systems.kafka.configuration.ids import KEYS, VOTERS
 from lab.systems.kafka.configuration.nodes import CONNECT, QUORUM_KEYS, roles_of, uses_zookeeper
-from lab.systems.kafka.settings import BROKER, CONTROLLER
+from lab.systems.kafka.settings import BROKER, CONTROLLER, CONTROLLERS_ON_LOOPBACK
 from lab.systems.reading.file_reading import Reading
 from lab.systems.reading.identities import Address, exact_files, ids_of, is_literal, is_loopback, of_each_node, place_of
 
@@ -114,19 +114,23 @@ def _coordinators_on_loopback(reading: Reading, brokers: Sequence[Part]) -> Iter
     """Yield a mistake for the brokers that look for ZooKeeper or the controllers only on their own loopback. That works
     if each host has a member of one ensemble, which a file of ZooKeeper then lists."""
     has_ensemble = any(re.search(r"(?m)^server\.\d+ *=", file.text) for file in reading.files if not file.origin)
-    entries = []
+    entries, numbers = [], []
     for broker in brokers:
         keys = (CONNECT,) if uses_zookeeper(broker) else QUORUM_KEYS
         key = next(filter(broker.value, keys), "")
         hosts = [item.rpartition("@")[2].partition(":")[0].strip() for item in broker.value(key).split(",")]
         is_judged_as_voter = key == VOTERS and broker.file.has_own_loopback
         is_served = key == CONNECT and has_ensemble and not broker.file.origin
-        if all(map(is_loopback, hosts)) and not is_judged_as_voter and not is_served:
-            entries.append(broker.entries[key])
+        is_lost = all(map(is_loopback, hosts)) and not is_judged_as_voter and not is_served
+        entries += [broker.entries[key]] if is_lost else []
+        numbers.append(int(is_lost))
     if len(entries) > (not any(broker.file.has_own_loopback for broker in brokers)):  # one may share their host
         problem = f"the brokers share no host, and {entries[0].key} of {len(entries)} of them names only the loopback"
         damage, places = damage_of_missing(len(entries), len(brokers)), tuple(dict.fromkeys(map(place_of, entries)))
-        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, "name the same hosts in all files")
+        is_built = all(roles_of(broker) == {BROKER} for broker in brokers)  # the controllers are then separate
+        node_values = {CONTROLLERS_ON_LOOPBACK: tuple(numbers)} if is_built else {}
+        change = "name the same hosts in all files"
+        yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, change, node_values=node_values)
 
 
 def _unreachable_voters(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:

@@ -123,7 +123,7 @@ IN_NPM = '{\n  "packages": {\n    "node_modules/kafkajs": {\n      "version": "2
         ("rabbitmq", "Gemfile", "gem 'bunny'", 1),
         ("valkey", "requirements.txt", "rq", 1),
         ("rocketmq", "pom.xml", pom("org.apache.rocketmq:rocketmq-client-java:5.0.8"), 3),
-        ("kafka", "A.kt", "import org.apache.kafka.clients.producer.KafkaProducer", 0),
+        ("kafka", "A.kt", "import org.apache.kafka.clients.consumer.KafkaConsumer", 0),
         ("nats", "A.kt", "package a\nimport io.nats.client.Nats", 2),
         ("kafka", "a.rb", "require 'rdkafka'", 1),
         ("valkey", "a.rb", "class A\n  include Sidekiq::Job\nend", 0),

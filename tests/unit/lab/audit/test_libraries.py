@@ -3,12 +3,16 @@
 import re
 
 import pytest
+from click.testing import CliRunner
 
+from lab.commands.cli import main
 from lab.errors import ExitCode
 from lab.findings.finding import Basis
 from lab.findings.omission import Omitted
 from lab.sources.applications.source_files import required_words
 from lab.sources.reading import configuration_of
+from lab.systems.reading.client_values import Evidence
+from lab.systems.reading.libraries import Side
 from lab.systems.registry import libraries_of, readers
 from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, pom, written
 from tests.unit.lab.audit.clusters import audited, forecast_in
@@ -45,7 +49,7 @@ CASES = {  # the system, the files of its application, and the findings in them
     "kafkajs": ("kafka", {"package.json": '{"dependencies": {"kafkajs": "^2.2.4"}}'}, {SKIPS, DUPLICATES}),
     "kafka-python 2.0": ("kafka", {"requirements.txt": "kafka-python==2.0.2"}, {WEAK, SKIPS}),
     "kafka-python 2.2": ("kafka", {"requirements.txt": "kafka-python>=2,<3"}, {WEAK, SKIPS, DUPLICATES}),
-    "kafka-python 3": ("kafka", {"requirements.txt": "kafka-python>=2"}, {SKIPS}),
+    "kafka-python 3": ("kafka", {"requirements.txt": "kafka-python~=3.0"}, {SKIPS}),
     "Boot 2.5": (
         "kafka", {"shop/pom.xml": pom(SPRING_KAFKA, boot="2.5.15"), PROPERTIES: SERVERS},
         {WEAK, SKIPS, DUPLICATES, DROPS},
@@ -108,6 +112,64 @@ def test_the_findings_of_an_application_are_warnings(name, tmp_path):
     findings = of_clients(audit_of(beside_cluster(tmp_path, system, files), system=system))
     assert findings.keys() == expected
     assert not any(finding.is_error for finding in findings.values())
+
+
+PRODUCER = "from kafka import KafkaProducer\nKafkaProducer(%s)"
+BOOT_PLUGIN = "plugins { id 'org.springframework.boot' version '3.5.6' }\n"
+IN_MAP = "ext.versions = [kafka: '2.8.2']\ndependencies {\n  implementation %s\n}\n"
+BY_EXPRESSION = '"org.apache.kafka:kafka-clients:${versions.kafka}"'
+
+
+@pytest.mark.parametrize(
+    ("files", "is_known"),
+    [
+        ({"requirements.txt": "kafka-python-ng==2.2.3", "app.py": PRODUCER % ""}, False),
+        ({"setup.py": "setup(install_requires=['kafka-python==2.0.2'])", "app.py": PRODUCER % ""}, False),
+        ({"requirements.txt": "-c constraints.txt\nkafka-python", "app.py": PRODUCER % ""}, False),
+        ({"build.gradle": IN_MAP % BY_EXPRESSION}, False),
+        ({"build.gradle": BOOT_PLUGIN + IN_MAP % BY_EXPRESSION}, False),
+        ({"build.gradle": BOOT_PLUGIN + IN_MAP % "'org.apache.kafka:kafka-clients:' + versions.kafka"}, False),
+        ({"build.gradle": BOOT_PLUGIN + IN_MAP % f"{BY_EXPRESSION}\n  implementation '{SPRING_KAFKA}'"}, False),
+        ({"build.gradle": BOOT_PLUGIN + IN_MAP % "'org.apache.kafka:kafka-clients'"}, True),
+        ({"requirements.txt": "kafka-python==3.0.0", "app.py": PRODUCER % ""}, True),
+        ({"app.py": PRODUCER % "acks='all', enable_idempotence=True"}, True),
+    ],
+)
+def test_an_unknown_version_does_not_get_the_safe_default(files, is_known, tmp_path):
+    audit = audit_of(beside_cluster(tmp_path, "kafka", files))
+    assert ("client.acks=all" in audit.assumed_values) is is_known
+    assert any(omission.kind is Omitted.SOURCE for omission in audit.omissions) is not is_known
+
+
+def test_a_version_that_becomes_unknown_is_not_compared(tmp_path):
+    before, after = (
+        beside_cluster(tmp_path / name, "kafka", {"build.gradle": IN_MAP % f'"org.apache.kafka:kafka-clients:{text}"'})
+        for name, text in (("before", "3.9.1"), ("after", "${elsewhere}"))
+    )
+    assert CliRunner().invoke(main, ["audit", str(after), "--baseline", str(before)]).exit_code == ExitCode.UNKNOWN
+
+
+@pytest.mark.parametrize(("argument", "attempts"), [("", "10"), ("-1", ""), ("recoverer", "")])
+def test_the_seeking_error_handler_gives_up_without_a_recoverer(argument, attempts, tmp_path):
+    code = f"class A {{ @KafkaListener Object h = new SeekToCurrentErrorHandler({argument}); }}"
+    files = {"shop/pom.xml": pom(f"{SPRING_KAFKA}:2.3.13"), "shop/A.java": code}
+    subject = audit_of(beside_cluster(tmp_path, "kafka", files)).groups[0].judged.subject
+    assert subject.values.get("client.attempts") == attempts
+
+
+@pytest.mark.parametrize(("offset", "is_known"), [("kgo.NewOffset().AtStart()", True), ("chosen", False)])
+def test_franz_gos_first_offset_is_known_only_as_a_literal(offset, is_known, tmp_path):
+    code = f'import "franz-go/pkg/kgo"\nvar a = n(kgo.ConsumerGroup(g), kgo.ConsumeResetOffset({offset}))'
+    (use,) = audit_of(beside_cluster(tmp_path, "kafka", {"a.go": code})).configuration.inventory.libraries
+    assert any(value.evidence is Evidence.UNKNOWN for value in use.values[Side.CONSUMER]) is not is_known
+
+
+@pytest.mark.parametrize("is_orderly", [True, False])
+def test_a_broadcasting_binding_retries_only_if_it_is_orderly(is_orderly, tmp_path):
+    consumer = "spring.cloud.stream.rocketmq.bindings.bill-in-0.consumer"
+    text = f"{BINDINGS}{consumer}.message-model=BROADCASTING\n{consumer}.push.orderly={str(is_orderly).lower()}\n"
+    findings = of_clients(audit_of(beside_cluster(tmp_path, "rocketmq", {PROPERTIES: text}), system="rocketmq"))
+    assert (DROPS in findings) is not is_orderly
 
 
 def test_every_pattern_of_the_libraries_compiles():

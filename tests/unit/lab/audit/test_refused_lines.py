@@ -78,7 +78,18 @@ def test_nats_takes_a_duration_without_quotes_for_seconds(tmp_path, written, app
     assert configuration_of(folder, with_server=False).tables["broker"]["sync_interval"] == applied
 
 
-@pytest.mark.parametrize(("version", "is_refused"), [("3.12.14", True), ("3.13.7", False)])
-def test_rabbitmq_takes_the_units_of_kubernetes_only_in_newer_releases(tmp_path, version, is_refused):
-    audit = audit_of_folder(with_line(tmp_path, "rabbitmq", "", "disk_free_limit.absolute = 2Gi"), version)
-    assert any(finding.kind == "refused-at-start" for finding in audit.findings) is is_refused
+@pytest.mark.parametrize(
+    ("version", "written", "size"),
+    [
+        ("3.12.14", "2Gi", 50 * 10**6),
+        ("3.12.14", "1.5GB", 50 * 10**6),
+        ("3.12.14", "2G", 2 * 2**30),
+        ("3.13.7", "2Gi", 2 * 2**30),
+        ("3.13.7", "2G", 2 * 10**9),
+    ],
+)
+def test_rabbitmq_reads_the_unit_of_its_disk_limit_as_its_release_does(tmp_path, version, written, size):
+    audit = audit_of_folder(with_line(tmp_path, "rabbitmq", "", f"disk_free_limit.absolute = {written}"), version)
+    kinds = {finding.kind for finding in audit.findings}
+    assert audit.groups[0].judged.subject.claims.outlook.disk_reserve.size == size
+    assert kinds & {"refused-at-start", "late-disk-alarm"} == ({"late-disk-alarm"} if size < 10**9 else set())
