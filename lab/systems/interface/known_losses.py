@@ -82,6 +82,9 @@ class KnownLoss:
     names the defect."""
     operation: str = ""  # a clause about the usual step of operators that causes it, of which the audit warns
     least_replicas: int = 1  # smaller groups cannot have the loss
+    loses_messages: bool = True
+    """False if the messages stay on the disk, and a repair brings them back. Verdicts name such a defect; audits and
+    assessments, which warn of losses, do not."""
 
     def __post_init__(self) -> None:
         if not self.id:

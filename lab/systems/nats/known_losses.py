@@ -1,13 +1,17 @@
 """The known losses of NATS. `make reference` writes their table in docs/nats.md."""
 
+import re
 from collections.abc import Sequence
 from typing import Final
 
+from checkers.facts.crashes import Missing
 from checkers.facts.fault_effects import Effect
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Promise, Versions
+
+_CHECKSUM_DIFFERS: Final = re.compile(r"Stream metafile .*checksums do not match")
 
 
 def _flip_on_one_node(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -28,6 +32,17 @@ def _gap_while_catching_up(trace: LossTrace) -> Sequence[LogEntry] | None:
         if any(set(absence.targets) & set(cut.targets) - trace.copies.keys() for cut in cuts):
             return ()
     return None
+
+
+def _checksum_of_former_stream(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """A crashed node lacks its stream, and has logged since its start that the stream's checksum differs. No fault has
+    changed stored bytes."""
+    is_damaged = any(Effect.CORRUPTS_STORE in fault.effects for fault in trace.faults)
+    if trace.crash is None or trace.cause != Missing.TOPIC or is_damaged:
+        return None
+    return [
+        entry for time, _, entry in trace.logged(trace.crash.node, _CHECKSUM_DIFFERS) if time >= trace.begin
+    ] or None
 
 
 KNOWN_LOSSES: Final = (
@@ -67,6 +82,17 @@ KNOWN_LOSSES: Final = (
         source="no public report known; probably caused by #8447",
         breaks=Promise.COPIED,
         evidence=_gap_while_catching_up,
+    ),
+    KnownLoss(
+        "access to a stream, when a single server is killed during the stream's update.",
+        "nats-hidden-stream",
+        seen_in=("2.12.1",),
+        affects=UNBOUNDED,
+        source="no public report known; #4195 is related",
+        mechanism="It replaces `meta.inf` before `meta.sum`, and its start skips a stream whose checksum differs.",
+        mitigation="The messages stay on the disk; creating the stream again can bring them back, without consumers.",
+        evidence=_checksum_of_former_stream,
+        loses_messages=False,
     ),
     KnownLoss(
         "the whole stream, after repeated kills",

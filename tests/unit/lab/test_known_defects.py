@@ -8,7 +8,17 @@ from checkers.claims import Claims
 from checkers.facts.fault_effects import Effect
 from checkers.history.meta import Meta
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import LOST, NEVER_HANDLED, UNREACHABLE, LogBounds, LossTrace, StoredCopy, TracedFault
+from checkers.node_logs.traces import (
+    AFTER_CRASH,
+    LOST,
+    NEVER_HANDLED,
+    UNREACHABLE,
+    LogBounds,
+    LossTrace,
+    StoredCopy,
+    TracedFault,
+)
+from checkers.summary import CrashReport, LeftFile
 from lab.stored.known_defects import recognizer_for
 
 S = 10**9
@@ -192,6 +202,34 @@ CATCHING_UP = (fault(KILL, "b", 10, 25), fault(POWER, "b", 26, 27))
 )
 def test_the_defects_of_other_systems(system, trace, defects):
     assert named(trace, system, "") == defects
+
+
+def after_crash(finding, path="meta", size=1, line="9 [INF] ready", **more):
+    """The node a was started again at 8 s."""
+    report = CrashReport(finding, "a", "f1", files=(LeftFile(path, size),))
+    times = {"first_sent": 8 * S, "last_ack": 30 * S, "begin": 8 * S}
+    return LossTrace(outcome=AFTER_CRASH, cause=finding, crash=report, logs=logs(a=[line]), **times, **more)
+
+
+LOG_FILE = "dledger-n0/data/00000000000001048576"
+WRONG_SUM = '[WRN]   Stream metafile "meta.inf": checksums do not match "1" vs "2"'
+
+
+@pytest.mark.parametrize(
+    ("system", "trace", "defects"),
+    [
+        ("rocketmq 5.5.1", after_crash("failed-start", LOG_FILE, 0), ["dledger-empty-file"]),
+        ("rocketmq 5.5.1", after_crash("failed-start", LOG_FILE, 4096), []),
+        ("rocketmq 5.5.1", after_crash("failed-start", "config/topics.json", 0), []),
+        ("rocketmq 5.5.1", after_crash("vanished-topic", LOG_FILE, 0), []),
+        ("nats 2.12.1", after_crash("vanished-topic", line=f"9 {WRONG_SUM}"), ["nats-hidden-stream"]),
+        ("nats 2.12.1", after_crash("vanished-topic", line=f"2 {WRONG_SUM}"), []),
+        ("nats 2.12.1", after_crash("vanished-topic", line=f"9 {WRONG_SUM}", faults=(FLIP,)), []),
+        ("nats 2.12.1", after_crash("vanished-topic"), []),
+    ],
+)
+def test_the_defects_of_crashes_between_file_operations(system, trace, defects):
+    assert named(trace, system, "dledger") == defects
 
 
 def test_a_named_defect_comes_with_versions_tracker_remedy_and_lines():

@@ -203,6 +203,18 @@ KNOWN_LOSSES: Final = (
         evidence=store_defects.indexed_uncommitted,
     ),
     KnownLoss(
+        "A DLedger member that is killed between creating a log file and sizing it does not start again.",
+        "rocketmq/dledger-empty-file",
+        seen_in=("5.5.1",),
+        affects=UNBOUNDED,
+        mode="dledger",
+        source=f"{_UNREPORTED}; #6904 fixed the same in the other modes",
+        mechanism="`MmapFileList.doLoad` refuses the empty file.",
+        mitigation="No message is destroyed: delete the empty file, and start the member.",
+        evidence=store_defects.empty_log_file,
+        loses_messages=False,
+    ),
+    KnownLoss(
         "DLedger reuses queue offsets after a power cut.",
         "power-loss --mode dledger --replicas 3 --rate 400 --system rocketmq --version 4.9.7 --time-limit 45s",
         seen_in=("4.9.7", "5.5.1"),

@@ -11,6 +11,7 @@ from typing import Final
 
 from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.facts.fault_effects import TAKES_STORE, Effect
+from checkers.facts.restarts import FAILED_START
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, UNREACHABLE, LossTrace, StoredCopy
 from checkers.node_logs.unusual import RESOLUTION_NS
@@ -22,6 +23,7 @@ _FAULTED_REQUEST: Final = re.compile(rf"process request exception.*{_FAULTED_WRI
 _RECOVERED: Final = re.compile(r"dledger recover physics file end, \S*?(?P<file>\d{20}) pos=(?P<position>\d+)")
 _QUEUES_CUT: Final = re.compile(r"dledger maxPhyOffsetOfConsumeQueue\(\d+\) >= processOffset\((?P<end>\d+)\)")
 _TRUNCATED: Final = re.compile(r"\[TRUNCATE\].* truncatePos=(?P<kept>\d+) != maxPos=(?P<end>\d+)")
+_DLEDGER_FILE: Final = re.compile(r"dledger-[^/]+/(?:data|index)/\d{20}")
 _SAME_START_NS: Final = 5_000_000_000
 
 
@@ -35,6 +37,13 @@ class _Recovery:
     log_end: int
     queues_end: int
     lines: tuple[LogEntry, ...]
+
+
+def empty_log_file(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """A member did not start, and its crash had left an empty file of DLedger's log or index."""
+    if trace.crash is None or trace.cause != FAILED_START:
+        return None
+    return () if any(not file.size and _DLEDGER_FILE.fullmatch(file.path) for file in trace.crash.files) else None
 
 
 def skipped_queue_write(trace: LossTrace) -> Sequence[LogEntry] | None:
