@@ -60,11 +60,6 @@ class OperationKind(NamedTuple):
     pattern: str
 
     @property
-    def moment(self) -> str:
-        """The value of the option ``when`` that waits for such an operation."""
-        return f"{FILE}:{self.call}:{self.pattern}"
-
-    @property
     def text(self) -> str:
         """The kind as results and plans write it, such as ``broker rename:/config/topics.json``."""
         return f"{self.role} {self.call}:{self.pattern}"

@@ -89,20 +89,12 @@ class AtMoment:
         return await self.inner.prove_healed(world) if self._has_come else Proof.of(True)
 
     def _at_operation(self, world: World, done: Done, trap: FileTrap, operation: FileOperation) -> Done:
-        """Return what was done, with the operation. For one of a new kind, add the options that repeat the fault."""
+        """Return what was done, with the operation, and count a crash at it."""
         self._is_moment_lost = world.processes.incarnation(operation.node) != operation.incarnation
         if operation.node in done.targets and not self._is_moment_lost and not isinstance(self.inner, Terminate):
             trap.note_crash(operation)
-        evidence, state = dict(done.evidence), self._trigger.state
-        if isinstance(state, FileMoment) and state.nth is None:
-            drawn = evidence.get("replay")
-            evidence["replay"] = {
-                **(drawn if isinstance(drawn, dict) else {}),
-                "when": operation.kind.moment,
-                "nth": "1",
-            }
         what = f"{done.what}, when {operation.node} was about to {operation.action}"
-        return dataclasses.replace(done, what=what, evidence=evidence)
+        return dataclasses.replace(done, what=what)
 
     async def _moment(
         self, world: World, roles: Awaitable[Mapping[str, RoleReport]], at_end: contextlib.ExitStack

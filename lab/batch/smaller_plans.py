@@ -13,6 +13,8 @@ from lab.plans.duration import NS_PER_S, Duration
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from lab.plans.topology import topology_of
 from lab.systems.registry import product_of
+from nemesis.catalogue import effects_of
+from nemesis.effects import Need
 
 QUIET: Final = Duration.seconds(2)
 """The time without faults that stays before the first fault, between two faults, and after the last one."""
@@ -182,6 +184,26 @@ def around(plan: Plan, suspects: Collection[str]) -> Iterator[Plan]:
             yield trimmed(_with_only(plan, kept))
 
 
+def last_crashes(plan: Plan) -> Iterator[Plan]:
+    """Yield the plan with only its last crash at a file operation, which has often ended the run; then with the crash
+    whose recovery that one met, alone and together. Each keeps the steps that came during its wait."""
+    crashes = [step for step in plan.fault if _waits_for_file(step)]
+    first = [step for step in crashes if step.id == crashes[-1].during]
+    for chosen in (crashes[-1:], first, [*first, crashes[-1]] if first else []):
+        kept = [step for step in plan.fault if any(_comes_with(step, crash) for crash in chosen)]
+        if 0 < len(kept) < len(plan.fault):
+            yield trimmed(_with_only(plan, kept))
+
+
+def _waits_for_file(step: FaultStep) -> bool:
+    return effects_of(step.kind).has(Need.WATCHED_FILES)
+
+
+def _comes_with(step: FaultStep, crash: FaultStep) -> bool:
+    """Return whether a step is this crash, or counts its time from the same event and may provoke its moment."""
+    return _waits_for_file(crash) and (step.after, step.during) == (crash.after, crash.during) and step.at >= crash.at
+
+
 def _with_only(plan: Plan, kept: Sequence[FaultStep]) -> Plan:
     """Return the plan with only these faults, each at its time.
 
@@ -197,6 +219,9 @@ def _with_only(plan: Plan, kept: Sequence[FaultStep]) -> Plan:
         begin, earlier = begins[step.id], [other.id for other in steps]
         if _awaited(step) in ("", *earlier):
             steps.append(step)
+        elif waiting := [moved for old, moved in zip(kept, steps, strict=False) if _comes_with(step, old)]:
+            at = Duration(waiting[0].at.ns + begin - begins[waiting[0].id])
+            steps.append(replace(step, after=waiting[0].after, during=waiting[0].during, at=at))
         elif not earlier:
             steps.append(replace(step, after="", during="", at=Duration(begin)))
         else:

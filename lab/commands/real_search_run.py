@@ -3,7 +3,7 @@
 import dataclasses
 import hashlib
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -16,6 +16,7 @@ from checkers.text.passwords import masked_command, masked_tables, secrets_in
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import DaskExecutor, LocalExecutor, cores, run_on_worker
 from lab.batch.real_search.examined_run import examine
+from lab.batch.real_search.file_coverage import CrashSeeds, next_plan
 from lab.batch.real_search.result import RealSearchResult, Subject, result_of
 from lab.batch.real_search.result_files import write_result
 from lab.batch.real_search.result_text import render_spared, render_subject, spared_by
@@ -24,14 +25,16 @@ from lab.batch.real_search.search_runs import SearchRun, remove_other_runs
 from lab.batch.result_file import ResultFile
 from lab.commands.search_run import FOLDER
 from lab.errors import PlanError, SetupError
+from lab.generator.crash_plans import crashing_kind
 from lab.generator.envelope import Envelope
-from lab.generator.search_plans import narrowed, search_plan
+from lab.generator.search_plans import narrowed
 from lab.plan_checks.checked_plan import check_plan, check_tables
 from lab.plan_checks.cpu_savings import cpu_savings
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.mistakes import Source
 from lab.plans.plan import Nemesis, Plan, names_folder
 from lab.plans.planfile import plan_tables, value_text
+from lab.plans.system_names import is_compose_file
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
 from lab.stored.index_page import write_index
@@ -58,6 +61,7 @@ def run_real_search(
     jobs: int | None = None,
     scheduler: str | None = None,
     fresh: bool = False,
+    file_moments: CrashSeeds = CrashSeeds.SOME,
 ) -> RealSearchResult:
     """Search the system of these tables, and write the files of the result. Raises PlanError, SetupError.
 
@@ -86,12 +90,15 @@ def run_real_search(
     subject = _subject(checked, None if as_written else envelope, command)
     if savings is not None:
         subject = replace(subject, assumptions=(*subject.assumptions, *savings.assumed))
+    crash_seeds, remarks = _crash_seeds(file_moments, base, None if as_written else envelope, is_here=not scheduler)
+    subject = replace(subject, assumptions=(*subject.assumptions, *remarks))
 
-    def plan_of_seed(seed: int) -> Plan:
-        return replace(base, seed=seed) if as_written else search_plan(base, envelope, seed, signs)
+    def plan_of_seed(seed: int, runs: Sequence[SearchRun] = ()) -> Plan:
+        return replace(base, seed=seed) if as_written else next_plan(base, envelope, signs, crash_seeds, seed, runs)
 
     check_plan(plan_of_seed(limits.first))
-    asked = hashlib.sha256(f"{plan_digest(base)} {as_written}".encode()).hexdigest()[:8]
+    asks_for = "" if file_moments is CrashSeeds.SOME else f" {file_moments}"
+    asked = hashlib.sha256(f"{plan_digest(base)} {as_written}{asks_for}".encode()).hexdigest()[:8]
     parent = out / FOLDER / f"{base.name}-{asked}"
     versions = {**checked.versions, "programs": product_of(checked).programs_digest(checked)}
     with ResultFile(parent / "results.jsonl", versions, SearchRun, show, fresh=fresh) as results:
@@ -112,7 +119,7 @@ def run_real_search(
                 )
             search = Search(name, base, envelope, results, executor, limits, show, written_result)
             try:
-                search.try_seeds(plan_of_seed)
+                search.try_seeds(partial(plan_of_seed, runs=search.runs.all))
                 search.prepare_findings()
                 ending = REFUSED if search.runs.is_refused else ""
             except KeyboardInterrupt:
@@ -141,6 +148,38 @@ def _possible_here(envelope: Envelope, base: Plan) -> Envelope:
             lacking[kind] = "this machine cannot make them (`lab doctor` says why)"
     reach = {kind: nodes for kind, nodes in envelope.reach.items() if kind not in lacking}
     return dataclasses.replace(envelope, reach=reach, left_out={**envelope.left_out, **lacking})
+
+
+def _crash_seeds(
+    wanted: CrashSeeds, base: Plan, envelope: Envelope | None, *, is_here: bool
+) -> tuple[CrashSeeds, tuple[str, ...]]:
+    """Return which seeds crash nodes at file operations, and a sentence for the assumptions if none can. `envelope` is
+    None if the plan runs as written. Raises PlanError if all seeds are to, and none can."""
+    if wanted is CrashSeeds.NONE:
+        return wanted, ()
+    if envelope is None or base.nemesis.faults:
+        if wanted is CrashSeeds.ALL:
+            raise PlanError(f"--file-moments {wanted} draws the faults itself; leave out those that are named")
+        return CrashSeeds.NONE, ()
+    if not (reason := _why_no_file_moments(base, envelope, is_here=is_here)):
+        return wanted, ()
+    if wanted is CrashSeeds.ALL:
+        raise PlanError(f"--file-moments {wanted} cannot work in this search: {reason}")
+    return CrashSeeds.NONE, (f"Crashes at file operations are not tried: {reason}.",)
+
+
+def _why_no_file_moments(base: Plan, envelope: Envelope, *, is_here: bool) -> str:
+    """Return why no node of a search can be crashed at a file operation; empty if one can."""
+    if is_compose_file(base.cluster.system):
+        return "containers cannot be held at one"
+    if not crashing_kind(envelope, 0):
+        return "the system promises to survive no crash"
+    try:
+        if is_here:
+            refuse_lacking(replace(base, cluster=replace(base.cluster, file_moments=True)))
+    except SetupError:
+        return "this machine cannot hold a node at one (`lab doctor` says why)"
+    return ""
 
 
 def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:

@@ -29,7 +29,7 @@ PLAN_OPTIONS: Final = (
     "aging",
     "flaws",
 )
-REAL_OPTIONS: Final = ("scheduler", "repeats", "shrink_within")
+REAL_OPTIONS: Final = ("scheduler", "repeats", "shrink_within", "file_moments")
 
 
 def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "Duration | None":
@@ -102,6 +102,13 @@ def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "
 @click.option(
     "--aging", metavar="rolled-file|checkpoint", help="Real servers: every run waits for this before its first fault."
 )
+@click.option(
+    "--file-moments",
+    type=click.Choice(["some", "all", "none"]),
+    default="some",
+    show_default=True,
+    help="Real servers: which seeds crash nodes at their file operations.",
+)
 @click.option("--flaw", "flaws", multiple=True, metavar="NAME", hidden=True, help="Plant a flaw into the nodes.")
 @click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted call.")
 @click.option("--json", "as_json", is_flag=True, help="The result as JSON on stdout.")
@@ -149,6 +156,7 @@ def _search_real_servers(tables: dict[str, Any], source: "Source", out: Path, *,
     import msgspec
 
     from checkers.text.passwords import masked_command
+    from lab.batch.real_search.file_coverage import CrashSeeds
     from lab.batch.real_search.result_text import render_text
     from lab.batch.real_search.search import Limits
     from lab.batch.termination import sigterm_as_interrupt
@@ -167,6 +175,7 @@ def _search_real_servers(tables: dict[str, Any], source: "Source", out: Path, *,
         **{key: asked[key] for key in ("first", "seeds", "keep_going", "repeats")},
     )
     options = {key: asked[key] for key in ("as_written", "jobs", "scheduler", "fresh")}
+    options["file_moments"] = CrashSeeds(asked["file_moments"])
     show = show_for()
     try:
         with sigterm_as_interrupt():

@@ -13,6 +13,7 @@ from lab.generator.envelope import Envelope, Reach, family_of
 from lab.plans.topology import majority
 from nemesis.catalogue import kind_of
 from nemesis.effects import Effect
+from nemesis.file_moments import calls_in
 from nemesis.targets import THAT_NODE
 from nemesis.vocabulary import kinds_with
 
@@ -91,6 +92,7 @@ class Step:
     outlasts_failover: bool = False  # if it hits a leader, it lasts at least until another node leads
     moment: str = ""  # the value of the option `when`
     within_s: float = 0.0
+    provokes: int | None = None  # the position of a step for whose moment it comes, ``delay_s`` into that wait
     outlasts: tuple[int, ...] = ()  # it lasts at least until the steps at these positions are over
     awaits_followers: bool = False  # and then until the leader says that all followers have its whole log
 
@@ -137,10 +139,12 @@ class Aiming:
         if step.aim is Aim.AS_WRITTEN:
             return AimedFault(word.kind, word.target, dict(word.options), ())
         nodes = () if step.aim is Aim.MOMENT else self._nodes(step, state, earlier)
-        watched = [node for node in state.replicas if node in state.free] if step.moment == "elected" else earlier
+        watched = _watched_nodes(step, state, nodes, earlier)
         if not (watched if step.aim is Aim.MOMENT else nodes):
             return None
         target, options = self._shaped(word, nodes or (THAT_NODE,), state)
+        if calls_in(step.moment):
+            options.pop("signal", None)  # a node that shuts down finishes its call
         if step.moment:
             options |= {"when": step.moment, "of": "+".join(watched), "within": f"{step.within_s * 1000:.0f}ms"}
         return AimedFault(word.kind, target, options | dict(word.options), nodes)
@@ -217,3 +221,14 @@ class Aiming:
             return f"[[{target}],[{rng.choice(others)}]]", {}
         clients = rng.choice(("free", "free", "split", "against"))
         return f"{shape.replace('link', 'isolate')}:{target}", {"clients": clients}
+
+
+def _watched_nodes(step: Step, state: ClusterState, targets: Sequence[str], earlier: Sequence[str]) -> Sequence[str]:
+    """Return the nodes whose moments count for a step."""
+    replicas = [node for node in state.replicas if node in state.free]
+    if step.moment == "elected":
+        return replicas
+    if not calls_in(step.moment) or earlier:
+        return earlier
+    helpers = [] if step.word.kind == "power" else [node for node in state.helpers if node in state.free]
+    return targets or [*replicas, *helpers]

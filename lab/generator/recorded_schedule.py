@@ -12,6 +12,7 @@ from lab.generator.aiming import AimedFault
 from lab.plans.duration import Duration
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from nemesis.fault import Record
+from nemesis.file_moments import FILE, NEW, pattern_for
 from nemesis.targets import RESTARTED, THAT_NODE
 from nemesis.topic_lever import ALTER
 
@@ -47,6 +48,9 @@ def _step(injected: InjectedFault, record: Record) -> FaultStep:
     if isinstance(moment := record.evidence.get("moment"), dict):
         options["of"] = moment["node"]
         target = target.replace(THAT_NODE, moment["node"])
+        if moment["word"] == FILE and options.get("nth", "1") in (NEW, "1"):  # it was the first one of its kind
+            options = {key: value for key, value in options.items() if key not in ("nth", "within")}
+            options["when"] = f"{FILE}:{moment['call']}:{pattern_for(moment['path'])}"
     takes_nodes = fault.kind not in ("partition", ALTER) and (bool(target) or not is_operation(fault.kind))
     if takes_nodes and record.targets and target != RESTARTED:
         target = "+".join(record.targets)

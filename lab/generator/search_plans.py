@@ -75,12 +75,12 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
     else:
         milestone = milestone_for_copy(base, signs) if promotion.needs_old_store else base.aging.until
     if milestone in signs and not corrupts:
-        sizes = fitting_sizes(base, milestone, signs[milestone], sizes, _rate_for)
+        sizes = fitting_sizes(base, milestone, signs[milestone], sizes, rate_for)
     load = _with_unset(base.load, Load(), message_bytes=min(sizes) if promotion else rng.choice(sizes))
     load = _with_unset(
         load,
         Load(),
-        rate=_rate_for(load.message_bytes),
+        rate=rate_for(load.message_bytes),
         clients=CLIENTS_FOR_TAIL if promotion else CLIENTS,
         operation_timeout=Duration.seconds(3),
         bodies=Load().bodies if load.client == "java" else NOISE,
@@ -116,7 +116,7 @@ def _drawn_faults(
     return (*families, *(word for operation in fitting for word in operation.words))
 
 
-def _rate_for(message_bytes: int) -> int:
+def rate_for(message_bytes: int) -> int:
     return max(1, min(RATE, BYTES_PER_S // message_bytes))
 
 

@@ -5,12 +5,14 @@ that. Promotions and changes of members follow the faults. What was injected is 
 """
 
 import asyncio
+import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
 from lab.cluster.processes.log_tails import LogTails
 from lab.generator.aiming import Aim, Aiming, Step
+from lab.generator.crash_episodes import CrashEpisodes, has_only_crashes
 from lab.generator.episodes import Episode, Episodes
 from lab.generator.faults import FaultPlan
 from lab.generator.log_lines import line_pattern
@@ -84,8 +86,9 @@ class AdaptiveFaults:
     async def run(self) -> None:
         """Inject and heal faults until the time limit has come or the load is stopped."""
         self._first_leader = self._state.leader(self._cluster.topology.groups[0]) or ""
+        episodes = self._run_crash_episodes() if has_only_crashes(self._cluster.plan) else self._run_episodes()
         try:
-            await self._scheduler.while_loaded(self._run_episodes(), self._clock)
+            await self._scheduler.while_loaded(episodes, self._clock)
         finally:
             self._read_tails()
 
@@ -110,10 +113,25 @@ class AdaptiveFaults:
                 await self._scheduler.heal_now(fault.id)
                 self._last_over = ("after", fault.id, self._clock.now())
                 self._state.forget_answers(fault.fault.nodes)
+        await self._run_last_episodes()
+        await self._run_closing_operations()
+
+    async def _run_crash_episodes(self) -> None:
+        """Crash nodes at their file operations, each time as soon as the cluster serves again."""
+        plan, goal = self._cluster.plan, self._warm_sends
+        episodes = CrashEpisodes(plan, self._envelope, plan.seed or 0)
+        while await self._await_start(episode := episodes.next(), goal, episode.needs_level):
+            crash, *_ = await self._run_episode(episode)
+            recovery_s = (crash.course.over.at_ns - crash.course.begun.at_ns) / 1e9
+            episodes.note(recovery_s if crash.fault_id else None)
+            await self._clock.rest(COUNT_LAG_S)  # earlier acknowledgements may not be counted yet
+            goal = self._acknowledged() + SERVED
+        await self._run_last_episodes()
+
+    async def _run_last_episodes(self) -> None:
         for last in self._episodes.last():
             if await self._await(self._state.is_level, max(self._envelope.election_s, LEVEL_S)):
                 await self._run_episode(last)
-        await self._run_closing_operations()
 
     async def _run_closing_operations(self) -> None:
         """Carry out the last operations in one group. They end if the cluster does not become safe for the next."""
@@ -135,11 +153,12 @@ class AdaptiveFaults:
         self._state.forget_answers(())  # the replicas must reach the leader's present end
         return await self._await(self._state.is_level, longest_s)
 
-    async def _run_episode(self, episode: Episode, group: Group | None = None) -> None:
+    async def _run_episode(self, episode: Episode, group: Group | None = None) -> Sequence[_Progress]:
         self._read_tails()
         group = group or self._rng.choice(self._cluster.topology.groups)
         steps = [_Progress() for _ in episode.steps]
         await asyncio.gather(*(self._run_step(*pair, steps, group) for pair in zip(episode.steps, steps, strict=True)))
+        return steps
 
     async def _await_start(self, episode: Episode, sends: int, needs_level: bool) -> bool:
         """Wait until an episode may begin; return False if none may any more."""
@@ -166,6 +185,8 @@ class AdaptiveFaults:
         try:
             if step.after is None and step.during is None:
                 key, fault_id, since_ns = self._last_over
+                if step.provokes is not None and await _begins_within(steps[step.provokes].course, step.delay_s):
+                    return
                 await self._inject_and_heal(step, progress, outlasted, group, (), key, fault_id, since_ns)
                 return
             key, position = ("after", step.after) if step.during is None else ("during", step.during)
@@ -267,3 +288,11 @@ class AdaptiveFaults:
             self._log_lines[kind] = list(patterns)[:PATTERNS_MOST]
             tails.close()
         self._tails.clear()
+
+
+async def _begins_within(course: Course, seconds: float) -> bool:
+    """Wait until a fault has struck or is given up, for so long at most; return whether that has happened."""
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await course.begun.reached.wait()
+    return course.begun.reached.is_set()

@@ -1,8 +1,10 @@
 """Real processes behind the filter for file operations, and runs whose faults wait for one."""
 
 import asyncio
+import dataclasses
 import json
 import os
+import shutil
 import sys
 from pathlib import Path
 
@@ -10,6 +12,7 @@ import psutil
 import pytest
 
 from lab.cluster.file_calls.gate import FileGate
+from lab.cluster.kernel.netns import is_machine_root
 from lab.infrastructure import NodeSpec
 from nemesis.file_moments import FileCall, FileMoment
 from nemesis.world import LeverError
@@ -89,6 +92,21 @@ def test_a_node_goes_on_when_it_is_released_and_known_kinds_are_not_new(with_clu
         assert (await supervisor.wait_exit(NODE, PATIENCE_S)).code == 0
 
     behind_gate(with_cluster, story, crashed_at=[kind for kind in KINDS if "create" in kind])
+
+
+@pytest.mark.skipif(not is_machine_root(), reason="only root can run a node as another user")
+def test_a_node_of_another_user_is_held(with_cluster):
+    async def story(supervisor, gate, store):
+        argv = (shutil.which("mkdir"), "store/made")
+        supervisor.declare(dataclasses.replace(supervisor.spec(NODE), argv=argv, uid=65534))
+        trap = await gate.arm(FileMoment.parse("create:*"), ())
+        await supervisor.start(NODE)
+        assert ((await trap.operation()).path, os.listdir(store)) == ("made", [])
+        trap.release()
+        await supervisor.wait_exit(NODE, PATIENCE_S)
+        assert (store / "made").stat().st_uid == 65534
+
+    behind_gate(with_cluster, story)
 
 
 def test_the_end_of_the_gate_is_noticed_and_leaves_no_node_hanging(with_cluster):

@@ -26,6 +26,7 @@ from lab.batch.same_failure import HEALTH, STALL_CHECKS
 from lab.errors import PlanError
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
+from lab.recording.file_operations import OperationCount, read_file_operations
 from lab.recording.rundir import RunDir
 from lab.stored.outcome import SURVIVAL, Outcome
 from lab.stored.settings import stored_plan
@@ -88,6 +89,7 @@ class ExaminedRun(Outcome):
     skipped: int = 0
     doubts: dict[str, str] = field(default_factory=dict)  # of an unknown run: each reason with an example
     log_lines: dict[str, str] = field(default_factory=dict)  # each kind with an example
+    file_operations: dict[str, OperationCount] = field(default_factory=dict)  # by kind, if the nodes were watched
 
 
 class _Anomaly(msgspec.Struct, frozen=True):
@@ -132,6 +134,7 @@ def examine(outcome: Outcome) -> Outcome:
         "proven": dict(Counter(fault.kind for fault in faults if fault.is_proven)),
         "skipped": sum(fault.is_skipped for fault in faults),
         "log_lines": log_kinds(folder.nodes),
+        "file_operations": read_file_operations(folder),
     }
     if outcome.verdict == "valid":
         shutil.rmtree(folder.path, ignore_errors=True)

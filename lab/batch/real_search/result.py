@@ -14,6 +14,7 @@ from checkers.reasons import SentenceKind
 from checkers.summary import LoggedKind
 from checkers.text.formatting import many
 from lab.batch.real_search.examined_run import Category, ExaminedRun, FaultEvent
+from lab.batch.real_search.file_coverage import FileCoverage, file_coverage
 from lab.batch.real_search.findings import Group
 from lab.batch.real_search.search_runs import SearchRun
 from lab.errors import ExitCode
@@ -102,6 +103,7 @@ class Tried(msgspec.Struct, frozen=True, kw_only=True):
     log_line_kinds: int
     last_new_log_line: int  # the number of the last run that logged a new kind
     operations: dict[str, int] = {}  # by name: the runs in which each was proven
+    file_operations: FileCoverage = FileCoverage()
 
 
 class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -255,6 +257,7 @@ def _tried(all_runs: Sequence[SearchRun]) -> Tried:
         doubts=_doubts(runs),
         log_line_kinds=len(kinds),
         last_new_log_line=last_new,
+        file_operations=file_coverage(runs),
         operations=dict(Counter(name for run in runs for name in run.operations).most_common()),
     )
 

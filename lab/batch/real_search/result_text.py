@@ -9,6 +9,7 @@ from checkers.facts.restarts import FAILED_START
 from checkers.text.escaping import clipped, visible_line
 from checkers.text.formatting import many
 from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category, FaultEvent
+from lab.batch.real_search.file_coverage import FileCoverage
 from lab.batch.real_search.result import Doubt, Finding, RealSearchResult, Subject, Tried
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.generator.envelope import Envelope, Reach
@@ -16,6 +17,7 @@ from lab.generator.envelope import Envelope, Reach
 SHOWN_SEEDS: Final = 8
 SHOWN_COMBINATIONS: Final = 8
 SHOWN_REASONS: Final = 4
+SHOWN_OPERATIONS: Final = 12
 
 
 def render_span(seconds: float) -> str:
@@ -166,10 +168,21 @@ def tried_rows(tried: Tried) -> list[tuple[str, str]]:
         ("messages", f"{tried.acknowledged:,} acknowledged"),
         ("faults", f"{tried.proven_faults:,} proven{by_kind}: {rate}"),
         ("operations", ", ".join(operations) or "none"),
+        *(("moments", line) for line in _coverage_lines(tried.file_operations)),
         ("skipped", f"{many(tried.skipped_faults, 'fault')} that found no target, or whose moment never came"),
         ("in one run", ", ".join([*combinations[:SHOWN_COMBINATIONS], *[f"{more} more"] * (more > 0)]) or "no fault"),
         ("log lines", f"{many(tried.log_line_kinds, 'kind')}{last_new}"),
     ]
+
+
+def _coverage_lines(coverage: FileCoverage) -> Iterator[str]:
+    """Yield at how many kinds of file operation nodes have crashed, and the others; nothing if none was seen."""
+    hit, untried = len(coverage.crashed_at), coverage.untried
+    if hit or untried:
+        yield f"crashed at {hit} of {many(hit + len(untried), 'kind')} of file operation"
+    yield from (f"not at {kind}" for kind in untried[:SHOWN_OPERATIONS])
+    if len(untried) > SHOWN_OPERATIONS:
+        yield f"nor at {len(untried) - SHOWN_OPERATIONS} more, which --json lists"
 
 
 def _counted(counts: Mapping[str, int]) -> str:

@@ -20,7 +20,7 @@ from lab.batch.real_search.search_runs import SearchRun, SearchRuns
 from lab.batch.result_file import ResultFile
 from lab.batch.same_failure import Ending
 from lab.batch.shrinking import Shrinking, TimeIsUpError
-from lab.batch.smaller_plans import around, smaller
+from lab.batch.smaller_plans import around, last_crashes, smaller
 from lab.errors import UnprovenError
 from lab.generator.admin_operations import keeps_operations_whole, needs_pauses
 from lab.generator.envelope import Envelope
@@ -156,7 +156,7 @@ class Search:
         The load stays as well: it is light already, and a lighter one may make the failure rarer.
         """
         keeps_pauses = any(kind_of(step.kind) in self._envelope.alone for step in plan.fault) or needs_pauses(plan)
-        candidates = chain(around(plan, suspects), smaller(plan, keeps_pauses=keeps_pauses))
+        candidates = chain(around(plan, suspects), last_crashes(plan), smaller(plan, keeps_pauses=keeps_pauses))
         whole = (less for less in candidates if keeps_operations_whole(plan, less))
         return (less for less in whole if (less.cluster, less.load) == (plan.cluster, plan.load))
 

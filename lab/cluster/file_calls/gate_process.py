@@ -34,6 +34,7 @@ CONTINUE: Final = 1
 NOTIFICATION: Final = struct.Struct("QI4xi12x6Q")  # its id, the thread, the number of the call, and the arguments
 RESPONSE: Final = struct.Struct("QqiI")
 
+PRIORITY: Final = -10  # where that is allowed: on a busy machine, every call waits until this process gets a CPU
 KINDS_MOST: Final = 2000
 DESCRIPTION_BYTES: Final = 65536
 
@@ -156,6 +157,8 @@ def main() -> None:
     """Run ``gate_process LAB LAUNCHERS``; both are descriptors of sockets."""
     lab, launchers = (socket.socket(fileno=int(descriptor)) for descriptor in sys.argv[1:])
     threading.excepthook = _end_at_error
+    with contextlib.suppress(PermissionError):
+        os.nice(PRIORITY)
     gate = Gate(lab)
     threading.Thread(target=gate.accept, args=(launchers,), daemon=True).start()
     with contextlib.suppress(ConnectionError):

@@ -89,12 +89,6 @@ def test_nodes_without_the_filter_cannot_be_held():
     assert run(FakeWorld(), "kill,when=file:rename:*")[0].verified is Verified.UNSUPPORTED
 
 
-def test_a_crash_at_a_new_kind_names_the_options_that_repeat_it():
-    injected, _ = run(watched()[0], "power,state=any,when=file:rename|delete:*,nth=new")
-    state = str(injected.evidence["crash_state"])
-    assert injected.evidence["replay"] == {"state": state, "when": "file:rename:/t/#.sum", "nth": "1"}
-
-
 @pytest.mark.parametrize(
     ("text", "call", "path", "fits"),
     [

@@ -1,0 +1,91 @@
+"""Draws the episodes of an adaptive run whose faults all wait for a file operation. Pure and seeded.
+
+Each episode waits for all new kinds of operations at once, so a run needs no list of them and crashes at many.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from lab.generator.admin_operations import is_operation
+from lab.generator.aiming import Aim, FaultWord, Step
+from lab.generator.envelope import Envelope, Reach
+from lab.generator.episodes import Episode
+from lab.plans.plan import Plan
+from lab.recording.randomness import random_stream
+from nemesis.catalogue import effects_of
+from nemesis.effects import Effect, Need
+from nemesis.file_moments import FILE, NEW, ON_EMPTY_FILE, FileCall, FileMoment
+from nemesis.topic_lever import TopicChange
+
+PREFERRED_CALLS: Final = (
+    frozenset(ON_EMPTY_FILE.values()),
+    frozenset(FileCall) - {FileCall.SYNC, FileCall.WRITE},
+    frozenset(FileCall),
+)
+"""A run waits for the next of these when no new kind of the one before comes. Recoveries stumble most often over empty
+files, and then over names that are missing or left over."""
+WAIT_S: Final = 8.0
+DOWN_S: Final = 0.3
+FIRST_CHANGE_S: Final = 0.3
+CHANGE_PAUSE_S: Final = 1.0
+"""The topic is changed so long after a wait has begun, and then in such steps until a node has crashed."""
+SECOND_CRASH_SHARE: Final = 0.5
+
+
+def has_only_crashes(plan: Plan) -> bool:
+    """Return whether all faults of an adaptive plan wait for a file operation. It may have operations, too."""
+    faults = [word for word in plan.nemesis.faults if not is_operation(word)]
+    return bool(faults) and all(effects_of(word).has(Need.WATCHED_FILES) for word in faults)
+
+
+def topic_changes(words: Sequence[str]) -> list[str]:
+    """Return those of the words of operations that change a topic, and may be repeated while nodes crash."""
+    return [word for word in words if effects_of(word).has(Effect.ALTERS_TOPIC) and word != TopicChange.REPLICAS.step]
+
+
+class CrashEpisodes:
+    """The episodes of one run. After each, `note` must be told what has happened."""
+
+    def __init__(self, plan: Plan, envelope: Envelope, seed: int) -> None:
+        self._rng = random_stream(seed, "crashes")
+        self._envelope = envelope
+        self._words = [FaultWord.parse(word) for word in plan.nemesis.faults if not is_operation(word)]
+        self._changes = [FaultWord.parse(word) for word in topic_changes(plan.nemesis.faults)]
+        self._rank = 0  # in `PREFERRED_CALLS`; beyond them, a kind is hit again
+        self._recovery_s: float | None = None  # None: no crash is to be aimed at a recovery
+
+    def next(self) -> Episode:
+        """Return a crash, at times a second one during the recovery from it, and the changes that may provoke it."""
+        word = self._rng.choice(self._words)
+        is_alone = word.family in self._envelope.alone
+        steps = [crash := self._crash(word)]
+        if self._recovery_s is not None and not is_alone and self._rng.random() < SECOND_CRASH_SHARE:
+            steps.append(replace(crash, aim=Aim.MOMENT, during=0, within_s=self._recovery_s))
+        steps += [
+            Step(change, Aim.AS_WRITTEN, None, delay_s=FIRST_CHANGE_S + number * CHANGE_PAUSE_S, provokes=0)
+            for number, change in enumerate(() if is_alone else self._changes)
+        ]
+        return Episode(tuple(steps), needs_level=is_alone)
+
+    def note(self, recovery_s: float | None) -> None:
+        """Take note of how long the first crash of an episode took until its node answered; None if it never came."""
+        self._recovery_s = recovery_s
+        if self._rank == len(PREFERRED_CALLS):
+            self._rank -= 1
+        elif recovery_s is None:
+            self._rank += 1
+
+    def _crash(self, word: FaultWord) -> Step:
+        options = dict(word.options)
+        moment = FileMoment.parse(options.pop("when").removeprefix(f"{FILE}:"))
+        if options.get("nth") == NEW:
+            if fitting := [calls & moment.calls for calls in PREFERRED_CALLS[self._rank :] if calls & moment.calls]:
+                moment = replace(moment, calls=fitting[0])
+            else:
+                moment = replace(moment, calls=frozenset({self._rng.choice(sorted(moment.calls))}))
+                options["nth"] = "1"
+        aim, word = Aim.MOMENT, replace(word, options=tuple(options.items()))
+        if self._envelope.reach[word.family] is not Reach.ANY:  # a leader would have to stay down until another leads
+            aim, word = Aim.VICTIM, replace(word, target="follower")
+        return Step(word, aim, DOWN_S, moment=f"{FILE}:{moment.text}", within_s=WAIT_S)

@@ -1,0 +1,66 @@
+"""The plans of those seeds of a search whose nodes crash at file operations. Pure and seeded."""
+
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from lab.generator.admin_operations import ROUND
+from lab.generator.aged_plans import MESSAGES_PER_FILE
+from lab.generator.crash_episodes import topic_changes
+from lab.generator.envelope import Envelope, Reach
+from lab.generator.search_plans import MESSAGE_BYTES, NO_SIGNS, rate_for, search_plan
+from lab.plans.aging_table import ROLLED_FILE, AgingSign, AgingSigns
+from lab.plans.plan import Load, Plan
+from lab.plans.topology import topology_of
+from nemesis.file_moments import FILE, NEW, FileCall, FileMoment
+
+TURNS: Final = (3, 7, 9)
+"""The seeds of each `ROUND` of operations that crash at file operations. No promotion has one of them."""
+POWER_EVERY: Final = 3
+KILL: Final = "kill"
+POWER: Final = "power"
+ROLL_S: Final = 6.0
+"""A log should go on in a new file about so often, so that a wait meets that."""
+ANY_NEW_KIND: Final = f"when={FILE}:{FileMoment(frozenset(FileCall), '*').text},nth={NEW}"
+
+
+def has_crash_turn(seed: int) -> bool:
+    """Return whether a search that shares its seeds gives this one to crashes at file operations."""
+    return seed % ROUND in TURNS
+
+
+def crashing_kind(envelope: Envelope, earlier_runs: int) -> str:
+    """Return the kind of fault for a run, after so many others with such crashes; empty if the envelope has none."""
+    kinds = [KILL] if KILL in envelope.reach else []
+    if envelope.reach.get(POWER) is Reach.ANY:
+        kinds.insert(0 if earlier_runs % POWER_EVERY == POWER_EVERY - 1 else 1, POWER)
+    return next(iter(kinds), "")
+
+
+def crash_plan(
+    base: Plan, envelope: Envelope, seed: int, signs: AgingSigns, kind: str, crashed_at: Iterable[str]
+) -> Plan:
+    """Return the adaptive plan whose faults of this kind wait for the kinds of file operations not in ``crashed_at``.
+
+    Its files roll often and its topic is changed, since these operations would otherwise never come.
+    """
+    state = ",state=journaled" if kind == POWER and seed % 2 else ""
+    changes = topic_changes([word for operation in envelope.operations for word in operation.words])
+    named = replace(base, nemesis=replace(base.nemesis, faults=(f"{kind}{state},{ANY_NEW_KIND}", *changes)))
+    if ROLLED_FILE in signs:
+        named = _with_rolling_files(named, signs[ROLLED_FILE])
+    plan = search_plan(named, envelope, seed, signs if base.aging.is_wanted else NO_SIGNS)
+    nemesis = replace(plan.nemesis, crashed_at=tuple(sorted(crashed_at)), restarted_leads="transfer" in envelope.reach)
+    return replace(plan, nemesis=nemesis)
+
+
+def _with_rolling_files(base: Plan, sign: AgingSign) -> Plan:
+    """Return the plan with small files, and with the smallest messages that fill one in time. Its own keys stay."""
+    load, groups = base.load, len(topology_of(base).groups)
+    fitting = [size for size in MESSAGE_BYTES if MESSAGES_PER_FILE * size <= sign.file_bytes]
+    if fitting and load.message_bytes == Load().message_bytes:
+        filling = (size for size in fitting if ROLL_S * rate_for(size) * size >= groups * sign.file_bytes)
+        load = replace(load, message_bytes=next(filling, max(fitting)))
+    sooner = sign.sooner if MESSAGES_PER_FILE * load.message_bytes <= sign.file_bytes else {}
+    return replace(base, load=load, broker={**sign.smaller_files, **sooner, **base.broker})
