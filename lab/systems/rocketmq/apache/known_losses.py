@@ -203,7 +203,8 @@ KNOWN_LOSSES: Final = (
         evidence=store_defects.indexed_uncommitted,
     ),
     KnownLoss(
-        "A DLedger member that is killed between creating a log file and sizing it does not start again.",
+        "A DLedger member that is killed between creating a log file and sizing it does not start again. In a group "
+        "of three, the other two go on serving.",
         "rocketmq/dledger-empty-file",
         seen_in=("5.5.1",),
         affects=UNBOUNDED,
