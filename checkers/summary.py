@@ -134,11 +134,13 @@ class CrashReport:
     operation: str = ""
     files: tuple[LeftFile, ...] = ()
     last_lines: tuple[str, ...] = ()
+    earlier: tuple[str, ...] = ()  # the crashes from which the node had not recovered yet, with their operations
 
     def render(self) -> list[str]:
         """Return it as lines of text: a heading, and indented ones."""
         moment = f" before {self.operation}" if self.operation else ""
         lines = [f"{self.node} crashed{moment} ({self.fault})."]
+        lines += [f"  it had not recovered from {crash}, which may be the cause" for crash in self.earlier]
         by_folder: dict[str, list[str]] = {}
         for file in self.files:
             folder, _, name = file.path.rpartition("/")

@@ -7,6 +7,7 @@ from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes
+from checkers.facts.crashes import Crash
 from checkers.facts.facts import Facts
 from checkers.facts.restarts import FAILED_START
 from checkers.node_logs.kinds import is_warning
@@ -41,7 +42,12 @@ def crash_report(outcome: CrashOutcome, log: Sequence[LogEntry], shown: Callable
         operation=shown(crash.operation),
         files=tuple(LeftFile(shown(path), size) for path, size in crash.files),
         last_lines=tuple(shown(entry.text) for entry in _last_entries(outcome, log)),
+        earlier=tuple(shown(_crash_text(earlier)) for earlier in outcome.earlier),
     )
+
+
+def _crash_text(crash: Crash) -> str:
+    return f"{crash.fault}, before {crash.operation}" if crash.operation else crash.fault
 
 
 def _last_entries(outcome: CrashOutcome, log: Sequence[LogEntry]) -> list[LogEntry]:

@@ -48,6 +48,7 @@ class CrashOutcome:
     is_cluster_wide: bool = False  # a client has found it missing, whichever node it asked
     excuse: Excuse | None = None
     repair: Repair | None = None  # with `Excuse.REPAIR`
+    earlier: tuple[Crash, ...] = ()  # those from which the node had not recovered at `crash`; each may be the cause
 
 
 def crash_outcomes(facts: Facts) -> list[CrashOutcome]:
@@ -76,7 +77,13 @@ def _failed_start(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) 
     elif has_lost_power and not (claims.synced or claims.metadata_synced):
         excuse = Excuse.NO_SYNC
     return CrashOutcome(
-        finding=FAILED_START, crash=since[-1], index=failure.index, time=failure.time, excuse=excuse, repair=repair
+        finding=FAILED_START,
+        crash=since[-1],
+        index=failure.index,
+        time=failure.time,
+        excuse=excuse,
+        repair=repair,
+        earlier=tuple(since[:-1]),
     )
 
 

@@ -8,6 +8,7 @@ from checkers.facts.crashes import Missing
 from checkers.facts.fault_effects import Effect
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace
+from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Promise, Versions
 
@@ -40,9 +41,8 @@ def _checksum_of_former_stream(trace: LossTrace) -> Sequence[LogEntry] | None:
     is_damaged = any(Effect.CORRUPTS_STORE in fault.effects for fault in trace.faults)
     if trace.crash is None or trace.cause != Missing.TOPIC or is_damaged:
         return None
-    return [
-        entry for time, _, entry in trace.logged(trace.crash.node, _CHECKSUM_DIFFERS) if time >= trace.begin
-    ] or None
+    refusals = trace.logged(trace.crash.node, _CHECKSUM_DIFFERS)
+    return [entry for time, _, entry in refusals if time >= trace.begin - RESOLUTION_NS] or None
 
 
 KNOWN_LOSSES: Final = (

@@ -18,7 +18,7 @@ from checkers.node_logs.traces import (
     StoredCopy,
     TracedFault,
 )
-from checkers.summary import CrashReport, LeftFile
+from checkers.summary import CrashReport
 from lab.stored.known_defects import recognizer_for
 
 S = 10**9
@@ -204,24 +204,24 @@ def test_the_defects_of_other_systems(system, trace, defects):
     assert named(trace, system, "") == defects
 
 
-def after_crash(finding, path="meta", size=1, line="9 [INF] ready", **more):
+def after_crash(finding, line="9 [INF] ready", **more):
     """The node a was started again at 8 s."""
-    report = CrashReport(finding, "a", "f1", files=(LeftFile(path, size),))
+    report = CrashReport(finding, "a", "f1")
     times = {"first_sent": 8 * S, "last_ack": 30 * S, "begin": 8 * S}
     return LossTrace(outcome=AFTER_CRASH, cause=finding, crash=report, logs=logs(a=[line]), **times, **more)
 
 
-LOG_FILE = "dledger-n0/data/00000000000001048576"
+EMPTY = "WARN main - store/dledger-n0/data/00000000000001048576\t0 length not matched message store config value"
 WRONG_SUM = '[WRN]   Stream metafile "meta.inf": checksums do not match "1" vs "2"'
 
 
 @pytest.mark.parametrize(
     ("system", "trace", "defects"),
     [
-        ("rocketmq 5.5.1", after_crash("failed-start", LOG_FILE, 0), ["dledger-empty-file"]),
-        ("rocketmq 5.5.1", after_crash("failed-start", LOG_FILE, 4096), []),
-        ("rocketmq 5.5.1", after_crash("failed-start", "config/topics.json", 0), []),
-        ("rocketmq 5.5.1", after_crash("vanished-topic", LOG_FILE, 0), []),
+        ("rocketmq 5.5.1", after_crash("failed-start", f"9 {EMPTY}"), ["dledger-empty-file"]),
+        ("rocketmq 5.5.1", after_crash("failed-start", f"9 {EMPTY}".replace("0 length", "4090 length")), []),
+        ("rocketmq 5.5.1", after_crash("failed-start", f"2 {EMPTY}"), []),
+        ("rocketmq 5.5.1", after_crash("vanished-topic", f"9 {EMPTY}"), []),
         ("nats 2.12.1", after_crash("vanished-topic", line=f"9 {WRONG_SUM}"), ["nats-hidden-stream"]),
         ("nats 2.12.1", after_crash("vanished-topic", line=f"2 {WRONG_SUM}"), []),
         ("nats 2.12.1", after_crash("vanished-topic", line=f"9 {WRONG_SUM}", faults=(FLIP,)), []),

@@ -23,7 +23,7 @@ _FAULTED_REQUEST: Final = re.compile(rf"process request exception.*{_FAULTED_WRI
 _RECOVERED: Final = re.compile(r"dledger recover physics file end, \S*?(?P<file>\d{20}) pos=(?P<position>\d+)")
 _QUEUES_CUT: Final = re.compile(r"dledger maxPhyOffsetOfConsumeQueue\(\d+\) >= processOffset\((?P<end>\d+)\)")
 _TRUNCATED: Final = re.compile(r"\[TRUNCATE\].* truncatePos=(?P<kept>\d+) != maxPos=(?P<end>\d+)")
-_DLEDGER_FILE: Final = re.compile(r"dledger-[^/]+/(?:data|index)/\d{20}")
+_EMPTY_FILE: Final = re.compile(r"dledger-[^/]+/(?:data|index)/\d{20}\s+0 length not matched")
 _SAME_START_NS: Final = 5_000_000_000
 
 
@@ -40,10 +40,12 @@ class _Recovery:
 
 
 def empty_log_file(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A member did not start, and its crash had left an empty file of DLedger's log or index."""
+    """A member did not start, and has refused an empty file of DLedger's log or index since its crash. An earlier
+    crash may have left that file."""
     if trace.crash is None or trace.cause != FAILED_START:
         return None
-    return () if any(not file.size and _DLEDGER_FILE.fullmatch(file.path) for file in trace.crash.files) else None
+    refusals = trace.logged(trace.crash.node, _EMPTY_FILE)
+    return [entry for time, _, entry in refusals if time >= trace.begin - RESOLUTION_NS] or None
 
 
 def skipped_queue_write(trace: LossTrace) -> Sequence[LogEntry] | None:
