@@ -11,6 +11,7 @@ _DEVELOPMENT: Final = re.compile(
     r"|molecule|examples?|samples?|demos?|docs?|sandbox|minikube"
 )
 _DEPLOYED: Final = re.compile(r"(?:prod|production|prd|live|staging|stage|stg|preprod|nonprod|uat|qa|acceptance)\d*")
+_OF_A_HOST: Final = re.compile(r"(?<![a-z])(?:(?:vm|host|machine|node|server|srv|broker)[-_]?\d|master|primary|slave)")
 _AS_SUFFIX: Final = re.compile(r"dev|devel|develop|development|local|tests?|testing|e2e|sandbox|minikube")
 _OF_TEST_SCRIPTS: Final = re.compile(r"smoke|(?:smoke|load|perf)tests?|bench|benchmarks?")
 _GENERAL: Final = re.compile(
@@ -53,8 +54,8 @@ def is_development(environment: str) -> bool:
 
 
 def is_named_for_deployment(name: str) -> bool:
-    """Return whether the path of a file names production, or a stage on the way there."""
-    return any(map(_DEPLOYED.fullmatch, _words(name)))
+    """Return whether the path of a file names production, a stage on the way there, or one of several hosts."""
+    return any(map(_DEPLOYED.fullmatch, _words(name))) or _OF_A_HOST.search(name.lower()) is not None
 
 
 def is_document(name: str) -> bool:

@@ -171,7 +171,8 @@ def ids_of(findings: Iterable[Finding]) -> str:
 def _entry(with_folds: Sequence[tuple[Fold, Finding]]) -> Entry:
     """An error speaks for its cause, and of several the one that says the most about this cluster. The entry is
     folded only if all its findings are."""
-    ordered = sorted(with_folds, key=lambda pair: (not pair[1].is_error, pair[0] is not Fold.NONE))
+    ordered = sorted(with_folds, key=lambda pair: pair[1].rule != NO_ACKNOWLEDGEMENT.id)  # the others follow from it
+    ordered.sort(key=lambda pair: (not pair[1].is_error, pair[0] is not Fold.NONE))
     is_shown = any(fold is Fold.NONE for fold, _ in ordered)
     return Entry(tuple(finding for _, finding in ordered), Fold.NONE if is_shown else ordered[0][0])
 

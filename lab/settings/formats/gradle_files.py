@@ -22,6 +22,7 @@ _NAMED: Final = re.compile(
     r"""group\s*[:=]\s*["']([\w.-]+)["'],\s*name\s*[:=]\s*["']([\w.-]+)["'](?:,\s*version\s*[:=]\s*["']?([^"',)]+))?"""
 )
 _PLUGIN: Final = re.compile(r"""\bid[ (]+["']([\w.-]+)["'][ )]+version[ (]+["']?([^"')\s]+)""")
+_BOOT_PROPERTY: Final = re.compile(r"""(?m)(?:^ ?|["'])([\w-]{1,80}\.version)["' =:]""")
 _ALIAS: Final = re.compile(r"\b[a-z]*[lL]ibs\.([\w.]+)")
 _VARIABLE: Final = re.compile(r"""(?<![\w-])(\w[\w.-]{0,80})["'\]]{0,2}\s?[=,]\s?["']?(\d[\w.-]*)""")
 
@@ -32,6 +33,7 @@ class GradleFolder:
 
     variables: dict[str, str] = field(default_factory=dict)
     aliases: dict[str, list[tuple[str, str]]] = field(default_factory=dict)  # the packages and their versions
+    overruled: list[str] = field(default_factory=list)  # properties that may replace Spring Boot's versions
     script: TextFile | None = None
     lines: Sequence[str] = ()  # of the script, without comments
 
@@ -46,6 +48,7 @@ def add_gradle_file(folders: dict[str, GradleFolder], file: TextFile) -> None:
     folder, text = folders.setdefault(name, GradleFolder()), without_comments("\n".join(file.lines), file.name)
     text = re.sub(r"[ \t]+", " ", re.sub(r"(?m)^#.*", "", text))
     folder.variables |= {key.removeprefix("ext."): value for key, value in _VARIABLE.findall(text)}
+    folder.overruled += _BOOT_PROPERTY.findall(text)
     if base in SCRIPTS:
         folder.script, folder.lines = file, text.split("\n")
 
@@ -65,6 +68,8 @@ def gradle_builds(folders: Mapping[str, GradleFolder]) -> Iterator[Build]:
                 build.managed += dependencies
             elif configuration is None or not configuration[1]:
                 build.dependencies += dependencies
+        overruled = (key for one in chain for key in one.overruled)  # only some plugins obey these
+        build.managed += [Dependency(key, (), folder.script.place(1), has_unread_version=True) for key in overruled]
         mentioned = (found for one in chain for _, its in _lines_with_packages(one, chain) for found in its)
         build.boot = next((found for found in mentioned if _BOOT.fullmatch(found.package) and found.version), None)
         build.needs = [*_needed_scripts(folder, above, folders)]

@@ -110,7 +110,9 @@ def _build_of(pom: Pom, by_artifact: Mapping[str, Sequence[Pom]]) -> Build:
     build.managed = [dependency(one, one) for one in versions.values()]
     if build.boot:
         chosen = (one for one in properties.values() if one.name.endswith(".version"))
-        build.managed += [Dependency(one.name, version_in(one.text), one.place) for one in chosen]
+        build.managed += [
+            Dependency(one.name, version_in(one.text), one.place, has_unread_version="$" in one.text) for one in chosen
+        ]
     return build
 
 

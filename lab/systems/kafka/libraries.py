@@ -219,7 +219,6 @@ KAFKA_GO: Final = Library(
     load_client=JAVA,
 )
 
-_FRANZ_START: Final = r"\.Consume(?:Reset|Start)Offset\("
 FRANZ_GO: Final = Library(
     name="franz-go",
     ecosystem=Ecosystem.GO,
@@ -249,13 +248,13 @@ FRANZ_GO: Final = Library(
             _START,
             "earliest",
             "kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())",
-            signs={rf"{_FRANZ_START}\s*[\w.]*NewOffset\(\)\.AtEnd\(": "latest"},
+            signs={r"\.ConsumeStartOffset\(\s*[\w.]*NewOffset\(\)\.AtEnd\(": "latest"},
             weakest=("latest",),
-            set_by=rf"{_FRANZ_START}(?!\s*[\w.]*NewOffset\(\)\.AtStart\()",
+            set_by=r"\.Consume(?:Reset|Start)Offset\((?!\s*[\w.]*NewOffset\(\)\.AtStart\()",
         ),
         _commits_late("leave out kgo.GreedyAutoCommit()"),
     ),
-    rules=(rules.FRANZ_GREEDY_COMMIT,),
+    rules=(rules.FRANZ_GREEDY_COMMIT, rules.FRANZ_RESET_AT_END),
     source="franz-go, pkg/kgo/config.go",
     load_client=JAVA,
 )

@@ -166,3 +166,13 @@ FRANZ_GREEDY_COMMIT: Final = SourceRule(
     cue="GreedyAutoCommit",
     meaning="GreedyAutoCommit commits what was polled",
 )
+_WITH_START: Final = [node(kind, r"\.ConsumeStartOffset\(") for kind in ("argument_list", "literal_value")]
+_WITHOUT_START: Final[Query] = {"not": {"inside": {"any": _WITH_START, "stopBy": "end"}}}
+FRANZ_RESET_AT_END: Final = SourceRule(
+    "franz-go-reset-at-end",
+    Side.CONSUMER,
+    "auto.offset.reset",
+    "latest",
+    {GO: call(r"\.ConsumeResetOffset$", argument(1, r"\.AtEnd\("), _WITHOUT_START)},
+    cue="ConsumeResetOffset",
+)

@@ -111,7 +111,7 @@ class Library:
     by_boot: Mapping[Version, Version] = field(default_factory=dict)  # its oldest version, by that of Spring Boot
     base: "Library | None" = None  # the library below a framework, whose options and rules count unless it has its own
     base_versions: Mapping[Version, Version] = field(default_factory=dict)  # the oldest, by its own version
-    version_property: str = ""  # the property of Maven that overrules Spring Boot's version of it
+    version_property: str = ""  # the property of a build that overrules Spring Boot's version of it
     load_client: str = ""  # the client of the lab whose other defaults it shares, if not the usual one
     follows_server: bool = False  # without a build file, it is taken to have the version of the servers
     is_general: bool = False  # most of its users send no messages, so only source code shows a producer or a consumer

@@ -90,6 +90,9 @@ def _set_combined(reading: Reading, servers: Sequence[Part], voters: int, broker
     else:
         count, why = reading.node_count(max(brokers_of_topic, USUAL_BROKERS), NOT_TOLD, is_guess=True)
     reading.set_nodes(count, f"The cluster has {many(count, 'node')}, each with both roles, {why}.")
+    is_fixed = any(server.value("controller.quorum.voters") for server in servers)
+    if is_fixed and 0 < voters < count and reading.replicas is None:  # further pods get no vote
+        reading.put("broker", COMBINED, str(voters))
     _refuse_surplus_controllers(reading, servers, voters)
 
 

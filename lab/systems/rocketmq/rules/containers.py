@@ -52,11 +52,11 @@ def _lost_with_container(broker: Broker, content: str, key: str) -> Match:
     """Return the match for a folder outside of all volumes, with its path and with those of the volumes."""
     folder = broker.settings.get(key) or broker.default_store or _DEFAULT_PLACE
     volumes = broker.other_volumes if not any(broker.folders.values()) else {}
-    beside = f"but its volume is at {' and '.join([*volumes][:2])}" if volumes else "where it has no volume"
+    beside = f"but its volume is at {' and '.join([*volumes][:2])}" if volumes else "where it has no persistent volume"
     places = [*map(stored_place, [*volumes.values()][:1] or [broker.container])]
     return Match(
         f"{broker.name} keeps {content} in {folder}, {beside}",
         joined_places([*places, *([broker.place(key)] if key in broker.settings else [])]),
-        change=f"mount {'the' if volumes else 'a'} volume at {folder}",
+        change=f"mount {'the' if volumes else 'a persistent'} volume at {folder}",
         subject=broker.name,
     )

@@ -1,6 +1,7 @@
 """The audit fails for the deployed cluster, and only with proof. Each mistake has a sound neighbour."""
 
 import json
+import re
 
 import pytest
 from click.testing import CliRunner
@@ -9,7 +10,7 @@ from lab.audit.sources import Choices, audits_of
 from lab.commands.cli import main
 from lab.sources.choice import NoSingleCluster
 from tests.unit.lab.audit.clusters import edited
-from tests.unit.lab.audit.test_screen import POOL, screen
+from tests.unit.lab.audit.test_screen import POOL, entries_in, screen
 from tests.unit.lab.audit.test_setup_mistakes import audit_of_text, kafka_pods, mistakes_in, pods, services, valkey
 from tests.unit.lab.test_audit_containers import written
 
@@ -115,7 +116,13 @@ def test_the_address_of_a_client_is_an_error_only_with_proof(name, line, is_erro
 
 @pytest.mark.parametrize(
     ("name", "beside", "exit_code"),
-    [("docker-compose.yml", POOL, 0), ("docker-compose.prod.yml", POOL, 1), ("docker-compose.yml", "", 1)],
+    [
+        ("docker-compose.yml", POOL, 0),
+        ("docker-compose.prod.yml", POOL, 1),
+        ("vm1-docker-compose.yml", POOL, 1),
+        ("host-2/compose.yml", POOL, 1),
+        ("docker-compose.yml", "", 1),
+    ],
 )
 def test_a_single_node_beside_the_deployed_cluster_is_for_development(name, beside, exit_code, tmp_path):
     written(tmp_path, f"--- {name}\n{LONE_KAFKA}")
@@ -158,3 +165,30 @@ def test_an_assessment_assumes_the_cookie_that_the_files_lack(tmp_path):
     result = CliRunner().invoke(main, ["assess", str(folder), "--dry-run"])
     assert result.exit_code == 0, result.output
     assert "Erlang cookie" in result.output
+
+
+@pytest.mark.parametrize(
+    ("voters", "is_fragile"), [("0@mq-0:9093", True), ("0@mq-0:9093,1@mq-1:9093,2@mq-2:9093", False)]
+)
+def test_only_the_listed_pods_vote(voters, is_fragile, tmp_path):
+    container = re.sub("0@[^']+", voters, kafka_pods("value: '0'"))
+    audit = audit_of_text(tmp_path, pods(container))
+    assert ("fragile-failover" in errors_in(audit)) is is_fragile
+
+
+def test_an_empty_dir_is_not_called_a_missing_volume(tmp_path):
+    files = pods(f"{ROCKETMQ}, command: [sh, mqbroker]", mount="mountPath: /home/rocketmq/store")
+    finding = entries_in(written(tmp_path, files.replace("replicas: 3", "replicas: 1")))[
+        "messages-outside-volume"
+    ].first
+    assert "persistent" in finding.problem
+    assert "persistent" in finding.change
+
+
+def test_missing_confirms_speak_for_the_losses_that_follow(tmp_path):
+    cluster = "kind: RabbitmqCluster\nmetadata: {name: mq}\nspec:\n  replicas: 3\n  rabbitmq:\n    additionalConfig: "
+    files = f"--- mq.yaml\napiVersion: rabbitmq.com/v1beta1\n{cluster}default_queue_type = quorum\n"
+    files += "--- application.properties\nspring.rabbitmq.host=mq\n--- A.java\n"
+    files += "import org.springframework.amqp.rabbit.core.RabbitTemplate;\nclass A { RabbitTemplate t; }\n"
+    (entry,) = (entry for ids, entry in entries_in(written(tmp_path, files)).items() if "failover-loses" in ids)
+    assert entry.first.kind == "no-acknowledgement"

@@ -117,6 +117,7 @@ def test_the_findings_of_an_application_are_warnings(name, tmp_path):
 PRODUCER = "from kafka import KafkaProducer\nKafkaProducer(%s)"
 BOOT_PLUGIN = "plugins { id 'org.springframework.boot' version '3.5.6' }\n"
 IN_MAP = "ext.versions = [kafka: '2.8.2']\ndependencies {\n  implementation %s\n}\n"
+WITH_BOOT = BOOT_PLUGIN + IN_MAP % f"'{SPRING_KAFKA}'"
 BY_EXPRESSION = '"org.apache.kafka:kafka-clients:${versions.kafka}"'
 
 
@@ -131,6 +132,11 @@ BY_EXPRESSION = '"org.apache.kafka:kafka-clients:${versions.kafka}"'
         ({"build.gradle": BOOT_PLUGIN + IN_MAP % "'org.apache.kafka:kafka-clients:' + versions.kafka"}, False),
         ({"build.gradle": BOOT_PLUGIN + IN_MAP % f"{BY_EXPRESSION}\n  implementation '{SPRING_KAFKA}'"}, False),
         ({"build.gradle": BOOT_PLUGIN + IN_MAP % "'org.apache.kafka:kafka-clients'"}, True),
+        ({"build.gradle": WITH_BOOT}, True),
+        ({"build.gradle": f"{WITH_BOOT}ext['kafka.version'] = '2.8.2'"}, False),
+        ({"build.gradle.kts": f'{WITH_BOOT}extra.set("kafka.version", chosen)'}, False),
+        ({"shop/build.gradle": WITH_BOOT, "gradle.properties": "kafka.version=2.8.2"}, False),
+        ({"pom.xml": pom(SPRING_KAFKA, boot="3.5.6", more=NEW_CLIENT.replace("3.2.0", "${chosen}"))}, False),
         ({"requirements.txt": "kafka-python==3.0.0", "app.py": PRODUCER % ""}, True),
         ({"app.py": PRODUCER % "acks='all', enable_idempotence=True"}, True),
     ],

@@ -22,6 +22,9 @@ FRAMES = {  # the snippet is in line 3
 SARAMA, KAFKA_GO = ("go", "github.com/IBM/sarama"), ("go", "github.com/segmentio/kafka-go")
 AMQP_GO, NATS = ("go", "github.com/rabbitmq/amqp091-go"), ("go", "github.com/nats-io/nats.go")
 KAFKA, ROCKETMQ = ("java", "org.apache.kafka.clients.producer.*"), ("java", "org.apache.rocketmq.client.producer.*")
+FRANZ_GO = ("go", "github.com/twmb/franz-go/pkg/kgo")
+FRANZ_START = "kgo.ConsumeStartOffset(kgo.NewOffset().At%s())"
+FRANZ_RESET = "kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd())"
 PUSHED = "var c = new DefaultMQPushConsumer(g); "
 SENDER = "DefaultMQProducer p = make(); "
 NONE, WEAK, EARLY, IGNORED = "no-acknowledgement", "failover-loses", "early-acknowledgement", "ignored-send-result"
@@ -69,6 +72,10 @@ CASES = {  # the system, the finding, the language with the import, the code, it
     "franz-go-greedy-commit": (
         "kafka", EARLY, ("go", "github.com/twmb/franz-go/pkg/kgo"), "n(kgo.ConsumerGroup(g), kgo.%s())",
         "GreedyAutoCommit", "AutoCommitMarks",
+    ),
+    "franz-go-reset-at-end": (
+        "kafka", "new-group-skips", FRANZ_GO, f"n([]kgo.Opt{{kgo.ConsumerGroup(g), %s{FRANZ_RESET}}})", "",
+        f"{FRANZ_START % 'Start'}, ",
     ),
     "kafkajs-acks-0": ("kafka", NONE, ("js", "kafkajs"), "k.producer().send({topic, acks: %s})", "0", "-1"),
     "kafkajs-acks-1": ("kafka", WEAK, ("ts", "kafkajs"), "k.producer().sendBatch({acks: %s})", "1", "-1"),
@@ -199,11 +206,8 @@ def test_acks_are_found_in_a_literal_map(code, is_found, tmp_path):
         (WEAK, KAFKA_GO, "kafka.NewWriter(kafka.WriterConfig{RequiredAcks: 1})"),
         (EARLY, ("py", "pika"), "c.basic_consume(q, f, True)"),
         (NONE, NATS, "js.PublishAsync(s, d)"),
-        (
-            "new-group-skips",
-            ("go", "github.com/twmb/franz-go/pkg/kgo"),
-            "n(kgo.ConsumerGroup(g), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))",
-        ),
+        ("new-group-skips", FRANZ_GO, f"n(kgo.ConsumerGroup(g), {FRANZ_START % 'End'})"),
+        ("new-group-skips", FRANZ_GO, f"n(kgo.ConsumerGroup(g), {FRANZ_RESET}); n({FRANZ_START % 'Start'})"),
         (IGNORED, KAFKA, "var p = new KafkaProducer<>(c); all.forEach(r -> p.send(r));"),
         (EARLY, ("py", "celery"), "Celery(task_acks_late=True)\n@app.task(acks_late=False)\ndef f(): pass"),
     ],
