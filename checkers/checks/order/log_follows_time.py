@@ -114,8 +114,29 @@ def _highest_settled(facts: Facts) -> Int:
     row = logs.entry_row
     usable = row >= 0
     usable[usable] = logs.settled[row[usable]]
+    usable[usable] = ~_may_be_discarded_copies(facts, row[usable], entries.read[usable])
     np.maximum.at(highest, entries.read[usable], entries.offset[usable])
     return highest
+
+
+def _may_be_discarded_copies(facts: Facts, rows: Int, read_rows: Int) -> Mask:
+    """Mark the entries that may have come from a tail which a failover has discarded, although the log has their value
+    at their offset: a retry of the send has stored it there again.
+
+    That needs a send with several attempts that outlasted the read, and a discarded message further down in the queue.
+    """
+    logs, sends = facts.logs, facts.history.sends
+    marked = np.zeros(len(rows), dtype=bool)
+    if facts.history.meta.claims.abilities.reads_committed or logs.settled.all():
+        return marked
+    lowest_discarded = np.full(int(logs.queue.max()) + 1, NEVER, dtype=np.int64)
+    discarded = ~logs.settled & logs.rewound[logs.queue]
+    np.minimum.at(lowest_discarded, logs.queue[discarded], logs.offset[discarded])
+    places = np.flatnonzero((logs.offset[rows] > lowest_discarded[logs.queue[rows]]) & (logs.value[rows] >= 0))
+    places = places[logs.sender[logs.value[rows[places]]] >= 0]
+    send = logs.sender[logs.value[rows[places]]]
+    marked[places] = (sends.attempts[send] > 1) & (facts.history.reads.end[read_rows[places]] < sends.end[send])
+    return marked
 
 
 def _reads(facts: Facts) -> Ranged:
