@@ -13,6 +13,7 @@ import json
 import os
 import socket
 import subprocess
+import sys
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final
@@ -20,7 +21,7 @@ from typing import Any, Final
 import msgspec
 
 from lab.cluster.file_calls import launcher
-from lab.cluster.file_calls.system_calls import ARCHITECTURES, filter_program
+from lab.cluster.file_calls.system_calls import ARCHITECTURES, Architecture, filter_program
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.infrastructure import NodeSpec
 from lab.interpreter import python_command
@@ -32,19 +33,33 @@ LINE_BYTES: Final = 4 << 20
 ENDED: Final = "the process that watches the nodes' file operations has ended"
 
 
+def this_architecture() -> Architecture:
+    """Return the kind of this machine's processor. Raises LeverError for an unknown one."""
+    if (architecture := ARCHITECTURES.get(os.uname().machine)) is None:
+        raise LeverError(f"file operations can be watched only on {' and '.join(ARCHITECTURES)}")
+    return architecture
+
+
+def launcher_command(
+    descriptor: int, node: Mapping[str, object], argv: list[str], env: dict[str, str], *, with_writes: bool
+) -> tuple[list[str], dict[str, str]]:
+    """Return the command line and the environment that run a command with the filter. Its listener and the description
+    ``node`` are sent to the socket with this descriptor."""
+    architecture = this_architecture()
+    program = filter_program(architecture, with_writes=with_writes).hex()
+    request = json.dumps({"seccomp": architecture.seccomp, "program": program, "node": node, "env": env})
+    isolated_python = [sys.executable, "-I", "-S"]  # it needs only Python's own modules, and starts sooner so
+    return [*isolated_python, launcher.__file__, str(descriptor), *argv], {**os.environ, launcher.REQUEST: request}
+
+
 class FileGate:
     """The gate of one cluster. ``roles`` has the role of each node to watch, and ``crashed_at`` the texts of the kinds
     of operations that are not new from the beginning. Raises LeverError for an unknown processor."""
 
     def __init__(self, roles: Mapping[str, str], *, with_writes: bool, crashed_at: Iterable[str] = ()) -> None:
-        if (architecture := ARCHITECTURES.get(os.uname().machine)) is None:
-            raise LeverError(f"file operations can be watched only on {' and '.join(ARCHITECTURES)}")
+        this_architecture()
         self._roles = roles
         self._with_writes = with_writes
-        self._filter = {
-            "seccomp": architecture.seccomp,
-            "program": filter_program(architecture, with_writes=with_writes).hex(),
-        }
         self._crashed_before = frozenset(crashed_at)
         self.crashes: Counter[str] = Counter()  # by kind
         self.has_failed = False
@@ -92,10 +107,8 @@ class FileGate:
             return argv, env, ()
         store_paths = [str(spec.store.parent.resolve() / spec.store.name), str(spec.store)]  # its disk may hang
         node = {"name": spec.name, "role": self._roles[spec.name], "incarnation": incarnation}
-        request = json.dumps({**self._filter, "node": {**node, "store_paths": store_paths}, "env": env})
-        descriptor = self._launchers.fileno()
-        command = python_command("lab.cluster.file_calls.launcher", str(descriptor), *argv)
-        return command, {**os.environ, launcher.REQUEST: request}, (descriptor,)
+        descriptor, description = self._launchers.fileno(), {**node, "store_paths": store_paths}
+        return *launcher_command(descriptor, description, argv, env, with_writes=self._with_writes), (descriptor,)
 
     def holds(self, node: str) -> bool:
         """Return whether a thread of the node is held at a call."""

@@ -1,41 +1,57 @@
-"""Tries on a scratch folder whether this machine lets the lab hold a program at a file operation."""
+"""Tries on a scratch folder whether this machine lets the lab hold a program at a file operation.
 
-import asyncio
-import contextlib
+Every run that watches file operations does this first, so it does without the gate's process, which is slow to start.
+"""
+
+import fcntl
 import os
+import select
+import socket
 import subprocess
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.file_calls.gate import FileGate
-from lab.cluster.kernel.parent_thread import ParentThread
-from lab.infrastructure import NodeSpec
-from nemesis.file_moments import FileMoment
+from lab.cluster.file_calls.decoding import Change, Decoder
+from lab.cluster.file_calls.gate import launcher_command, this_architecture
+from lab.cluster.file_calls.gate_process import DESCRIPTION_BYTES, NOTIFICATION, RECEIVE
+from nemesis.file_moments import FileCall
 
 TRIAL_S: Final = 20.0
 REMEDY: Final = "needs Linux 5.19 or newer, and in a container: --security-opt seccomp=unconfined --cap-add SYS_PTRACE"
 
 
-async def why_no_call_is_held(folder: Path) -> str:
+def why_no_call_is_held(folder: Path) -> str:
     """Return why `mkdir` cannot be held before it makes a folder in this one, with a remedy; empty if it can. Raises
     LeverError and OSError."""
-    spec, made = NodeSpec("trial", "trial", (), 0, folder, store=folder), folder / "made"
-    gate = FileGate({spec.name: "trial"}, with_writes=False)
-    async with contextlib.AsyncExitStack() as stack:
-        parent_thread = stack.enter_context(contextlib.closing(ParentThread()))
-        await gate.open(parent_thread)
-        stack.push_async_callback(gate.close)
-        argv, env, descriptors = gate.filtered_command(spec, 1, ["mkdir", str(made)], dict(os.environ))
-        trap = await gate.arm(FileMoment.parse(f"create:{made.name}"), ())
-        program = await parent_thread.run(
-            lambda: subprocess.Popen(argv, env=env, pass_fds=descriptors, stderr=subprocess.PIPE)
-        )
-        stack.callback(program.kill)
-        held = asyncio.ensure_future(trap.operation())
-        ended = asyncio.ensure_future(asyncio.to_thread(program.communicate))
-        await asyncio.wait((held, ended), timeout=TRIAL_S, return_when=asyncio.FIRST_COMPLETED)
-        is_held = held.done() and held.exception() is None and not made.exists()
-        held.cancel()
-        program.kill()
-        error_output = (await ended)[1].decode(errors="replace").strip()
-    return "" if is_held else f"{error_output or 'the calls of a program cannot be read'}; {REMEDY}"
+    ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+    with ours, theirs:
+        command = ["mkdir", str(folder / "made")]
+        argv, env = launcher_command(theirs.fileno(), {}, command, dict(os.environ), with_writes=False)
+        with subprocess.Popen(argv, env=env, pass_fds=[theirs.fileno()], stderr=subprocess.PIPE) as program:
+            theirs.close()
+            ours.settimeout(TRIAL_S)
+            try:
+                _, listeners, _, _ = socket.recv_fds(ours, DESCRIPTION_BYTES, 1)
+                changes = [change for listener in listeners for change in _first_changes(listener, folder)]
+                if not listeners:  # the launcher is about to say why
+                    program.wait(TRIAL_S)
+            finally:
+                program.kill()
+            error_output = program.communicate()[1].decode(errors="replace").strip()
+    if changes == [Change(FileCall.CREATE, "made")]:
+        return ""
+    return f"{error_output or 'the calls of a program cannot be read'}; {REMEDY}"
+
+
+def _first_changes(listener: int, folder: Path) -> list[Change]:
+    """Return what the first filtered call would change in the folder, and close the listener."""
+    try:
+        poll, notification = select.poll(), bytearray(NOTIFICATION.size)
+        poll.register(listener, select.POLLIN)
+        if not any(events & select.POLLIN for _, events in poll.poll(1000 * TRIAL_S)):
+            return []
+        fcntl.ioctl(listener, RECEIVE, notification)
+        _, thread, number, *arguments = NOTIFICATION.unpack(notification)
+        return Decoder([str(folder.resolve())]).changes(thread, this_architecture().calls[number], arguments)
+    finally:
+        os.close(listener)

@@ -299,7 +299,7 @@ def _containers() -> None:
 
 def _file_filter() -> None:
     with _scratch_folder() as folder:
-        if reason := asyncio.run(why_no_call_is_held(folder)):
+        if reason := why_no_call_is_held(folder):
             raise _LackingError(reason)
 
 
