@@ -39,6 +39,8 @@ class Flaw(StrEnum):
     """Now and then acknowledges a message without storing it."""
     LOSE_CONSUMER_OFFSETS = "lose-consumer-offsets"
     """Forgets committed consumer offsets on restart."""
+    TABLE_IN_PLACE = "table-in-place"
+    """Empties the file of the consumer offsets and writes it anew, instead of replacing it."""
     NEVER_EXPIRE = "never-expire-broker"
     """The name server keeps silent and disconnected brokers in its routes."""
     IGNORE_FSYNC_ERROR = "ignore-fsync-error"

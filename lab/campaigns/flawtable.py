@@ -23,6 +23,7 @@ from lab.plan_checks.simulation import REAL_FLAWS
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan, nearest, read_plan, write_plan
 from lab.plans.shipped_plans import SHIPPED
+from lab.plans.topology import watches_files
 from lab.workloads.flaws import ClientFlaw
 from nemesis.flaws import LeverFlaw
 
@@ -61,7 +62,8 @@ class Row:
     @property
     def can_be_simulated(self) -> bool:
         """Whether the flaw shows in virtual time, where only brokerlab's own client runs."""
-        return self.name not in REAL_FLAWS and self.plan(FIRST_SEED).load.client == "python"
+        plan = self.plan(FIRST_SEED)
+        return self.name not in REAL_FLAWS and plan.load.client == "python" and not watches_files(plan)
 
     @property
     def findings(self) -> tuple[str, ...]:

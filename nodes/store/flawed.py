@@ -1,9 +1,10 @@
-"""A store with those planted flaws (nodes.flaws) that concern the messages that a leader appends. It is used only if
-the configuration names one of them."""
+"""A store with those planted flaws (nodes.flaws) that concern the messages that a leader appends, and the flawed way to
+save a table. They are used only if the configuration names one of these flaws."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 from typing import Final
 
 from nodes.clock import Clock
@@ -24,6 +25,14 @@ def make_store(disk: Disk, config: StoreConfig, clock: Clock, log: EventLog, fla
     """The message store of a broker, with the given planted flaws."""
     store_class = FlawedStore if flaws & APPEND_FLAWS else MessageStore
     return store_class(disk, config, clock, log, flaws)
+
+
+def write_in_place(disk: Disk, path: str, content: bytes) -> None:
+    """Empty a file and write it anew. It is durable afterwards, but a crash in between leaves it empty."""
+    with closing(disk.open(path, create=True)) as file:
+        file.truncate(0)
+        file.pwrite(0, content)
+        file.fsync()
 
 
 class FlawedStore(MessageStore):

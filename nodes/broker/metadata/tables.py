@@ -34,6 +34,7 @@ from nodes.log import EventLog
 from nodes.replication.master_slave.frame_types import Progress, TableKind
 from nodes.store.checksum import has_checksum, with_checksum
 from nodes.store.disk import Disk
+from nodes.store.flawed import write_in_place
 from nodes.time_slices import Steps, run_at_once, run_in_slices
 
 __all__ = ["BrokerTables", "TableFile", "TablesDamaged"]
@@ -107,12 +108,14 @@ class BrokerTables:
         self._files = {kind: JournaledFile(disk, self._folder, _FILES[kind]) for kind in self._settings}
         self._saving = False
         self._is_saving_later = False
+        self._writes_in_place = False
         self._blocking_saves = 0
         """Number of blocking saves. An asynchronous save that ran at the same time has older tables, and must not
         overwrite the newer ones."""
 
     def load(self, flaws: frozenset[Flaw]) -> None:
         """Read the saved tables. Raises TablesDamaged or OSError."""
+        self._writes_in_place = Flaw.TABLE_IN_PLACE in flaws
         self._disk.makedirs(self._folder)
         # A process that was killed while it replaced a file leaves the new name in the page cache only. What is read
         # from this folder, the epochs included, counts as durable and is not saved again.
@@ -249,7 +252,10 @@ class BrokerTables:
                 if blocking_saves != self._blocking_saves:
                     return
                 try:
-                    await self._disk.replace_atomically_async(f"{self._folder}/{_FILES[kind]}", content)
+                    if self._writes_in_place and kind is TableKind.CONSUMER_OFFSETS:
+                        write_in_place(self._disk, f"{self._folder}/{_FILES[kind]}", content)  # planted: TABLE_IN_PLACE
+                    else:
+                        await self._disk.replace_atomically_async(f"{self._folder}/{_FILES[kind]}", content)
                 except OSError as error:
                     self._log.error("table-not-saved", file=_FILES[kind].value, reason=error)
                 else:
