@@ -73,6 +73,11 @@ class FaultWord:
         return self.kind in STOPPING and "when" not in dict(self.options)
 
     @property
+    def needs_sends(self) -> bool:
+        """Whether it finds nothing to hold or to damage while the producers are idle."""
+        return self.kind == "hold" or effects_of(self.kind).has(Effect.CORRUPTS_STORE)
+
+    @property
     def holds_only_clients(self) -> bool:
         """Whether it only holds the connections of clients. That deposes no leader, so every envelope allows it."""
         return self.kind == "hold" and not _CLIENTS.isdisjoint((self.target, dict(self.options).get("to")))

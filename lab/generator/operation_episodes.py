@@ -51,7 +51,7 @@ class OperationEpisodes:
         """Return an episode of faults, at times with an operation that begins before them and lasts until they are
         over. The operations that the run has not had come first."""
         episode = self._topic_changes.accompanied(episode)
-        needs_sends = any(step.moment or step.word.kind in ("hold", "corrupt") for step in episode.steps)
+        needs_sends = any(step.moment or step.word.needs_sends for step in episode.steps)
         if needs_sends or not self._accompanying:
             return episode
         if not self._untried and self._rng.random() >= ACCOMPANIED_SHARE:
