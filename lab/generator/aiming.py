@@ -11,7 +11,7 @@ from typing import Final
 
 from lab.generator.envelope import Envelope, Reach, family_of
 from lab.plans.topology import majority
-from nemesis.catalogue import kind_of
+from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
 from nemesis.file_moments import calls_in
 from nemesis.targets import THAT_NODE
