@@ -209,6 +209,10 @@ class NodeProcesses(world.Processes, world.GracefulTermination, Protocol):
         """Delete the store of a dead node as an operator would, who means to start it again. Raises LeverError."""
         ...
 
+    def was_emptied(self, node: str) -> bool:
+        """Return whether `delete_store` has ever deleted the node's store."""
+        ...
+
     def destroyed_by(self, node: str) -> str | None:
         """Return the id of the fault that destroyed the node; None if none did, or if it was started again since."""
         ...

@@ -50,7 +50,9 @@ class HoldingsWatch:
         members = {node for group in cluster.roles.used_groups() for node in cluster.members(group)}
         vanished: list[Vanished] = []
         for node, before in self._before.items():
-            if node in members and cluster.restarts.has_crashed(node) and (now := await self._ask(node)) is not None:
+            has_own_store = not cluster.supervisor.was_emptied(node)  # else it may need minutes to copy the topic
+            is_at_risk = node in members and has_own_store and cluster.restarts.has_crashed(node)
+            if is_at_risk and (now := await self._ask(node)) is not None:
                 vanished += self._differences(node, before, now)
         return vanished
 

@@ -24,6 +24,7 @@ class NodeTable(ABC, Generic[Process]):
         self._specs: dict[str, NodeSpec] = {}
         self._processes: dict[str, Process] = {}
         self._destroyed: dict[str, str] = {}  # node to the fault that did it, until it is started again
+        self._emptied: set[str] = set()
 
     @abstractmethod
     async def start(self, node: str) -> str:
@@ -37,7 +38,12 @@ class NodeTable(ABC, Generic[Process]):
         """Delete the store of a dead node as an operator would, who means to start it again. Raises LeverError."""
         done = await self.destroy(node, "")
         del self._destroyed[node]
+        self._emptied.add(node)
         return done
+
+    def was_emptied(self, node: str) -> bool:
+        """Return whether `delete_store` has ever deleted the node's store."""
+        return node in self._emptied
 
     def declare(self, spec: NodeSpec) -> None:
         """Register a node, or change how its next incarnation runs."""

@@ -46,18 +46,19 @@ def test_a_broker_tells_whether_it_has_the_topic_and_its_log_who_created_it(code
 
 
 @pytest.mark.parametrize(
-    ("answers", "has_crashed", "recorded"),
+    ("answers", "past", "recorded"),
     [
-        ([HAS, LACKS], True, [False]),
-        ([HAS, RECREATED], True, [True]),
-        ([HAS, LACKS, HAS], True, []),
-        ([HAS, LACKS], False, []),
-        ([LACKS, LACKS], True, []),
-        ([RECREATED, RECREATED], True, []),
-        ([HAS, None], True, []),
+        ([HAS, LACKS], "crashed", [False]),
+        ([HAS, RECREATED], "crashed", [True]),
+        ([HAS, LACKS, HAS], "crashed", []),
+        ([HAS, LACKS], "ran on", []),
+        ([HAS, LACKS], "emptied", []),
+        ([LACKS, LACKS], "crashed", []),
+        ([RECREATED, RECREATED], "crashed", []),
+        ([HAS, None], "crashed", []),
     ],
 )
-def test_only_what_a_crashed_node_has_had_and_still_lacks_is_recorded(answers, has_crashed, recorded, monkeypatch):
+def test_only_what_a_crashed_node_has_had_and_still_lacks_is_recorded(answers, past, recorded, monkeypatch):
     monkeypatch.setattr(holdings_watch, "POLL_S", 0)
     ticks, left, events = iter(range(1000)), list(answers), []
 
@@ -67,7 +68,8 @@ def test_only_what_a_crashed_node_has_had_and_still_lacks_is_recorded(answers, h
     cluster = mock.Mock(plan=PLAN, clock=SimpleNamespace(monotonic=lambda: next(ticks)))
     cluster.topology.brokers = cluster.members.return_value = [NODE]
     cluster.roles.used_groups.return_value = ["broker-a"]
-    cluster.restarts.has_crashed.return_value = has_crashed
+    cluster.restarts.has_crashed.return_value = past != "ran on"
+    cluster.supervisor.was_emptied.return_value = past == "emptied"
     cluster.system.abilities.holdings = holdings
     watch = holdings_watch.HoldingsWatch(cluster, lambda f, value: events.append(value), mock.Mock())
 
