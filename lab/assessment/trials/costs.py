@@ -15,7 +15,7 @@ from lab.plans.plan import Plan
 from nemesis.catalogue import kind_of
 
 COSTLY_NODE: Final = Demand(cpus=0.19, memory_bytes=450 << 20, start_cpus=0.8, start_s=4.0)
-CPUS_WITH_TIMER_SLACK: Final = 0.09
+CPUS_WITH_TIMER_SLACK: Final = 0.07
 """What such a node needs on average if its timers may fire late."""
 CPU_S_OF_MESSAGE: Final = 0.002
 AROUND_FAULTS_S: Final = 14.0

@@ -60,7 +60,7 @@ def test_the_timer_wheel_is_left_alone_where_it_matters_or_does_not_exist(candid
 
 def test_timers_may_fire_late_in_the_runs_of_events_and_never_in_those_that_measure_latency(candidate):
     runs = candidate()
-    assert runs.users.plan.cluster.timer_slack == Duration.parse("20ms")
+    assert runs.users.plan.cluster.timer_slack == Duration.parse("40ms")
     assert any("cluster.timer_slack" in sentence for sentence in runs.configuration.assumed)
     assert runs.users.calm_plan(1).cluster.timer_slack is None
 

@@ -61,7 +61,7 @@ class ApacheRocketMQ(RocketMQProduct):
     usual_routing = AS_JAVA
     has_costly_start = True
     start_note = ARCHIVED_START
-    timer_slack = Duration.seconds(0.02)
+    timer_slack = Duration.seconds(0.04)
     """The threads of an idle broker wake up 1,600 times a second, and one of them every millisecond."""
     warning_rules = ("manual-failover", "fragile-quorum")
     """RocketMQ's own synchronous layout has both: a pair stops taking sends rather than lose them, and serves reads."""
