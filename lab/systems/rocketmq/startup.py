@@ -1,7 +1,7 @@
 """Creates the topics of a run on RocketMQ, and waits until name servers know them and replicas follow."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from lab.plans.plan import MASTER_SLAVE, Plan
@@ -41,13 +41,20 @@ async def set_up(plan: Plan, topology: Topology, nodes: RocketMQNodes, startup: 
                 await nodes.hasten_registration(group.master)
             await startup.wait(f"{namesrv} did not learn the route of {topic}")
     await asyncio.gather(*(nodes.warm_up(leader, name) for name, leader in leaders.items()))
-    if not is_appointed:
+    if is_appointed:
+        await _until_followed(nodes, topology.groups, startup)
+    else:
         await startup.until_ready()
-    for group in topology.groups if is_appointed else ():
-        while not await _is_followed(nodes, group):
+
+
+async def _until_followed(nodes: RocketMQNodes, groups: Sequence[Group], startup: Startup) -> None:
+    """Wait until the slaves of all groups follow their masters. A slave of a release tries to connect only every 5 s,
+    so all of them have to learn their master's address before the next try."""
+    while groups := [group for group in groups if not await _is_followed(nodes, group)]:
+        for group in groups:
             for slave in group.slaves:
                 await nodes.hasten_registration(slave)
-            await startup.wait(f"the slaves of {group.name} did not connect to their master")
+        await startup.wait(f"the slaves of {groups[0].name} did not connect to their master")
 
 
 async def _elected_leader(nodes: RocketMQNodes, group: Group) -> str:

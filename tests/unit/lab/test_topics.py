@@ -107,3 +107,24 @@ def test_brokers_that_missed_their_registration_are_asked_to_repeat_it_the_maste
     startup = SimpleNamespace(clock=SimpleNamespace(monotonic=lambda: 0.0), wait=wait)
     asyncio.run(set_up(plan, topology, system, startup))
     assert registered == [group.master, *group.slaves]
+
+
+def test_the_slaves_of_all_groups_are_asked_to_register_before_the_lab_waits_for_one():
+    plan = build_plan({"cluster": {"mode": "master-slave", "replicas": 2, "groups": 2}}, "plan")
+    topology, system, registered, waits = topology_of(plan), FakeSystem(), [], []
+
+    async def hasten_registration(node):
+        registered.append(node)
+
+    async def status(_):
+        return SimpleNamespace(serving=True, end=0, slaves=[{"connected": bool(waits)}])
+
+    async def wait(_):
+        waits.append(list(registered))
+
+    async def succeed(*_):
+        return True
+
+    vars(system).update(warm_up=succeed, hasten_registration=hasten_registration, topic_known=succeed, status=status)
+    asyncio.run(set_up(plan, topology, system, SimpleNamespace(clock=SimpleNamespace(monotonic=float), wait=wait)))
+    assert waits == [["broker-a-1", "broker-b-1"]]
