@@ -28,6 +28,7 @@ class Demand:
     memory_bytes: int = 400 << 20
     start_cpus: float = 0.7
     start_s: float = 1.0  # after this time the measurement shows its start
+    least_cpus: float = 0.0  # counted for it however little it uses, so that a node which it restarts finds a CPU
 
     def after(self, earlier: Sequence[Phases]) -> "Demand":
         """Return the demand with the CPU time that earlier runs of the same cluster have used, if there are any.
@@ -39,7 +40,7 @@ class Demand:
         if not starts or not rest:
             return self
         start = sum(starts, Use())
-        cpus = min(self.cpus, sum(rest, Use()).cpus)
+        cpus = max(self.least_cpus, min(self.cpus, sum(rest, Use()).cpus))
         return replace(self, cpus=cpus, start_cpus=start.cpus, start_s=start.s / len(starts))
 
 

@@ -17,6 +17,9 @@ from nemesis.catalogue import kind_of
 COSTLY_NODE: Final = Demand(cpus=0.19, memory_bytes=450 << 20, start_cpus=0.8, start_s=4.0)
 CPUS_WITH_TIMER_SLACK: Final = 0.07
 """What such a node needs on average if its timers may fire late."""
+LEAST_CPUS_OF_COSTLY_RUN: Final = 0.5
+"""With four such runs on two cores, restarted nodes waited for a CPU so often that the repetitions cost more time than
+the fourth run saved."""
 CPU_S_OF_MESSAGE: Final = 0.002
 AROUND_FAULTS_S: Final = 14.0
 """Warm-up, drain and judging."""
@@ -40,10 +43,11 @@ def _usual_demand(variant: Variant) -> Demand:
     nodes = len(variant.checked.topology.nodes)
     node_cpus = COSTLY_NODE.cpus if variant.plan.cluster.timer_slack is None else CPUS_WITH_TIMER_SLACK
     return Demand(
-        cpus=nodes * node_cpus,
+        cpus=max(nodes * node_cpus, LEAST_CPUS_OF_COSTLY_RUN),
         memory_bytes=nodes * COSTLY_NODE.memory_bytes,
         start_cpus=nodes * COSTLY_NODE.start_cpus,
         start_s=COSTLY_NODE.start_s,
+        least_cpus=LEAST_CPUS_OF_COSTLY_RUN,
     )
 
 

@@ -134,6 +134,7 @@ def test_the_use_of_earlier_runs_of_the_same_cluster_replaces_the_estimate():
     ended = [ended_run("small", 10, 5), ended_run("small", 20, 15), ended_run("large", 90, 90), ended_run("", 1, 1)]
     assert expected_demand(cell, ended) == Demand(cpus=0.2, memory_bytes=GIB, start_cpus=1.5, start_s=10)
     assert expected_demand(replace(cell, cluster="large"), ended).cpus == RUN.cpus
+    assert expected_demand(replace(cell, demand=replace(RUN, least_cpus=0.3)), ended).cpus == 0.3
     assert expected_demand(cell, ended[2:]) == expected_demand(replace(cell, cluster=""), ended) == RUN
     assert expected_demand(cell, [msgspec.structs.replace(ended[0], outcome=Outcome())]) == RUN
 
