@@ -246,7 +246,7 @@ def queue_logs(history: History, windows: tuple[Window, ...], drain: Drain) -> Q
     known = value >= 0
     revocable = rewound[queue] & ~_sent_after_losses(history, windows, queue, np.where(known, sender[value], -1))
     holds_promise = known & promised[value]
-    was_resent = marked(sends.value[rerouted(history) & (sends.offset >= 0)]) | history.meta.claims.resends
+    was_resent = marked(sends.value[(sends.attempts > 1) & (sends.offset >= 0)]) | history.meta.claims.resends
     if was_resent.any():  # an earlier attempt of the same send was promised nothing
         was_answered = np.zeros(len(queue), dtype=bool)
         was_answered[inverse[len(of_entry) :]] = True
