@@ -31,7 +31,8 @@ GATES: Final = {
     "recovered_send_ok": "at least so many acknowledged sends in each group after the last fault",
     "attempts_per_fault": "at least so many sends [tried during each fault](../plans.md#bounds-and-gates)",
     "faults_with_risk": "faults of brokers that put messages at risk, or all if there are fewer",
-    "info_ratio": "at most this share of unknown outcomes outside of faults and the recovery from them",
+    "info_ratio": "at most this share of unknown outcomes outside of faults and the recovery from them, which for a "
+    "restarted broker begins when it is in the routes, or when its registration is overdue",
 }
 
 

@@ -18,6 +18,7 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import wanted_faults
 from checkers.facts.group_changes import added_at, is_removed
+from checkers.facts.registrations import registered_at
 from checkers.facts.serving_conditions import exits, merge_spans, restarts
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
 from checkers.history.columns import DRAIN, FAIL, INFO, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
@@ -125,14 +126,16 @@ def operations(history: History) -> tuple[Int, Int, Int]:
 
 def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
     """Mark the intervals `[begin, end]` (times) that touch a fault of the cluster, from its injection until it is
-    healed and the nodes that it ended are ready again, or the restart of a node by its supervisor."""
+    healed and the nodes that it ended are ready and in the routes again, or the restart of a node by its
+    supervisor."""
     inside = np.zeros(len(begin), dtype=bool)
     for window in facts.cluster_windows:
         inside |= (begin <= window.heal_end) & (end > window.disturbs_from)
     supervised = facts.history.meta.supervised
     starting = [restart for restart in restarts(facts) if restart[0] not in facts.history.meta.clients]
     restarted = [ended for ended in exits(facts) if ended[0] in supervised and ended[2] < NEVER] if supervised else []
-    for since, until in merge_spans(restart[1:] for restart in (*starting, *restarted)):
+    starts = [*starting, *restarted]
+    for since, until in merge_spans((since, registered_at(facts, node, since, ready)) for node, since, ready in starts):
         inside |= (begin <= until) & (end > since)
     return inside
 

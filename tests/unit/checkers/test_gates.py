@@ -168,6 +168,41 @@ def test_a_restart_lasts_until_the_node_answers_or_its_time_is_over(start_s, ove
     assert judge(story.events).valid is (Validity.VALID if over_s == 10 else Validity.UNKNOWN)
 
 
+def late_registration(listed_s, silent_until_s, *, answers=True, has_routes=True, kind="kill"):
+    """broker-a-1 is started at 4 s, answers at 5 s, and must be in the routes by 9 s. Its master answers no send from
+    3 s on."""
+    meta = {"routing": {"register_s": 3, "slack_s": 1}, "start_s": 1, "gates": {"info_ratio": 0.05}}
+    story = run(lambda at: (at + 0.001, "info" if 3 < at < silent_until_s else "ok"), fault=(), **meta)
+    story.at(3).fault("f1", kind, targets=["broker-a-1"], lasts=0)
+    story.at(4).fault("f1", kind, "heal", targets=["broker-a-1"], lasts=0)
+    status = {"node": "broker-a-1", "group": "broker-a", "role": "SLAVE", "answered": answers}
+    story.at(5).add("lab", "info", "status", {**status, "t_asked": 5 * SECOND})
+    for at in range(1, TIME_LIMIT_S) if has_routes else ():
+        brokers = {"0": "broker-a-0", **({"1": "broker-a-1"} if not 3 <= at < listed_s else {})}
+        route = {"ns": "namesrv-1", "t_asked": at * SECOND, "topic": "t", "groups": {"broker-a": {"brokers": brokers}}}
+        story.at(at).add("lab", "info", "route", route)
+    events = sorted(story.events, key=time_of)
+    story.events = [replace(event, index=index) for index, event in enumerate(events)]
+    return story
+
+
+@pytest.mark.parametrize(
+    ("listed_s", "silent_until_s", "more", "is_met"),
+    [
+        (8, 8, {}, True),
+        (6, 8, {}, False),  # silent although it is in the routes
+        (99, 9, {}, True),
+        (11, 11, {}, False),  # silent beyond its timer
+        (8, 8, {"answers": False}, False),
+        (8, 8, {"has_routes": False}, False),
+        (8, 8, {"kind": "pause"}, False),
+    ],
+)
+def test_a_restart_excuses_sends_until_the_broker_has_registered_or_is_overdue(listed_s, silent_until_s, more, is_met):
+    gates = judge(late_registration(listed_s, silent_until_s, **more).events).record("C0").details["gates"]
+    assert [gate["met"] for gate in gates if gate["gate"] == "info_ratio"] == [is_met]
+
+
 @pytest.mark.parametrize(("meta", "over_s"), [({}, 9), ({"described": {}}, 22), ({"described": {}, "start_s": 5}, 13)])
 def test_a_node_of_a_described_system_starts_until_it_names_a_leader(meta, over_s):
     story = Story(**{"start_s": 30, **meta})

@@ -1,0 +1,26 @@
+"""Finds when a restarted broker was in the routes again. Until then neither clients nor its master may know of it.
+
+A broker of Apache RocketMQ 5.5.1 often omits the registration at its start, and registers only by its timer.
+"""
+
+from __future__ import annotations
+
+from checkers.facts.facts import Facts
+
+
+def registered_at(facts: Facts, node: str, started: int, ready: int) -> int:
+    """Return when a name server first listed a node that was started and then got ready at these times.
+
+    The result is no earlier than `ready`, and no later than the timer of registrations allows. It is `ready` itself for
+    a node that had not answered by then or is in no group, and in a run that has recorded no routes.
+    """
+    meta, routes = facts.history.meta, facts.observed.routes
+    if not routes or meta.group_of_node(node) is None or not facts.answers.statuses(node, started, ready + 1):
+        return ready
+    due = ready + round(meta.routing.up_s * 1e9)
+    listings = (
+        route.time
+        for route in routes
+        if route.asked > started and any(node in listing.brokers.values() for listing in route.groups.values())
+    )
+    return max(ready, min(next(listings, due), due))
