@@ -1,5 +1,6 @@
 """The kinds of file operations that the runs of a search have seen, and those at which a node has crashed."""
 
+from collections import Counter
 from collections.abc import Sequence
 from enum import StrEnum
 from typing import Final
@@ -15,6 +16,8 @@ from lab.plans.plan import Plan
 
 MOSTLY_COVERED: Final = 0.75
 """From this share of the kinds on, kills also come where only power cuts have come so far, and the reverse."""
+TRIES_WITHOUT_VERDICT: Final = 2
+"""After so many runs without a verdict, a kind is given up: its crashes may be what keeps the runs from one."""
 
 
 class CrashSeeds(StrEnum):
@@ -29,32 +32,46 @@ class FileCoverage(msgspec.Struct, frozen=True, kw_only=True):
     """Kinds of file operations by their texts. A crash counts only in a run that was valid or invalid."""
 
     crashed_at: tuple[str, ...] = ()
+    without_verdict: tuple[str, ...] = ()  # nodes have crashed at them, but only in other runs
     untried: tuple[str, ...] = ()  # the others that were seen
 
 
 def file_coverage(runs: Sequence[SearchRun]) -> FileCoverage:
     """Return what these runs have covered."""
-    crashed_at = _crashed_at([run for run in runs if run.outcome.verdict in ("valid", "invalid")])
-    return FileCoverage(crashed_at=tuple(sorted(crashed_at)), untried=tuple(sorted(_seen(runs) - crashed_at)))
+    judged, hit = _judged(runs), _crashing_runs(runs).keys()
+    return FileCoverage(
+        crashed_at=tuple(sorted(judged)),
+        without_verdict=tuple(sorted(hit - judged)),
+        untried=tuple(sorted(_seen(runs) - hit)),
+    )
 
 
 def next_plan(
     base: Plan, envelope: Envelope, signs: AgingSigns, seeds: CrashSeeds, seed: int, runs: Sequence[SearchRun]
 ) -> Plan:
     """Return the plan of a seed after these runs. If it crashes nodes at file operations, it leaves out the kinds that
-    they have tried."""
+    they have settled."""
     watched = [run for run in runs if run.outcome.file_operations and not run.is_repetition]
     is_due = seeds is CrashSeeds.ALL or (seeds is CrashSeeds.SOME and has_crash_turn(seed))
     if not is_due or not (kind := crashing_kind(envelope, len(watched))):
         return search_plan(base, envelope, seed, signs)
-    if len(_crashed_at(watched)) >= MOSTLY_COVERED * len(_seen(watched)):
+    if len(_settled(watched)) >= MOSTLY_COVERED * len(_seen(watched)):
         watched = [run for run in watched if kind in run.outcome.proven]
-    return crash_plan(base, envelope, seed, signs, kind, _crashed_at(watched))
+    return crash_plan(base, envelope, seed, signs, kind, _settled(watched))
 
 
 def _seen(runs: Sequence[SearchRun]) -> set[str]:
     return {kind for run in runs for kind in run.outcome.file_operations}
 
 
-def _crashed_at(runs: Sequence[SearchRun]) -> set[str]:
-    return {kind for run in runs for kind, count in run.outcome.file_operations.items() if count.crashes}
+def _crashing_runs(runs: Sequence[SearchRun]) -> Counter[str]:
+    return Counter(kind for run in runs for kind, count in run.outcome.file_operations.items() if count.crashes)
+
+
+def _judged(runs: Sequence[SearchRun]) -> set[str]:
+    return set(_crashing_runs([run for run in runs if run.outcome.verdict in ("valid", "invalid")]))
+
+
+def _settled(runs: Sequence[SearchRun]) -> set[str]:
+    """Return the kinds that need no further crash."""
+    return _judged(runs) | {kind for kind, tries in _crashing_runs(runs).items() if tries >= TRIES_WITHOUT_VERDICT}

@@ -177,9 +177,11 @@ def tried_rows(tried: Tried) -> list[tuple[str, str]]:
 
 def _coverage_lines(coverage: FileCoverage) -> Iterator[str]:
     """Yield at how many kinds of file operation nodes have crashed, and the others; nothing if none was seen."""
-    hit, untried = len(coverage.crashed_at), coverage.untried
-    if hit or untried:
-        yield f"crashed at {hit} of {many(hit + len(untried), 'kind')} of file operation"
+    hit, unjudged, untried = len(coverage.crashed_at), len(coverage.without_verdict), coverage.untried
+    if seen := hit + unjudged + len(untried):
+        yield f"crashed at {hit} of {many(seen, 'kind')} of file operation"
+    if unjudged:
+        yield f"and at {unjudged} more in runs without a verdict, which do not count"
     yield from (f"not at {kind}" for kind in untried[:SHOWN_OPERATIONS])
     if len(untried) > SHOWN_OPERATIONS:
         yield f"nor at {len(untried) - SHOWN_OPERATIONS} more, which --json lists"

@@ -95,7 +95,7 @@ def test_a_finding_names_its_moment_and_shrinks_to_its_last_crashes_with_what_pr
 
 @pytest.fixture
 def crashing(played):  # noqa: F811
-    """Each run with crashes sees five kinds, and crashes at the first that is new. Seed 7 is unknown."""
+    """Each run with crashes sees five kinds, and crashes at the first that is new. Seeds 7, 11 and 12 are unknown."""
     plans, submit = {}, played.submit
 
     def outcome(plan, *_):
@@ -103,7 +103,8 @@ def crashing(played):  # noqa: F811
         kinds = [f"broker sync:/{name}" for name in "abcde"] if has_only_crashes(plan) else []
         new = [kind for kind in kinds if kind not in plan.nemesis.crashed_at][:1]
         counts = {kind: OperationCount(9, int(kind in new)) for kind in kinds}
-        return ExaminedRun(verdict="unknown" if plan.seed == 7 else "valid", proven={"kill": 1}, file_operations=counts)
+        verdict = "unknown" if plan.seed in (7, 11, 12) else "valid"
+        return ExaminedRun(verdict=verdict, proven={"kill": 1}, file_operations=counts)
 
     played.submit = lambda plan, name: submit(plans.setdefault(plan.seed, plan), name)
     played.outcome = outcome
@@ -112,11 +113,19 @@ def crashing(played):  # noqa: F811
 
 def test_later_runs_leave_out_what_was_tried_and_the_result_lists_the_rest(crashing, search):  # noqa: F811
     coverage = json.loads(search("--seeds 9 --json").stdout)["tried"]["file_operations"]
-    assert [len(plan.nemesis.crashed_at) for plan in crashing.values() if has_only_crashes(plan)] == [0, 1, 2]
+    assert [len(plan.nemesis.crashed_at) for plan in crashing.values() if has_only_crashes(plan)] == [0, 1, 1]
     assert coverage == {
-        "crashed_at": ["broker sync:/a", "broker sync:/c"],
-        "untried": ["broker sync:/b", "broker sync:/d", "broker sync:/e"],
+        "crashed_at": ["broker sync:/a", "broker sync:/b"],
+        "without_verdict": [],
+        "untried": ["broker sync:/c", "broker sync:/d", "broker sync:/e"],
     }
+
+
+def test_a_kind_is_given_up_after_two_runs_without_a_verdict_and_is_told_apart(crashing, search):  # noqa: F811
+    coverage = json.loads(search("--first 11 --seeds 3 --file-moments all --json").stdout)["tried"]["file_operations"]
+    assert [len(plan.nemesis.crashed_at) for plan in crashing.values()] == [0, 0, 1]
+    assert (coverage["crashed_at"], coverage["without_verdict"]) == (["broker sync:/b"], ["broker sync:/a"])
+    assert len(coverage["untried"]) == 3
 
 
 @pytest.mark.parametrize(("option", "seeds"), [("all", [1, 2, 3]), ("some", [3]), ("none", [])])
