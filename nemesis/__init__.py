@@ -1,13 +1,17 @@
-"""Faults: how to inject them, how to heal them and how to prove both. When they happen is the lab's decision."""
+"""Faults: how to inject them, how to heal them and how to prove both. When they happen is the lab's decision.
 
-import sys
+Each name is imported when it is first used, so that a process that needs one module does not load all faults.
+"""
 
-from nemesis import active_faults
-from nemesis.catalogue import CatalogueError, FaultSpec, effects_of, parse
-from nemesis.effects import Effect, Effects, Need
-from nemesis.fault import Action, FaultRun, Incident, Record, Verified
-from nemesis.flaws import LeverFlaw, numb, with_flawed_levers
-from nemesis.world import Configuration, Members, Patience, ProofTimeouts, Role, RoleReport, World
+import importlib
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:
+    from nemesis.catalogue import CatalogueError, FaultSpec, effects_of, parse
+    from nemesis.effects import Effect, Effects, Need
+    from nemesis.fault import Action, FaultRun, Incident, Record, Verified
+    from nemesis.flaws import LeverFlaw, numb, with_flawed_levers
+    from nemesis.world import Configuration, Members, Patience, ProofTimeouts, Role, RoleReport, World
 
 __all__ = [
     "Action",
@@ -34,4 +38,18 @@ __all__ = [
     "with_flawed_levers",
 ]
 
-sys.modules["nemesis.ledger"] = active_faults  # its name in release 0.1.0
+_EXPORTS: Final = {
+    "catalogue": ("CatalogueError", "FaultSpec", "effects_of", "parse"),
+    "effects": ("Effect", "Effects", "Need"),
+    "fault": ("Action", "FaultRun", "Incident", "Record", "Verified"),
+    "flaws": ("LeverFlaw", "numb", "with_flawed_levers"),
+    "world": ("Configuration", "Members", "Patience", "ProofTimeouts", "Role", "RoleReport", "World"),
+}
+
+if not TYPE_CHECKING:
+
+    def __getattr__(name: str) -> Any:
+        for module, names in _EXPORTS.items():
+            if name in names:
+                return getattr(importlib.import_module(f"nemesis.{module}"), name)
+        raise AttributeError(f"module 'nemesis' has no attribute {name!r}")

@@ -7,9 +7,11 @@ Each order to the gate's process has a number, which its answer repeats. A trap 
 from __future__ import annotations
 
 import asyncio
+import base64
 import contextlib
 import itertools
 import json
+import marshal
 import os
 import socket
 import subprocess
@@ -46,8 +48,10 @@ def launcher_command(
     """Return the command line and the environment that run a command with the filter. Its listener and the description
     ``node`` are sent to the socket with this descriptor."""
     architecture = this_architecture()
-    program = filter_program(architecture, with_writes=with_writes).hex()
-    request = json.dumps({"seccomp": architecture.seccomp, "program": program, "node": node, "env": env})
+    program = filter_program(architecture, with_writes=with_writes)
+    variables = {f"{name}": f"{value}" for name, value in env.items()}  # marshal takes no subclass of str
+    fields = {"seccomp": architecture.seccomp, "program": program, "node": json.dumps(node).encode(), "env": variables}
+    request = base64.b64encode(marshal.dumps(fields)).decode()
     isolated_python = [sys.executable, "-I", "-S"]  # it needs only Python's own modules, and starts sooner so
     return [*isolated_python, launcher.__file__, str(descriptor), *argv], {**os.environ, launcher.REQUEST: request}
 

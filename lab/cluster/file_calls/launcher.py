@@ -1,20 +1,22 @@
 """The program that installs a seccomp filter, hands its listener to the gate's process, and then becomes the node.
 
 It starts with the lab's environment, since that of a node may be wrong for Python, and it imports little, since every
-start of a node waits for it.
+start of a node waits for it. The modules json, signal and socket would double its CPU time.
 """
 
+import _socket
+import binascii
 import ctypes
 import errno
-import json
+import marshal
 import os
-import signal
-import socket
 import struct
 import sys
 
 REQUEST = "BROKERLAB_FILTERED_NODE"
-"""The variable that carries the filter, the node's description for the gate, and its environment, as JSON."""
+"""The variable that carries the filter, the node's description for the gate, and its environment: marshalled, in
+Base64."""
+IGNORED_BY_PYTHON = (13, 25)  # SIGPIPE and SIGXFSZ; the node would inherit that
 SET_MODE_FILTER = 1
 SPEC_ALLOW = 4  # or older kernels slow the node down with further guards against speculative execution
 NEW_LISTENER = 8
@@ -38,18 +40,23 @@ def install_filter(seccomp_number: int, program: bytes) -> int:
     return listener
 
 
+def hand_over(listener: int, description: bytes, gate_descriptor: int) -> None:
+    """Send the listener and the node's description to the gate's process, and close both descriptors."""
+    gate = _socket.socket(fileno=gate_descriptor)
+    try:
+        gate.sendmsg([description], [(_socket.SOL_SOCKET, _socket.SCM_RIGHTS, struct.pack("i", listener))])
+    finally:
+        os.close(listener)
+        gate.close()
+
+
 def main() -> None:
     """Run ``launcher DESCRIPTOR COMMAND...``; the descriptor is of a socket to the gate's process."""
-    request, argv = json.loads(os.environ[REQUEST]), sys.argv[2:]
+    request, argv = marshal.loads(binascii.a2b_base64(os.environ[REQUEST])), sys.argv[2:]
     try:
-        with socket.socket(fileno=int(sys.argv[1])) as gate:
-            listener = install_filter(request["seccomp"], bytes.fromhex(request["program"]))
-            try:
-                socket.send_fds(gate, [json.dumps(request["node"]).encode()], [listener])
-            finally:
-                os.close(listener)
-        for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them, and the node would inherit that
-            signal.signal(number, signal.SIG_DFL)
+        hand_over(install_filter(request["seccomp"], request["program"]), request["node"], int(sys.argv[1]))
+        for number in IGNORED_BY_PYTHON:
+            ctypes.CDLL(None).signal(number, None)  # SIG_DFL
         os.execvpe(argv[0], argv, request["env"])
     except OSError as error:
         sys.exit(f"{argv[0]} cannot be started with the filter for file operations: {error}")
