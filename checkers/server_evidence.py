@@ -51,6 +51,8 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         crash = Sentence(SentenceKind.CRASH, f"the servers' logs could not be evaluated: {crash_text(error)}")
         return _with_sentences(verdict, (*verdict.sentences, crash))
     sentences = verdict.sentences
+    if result := _hidden_messages_text(facts, matches):
+        sentences = tuple(Sentence(one.kind, result) if one.kind is SentenceKind.RESULT else one for one in sentences)
     for times in _settled_doubts(matches):
         sentences = tuple(_without_doubt(sentence, times) for sentence in sentences)
     named = [Sentence(SentenceKind.KNOWN_DEFECT, text) for text in _naming_texts(matches)]
@@ -117,6 +119,17 @@ def _naming_texts(matches: _Matches) -> Iterator[str]:
         first, *others = defect.sentences
         yield f"{first} It explains {explained:,} of the {total:,} messages." if 0 < explained < total else first
         yield from others
+
+
+def _hidden_messages_text(facts: Facts, matches: _Matches) -> str:
+    """Return the result of a run all of whose missing messages a defect has only hidden; empty for any other run."""
+    of_messages = [(trace, found) for trace, found in matches if trace.messages]
+    if not of_messages or not all(found and not any(one.loses_messages for one in found) for _, found in of_messages):
+        return ""
+    hidden, promised = sum(trace.messages for trace, _ in of_messages), int(facts.promised.sum())
+    if hidden != len(facts.lost.lost) + len(facts.lost.vanished):
+        return ""
+    return f"{hidden:,} of {promised:,} acknowledged messages cannot be read; a known defect hides them on the disk."
 
 
 def _settled_doubts(matches: _Matches) -> set[str]:

@@ -379,9 +379,11 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     story = f"{sent_text(loss)}, and {struck} at {at(fault.inject_end)}."
     returned = f"{node} came back empty at {at(fault.heal_end)}"
     spared = [other for other in group.nodes if other not in fault.targets]
-    if spared and is_topic_missing(facts, loss.group, group.nodes):
-        return None  # nothing shows which node dropped the topic first
-    if not spared:
+    if is_topic_missing(facts, loss.group, group.nodes):
+        if spared:
+            return None  # nothing shows which node dropped the topic first
+        outcome = f"{node} came back without the {words.topic} at {at(fault.heal_end)}."  # its files may be there
+    elif not spared:
         outcome = f"{returned}: its restart lost every message that was acknowledged before."
     else:
         led = f"before any failover, and stayed {words.leader}" if node == loss.holder else f"and became {words.leader}"

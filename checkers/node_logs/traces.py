@@ -88,6 +88,7 @@ class Recognized:
     id: str
     sentences: tuple[str, ...]
     lines: Sequence[LogEntry] = ()
+    loses_messages: bool = True  # False if it only hides them, and they stay on the disk
 
 
 Recognizer = Callable[[LossTrace], Sequence[Recognized]]

@@ -40,4 +40,4 @@ def _only_mode(move: Remedy) -> dict[str, str]:
 
 
 def _affects(loss: KnownLoss, version: str, mode: str) -> bool:
-    return loss.loses_messages and version in loss.affects and loss.fits_mode(mode)
+    return loss.threatens_topics_in_use and version in loss.affects and loss.fits_mode(mode)

@@ -70,7 +70,7 @@ def exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: str =
         _exposure(loss, users, advice, versions)
         for loss in product_named(product.server_system(plan)).known_losses()
         if loss.fits_mode(_mode_of(users)) and any(version in loss.affects for version in versions)
-        if loss.loses_messages and users.claims.replicas >= loss.least_replicas
+        if loss.threatens_topics_in_use and users.claims.replicas >= loss.least_replicas
     )
 
 

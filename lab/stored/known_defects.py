@@ -25,6 +25,10 @@ def recognizer_for(meta: Meta) -> Recognizer:
         losses = () if meta.flaws else known_losses_of(name)
         possible = (loss for loss in losses if version in loss.affects and loss.fits_mode(meta.mode))
         matches = ((loss, loss.evidence(trace)) for loss in possible if loss.evidence is not None)
-        return [Recognized(loss.id, naming_sentences(loss), lines) for loss, lines in matches if lines is not None]
+        return [
+            Recognized(loss.id, naming_sentences(loss), lines, loses_messages=loss.loses_messages)
+            for loss, lines in matches
+            if lines is not None
+        ]
 
     return recognize

@@ -32,7 +32,7 @@ def test_all_changes_are_read_back_and_nothing_is_lost(tmp_path, system):
     version, changes, tables = CASES[system]
     server_or_skip(system, version)
     first, *later = ({"kind": f"alter:{change}"} for change in changes)
-    if system != "nats":  # after an update, a restarted server of this version deletes its replica
+    if system != "nats":  # this version has the defect nats-orphaned-stream
         later.append({"kind": "kill:leader", "for": "3s"})
     faults = [{**first, "at": "3s", "await_service": "60s"}]
     faults += [{**step, "after": f"f{number}", "at": "0s"} for number, step in enumerate(later, 1)]

@@ -32,5 +32,6 @@ def naming_sentences(loss: KnownLoss) -> tuple[str, ...]:
     has_remedy = bool(loss.remedies or loss.procedure)
     remedy = f"To avoid it: {remedies_text(loss)}." if has_remedy else "No remedy is known."
     drawbacks = [each.drawback for each in loss.remedies]
-    help_text = " ".join(filter(None, (remedy, *drawbacks, "" if has_remedy else loss.mitigation)))
+    mitigation = "" if has_remedy and loss.loses_messages else loss.mitigation  # hidden messages need the repair
+    help_text = " ".join(filter(None, (remedy, *drawbacks, mitigation)))
     return f"The evidence matches the known defect {loss.id} ({about}).", f"{loss.mechanism} {help_text}".strip()

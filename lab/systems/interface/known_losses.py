@@ -85,10 +85,16 @@ class KnownLoss:
     loses_messages: bool = True
     """False if the messages stay on the disk, and a repair brings them back. Verdicts name such a defect; audits and
     assessments, which warn of losses, do not."""
+    needs_new_topic: bool = False  # only a topic that has just been created can have the loss
 
     def __post_init__(self) -> None:
         if not self.id:
             object.__setattr__(self, "id", self.run.split()[0].rpartition("/")[2])
+
+    @property
+    def threatens_topics_in_use(self) -> bool:
+        """Whether audits and assessments, which are about existing topics, warn of it."""
+        return self.loses_messages and not self.needs_new_topic
 
     @property
     def finding_id(self) -> str:

@@ -5,14 +5,17 @@ from collections.abc import Sequence
 from typing import Final
 
 from checkers.facts.crashes import Missing
-from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_effects import TAKES_STORE, Effect
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import LossTrace
+from checkers.node_logs.traces import UNREACHABLE, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Promise, Versions
 
 _CHECKSUM_DIFFERS: Final = re.compile(r"Stream metafile .*checksums do not match")
+_ORPHANED: Final = re.compile(r"Detected orphaned stream '\S+ > (?!brokerlab-other-)")  # the lab deletes those itself
+_METADATA_SNAPSHOT_NS: Final = 65_000_000_000
+"""A server that has run for this long has replaced its metadata log by a snapshot."""
 
 
 def _flip_on_one_node(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -37,12 +40,52 @@ def _gap_while_catching_up(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 def _checksum_of_former_stream(trace: LossTrace) -> Sequence[LogEntry] | None:
     """A crashed node lacks its stream, and has logged since its start that the stream's checksum differs. No fault has
-    changed stored bytes."""
-    is_damaged = any(Effect.CORRUPTS_STORE in fault.effects for fault in trace.faults)
-    if trace.crash is None or trace.cause != Missing.TOPIC or is_damaged:
+    changed stored bytes. Missing messages match only on a single server from which no fault can have taken them."""
+    if any(Effect.CORRUPTS_STORE in fault.effects for fault in trace.faults):
         return None
-    refusals = trace.logged(trace.crash.node, _CHECKSUM_DIFFERS)
-    return [entry for time, _, entry in refusals if time >= trace.begin - RESOLUTION_NS] or None
+    if trace.crash is not None:
+        node, lacks_stream, since = trace.crash.node, trace.cause == Missing.TOPIC, trace.begin
+    elif len(trace.logs) == 1 and not _may_have_harmed_files(trace):
+        node, lacks_stream, since = next(iter(trace.logs)), trace.is_topic_gone, trace.last_ack
+    else:
+        return None
+    refusals = [entry for time, _, entry in trace.logged(node, _CHECKSUM_DIFFERS) if time >= since - RESOLUTION_NS]
+    return refusals if lacks_stream and refusals else None
+
+
+def _update_hid_creation(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """A server crashed after a change of a stream and before its first snapshot, and later deleted the stream as an
+    orphan. No fault can have taken or changed its metadata log."""
+    lacks_stream = trace.is_topic_gone or trace.cause == Missing.TOPIC or trace.outcome == UNREACHABLE
+    changes = [fault.begin for fault in trace.faults if fault.effects & {Effect.ALTERS_TOPIC, Effect.ADDS_MEMBER}]
+    if not lacks_stream or not changes or _may_have_harmed_files(trace):
+        return None
+    deletions = []
+    for node in trace.logs:
+        if (crashed := _first_early_crash(trace, node, min(changes))) is not None:
+            deletions += [entry for time, _, entry in trace.logged(node, _ORPHANED) if time > crashed]
+    return deletions or None
+
+
+def _first_early_crash(trace: LossTrace, node: str, since: int) -> int | None:
+    """Return when a node first crashed after an instant, if it had not run for long enough to write a snapshot."""
+    started = 0
+    for fault in sorted(trace.faults, key=lambda fault: fault.begin):
+        if Effect.ENDS_PROCESS in fault.effects and node in fault.targets:
+            if fault.begin - started > _METADATA_SNAPSHOT_NS:
+                return None
+            if fault.end > since:
+                return fault.begin
+            started = fault.end
+    return None
+
+
+def _may_have_harmed_files(trace: LossTrace) -> bool:
+    """Tell whether a fault may have taken or changed what a server had written."""
+    harms = {*TAKES_STORE, Effect.CORRUPTS_STORE, Effect.FAILS_DISK}
+    if not trace.claims.synced:
+        harms.add(Effect.LOSES_UNSYNCED)
+    return any(fault.effects & harms for fault in trace.faults)
 
 
 KNOWN_LOSSES: Final = (
@@ -87,12 +130,26 @@ KNOWN_LOSSES: Final = (
         "access to a stream, when a single server is killed during the stream's update.",
         "nats-hidden-stream",
         seen_in=("2.12.1",),
-        affects=UNBOUNDED,
+        affects=Versions(last="2.15.3"),
+        remedies=(Remedy(version="2.15.4"),),
         source="no public report known; #4195 is related",
         mechanism="It replaces `meta.inf` before `meta.sum`, and its start skips a stream whose checksum differs.",
         mitigation="The messages stay on the disk; creating the stream again can bring them back, without consumers.",
         evidence=_checksum_of_former_stream,
         loses_messages=False,
+    ),
+    KnownLoss(
+        "the whole stream, when all servers are killed within a minute of its creation and after its update.",
+        "nats-orphaned-stream",
+        seen_in=("2.12.1",),
+        affects=Versions(first="2.10.23", last="2.12.2"),
+        remedies=(Remedy(version="2.12.3"),),
+        source="caused by #6069, and fixed by #7540",
+        mechanism="In the replay of the metadata log, the update cancels the creation, and is then ignored. Each "
+        "killed server deletes its replica as an orphan 30 s after its start.",
+        breaks=Promise.WRITTEN,
+        evidence=_update_hid_creation,
+        needs_new_topic=True,
     ),
     KnownLoss(
         "the whole stream, after repeated kills",

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from checkers.judgement import judge
+from checkers.node_logs.traces import Recognized
 from checkers.reasons import SentenceKind
 from tests.unit.checkers.phrases import Teller
 from tests.unit.checkers.story import GROUP, QUEUE, Story, value
@@ -133,6 +134,15 @@ def test_a_topic_is_lost_only_if_every_node_denies_it(answering, verdict, tmp_pa
     judged = judge(told.finish().history(), tmp_path)
     assert judged.valid.word == verdict
     assert bool(judged.summary.sentences_of(SentenceKind.TOPIC_GONE)) is (verdict == "invalid")
+
+
+@pytest.mark.parametrize(("losing", "is_lost"), [([], True), ([True], True), ([False], False), ([False, True], True)])
+def test_messages_that_a_defect_only_hides_are_not_called_lost(losing, is_lost):
+    history = struck(story(), "kill", NODES).drain("[0:a]").history()
+    defects = [Recognized(f"d{number}", ("Known.",), loses_messages=loses) for number, loses in enumerate(losing)]
+    summary = judge(history, recognize=lambda trace: defects).summary
+    assert (summary.verdict, summary.lost) == ("invalid", 1)
+    assert ("lost" in summary.sentences_of(SentenceKind.RESULT)[0].text) is is_lost
 
 
 def test_the_verdict_has_none_of_rocketmqs_words():

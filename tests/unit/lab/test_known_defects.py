@@ -232,6 +232,47 @@ def test_the_defects_of_crashes_between_file_operations(system, trace, defects):
     assert named(trace, system, "dledger") == defects
 
 
+UPDATE, CRASH = fault({Effect.ALTERS_TOPIC}, "a", 23, 23), fault(KILL, "a", 24, 25)
+ORPHAN = "55 [WRN] Detected orphaned stream '$G > lab', will cleanup"
+
+
+def without_stream(*faults, line=ORPHAN, **more):
+    return loss(**{"is_topic_gone": True, "faults": faults, "logs": logs(a=[line]), **more})
+
+
+@pytest.mark.parametrize(
+    ("version", "trace", "is_named"),
+    [
+        ("2.12.1", without_stream(UPDATE, CRASH), True),
+        ("2.12.1", after_crash("vanished-topic", ORPHAN, faults=(UPDATE, CRASH)), True),
+        ("2.12.1", without_stream(UPDATE, fault(POWER, "a", 24, 25), claims=SYNCED), True),
+        ("2.12.1", without_stream(UPDATE, fault(POWER, "a", 24, 25)), False),
+        ("2.12.3", without_stream(UPDATE, CRASH), False),
+        ("2.12.1", without_stream(CRASH), False),
+        ("2.12.1", without_stream(UPDATE, fault(KILL, "a", 10, 11)), False),
+        ("2.12.1", without_stream(UPDATE, fault(KILL, "a", 70, 71), line=ORPHAN.replace("55", "101")), False),
+        ("2.12.1", without_stream(UPDATE, CRASH, line=ORPHAN.replace("lab", "brokerlab-other-1")), False),
+        ("2.12.1", without_stream(UPDATE, CRASH, is_topic_gone=False), False),
+    ],
+)
+def test_an_orphan_is_named_after_an_update_and_an_early_crash(version, trace, is_named):
+    assert named(trace, f"nats {version}", "") == ["nats-orphaned-stream"] * is_named
+
+
+@pytest.mark.parametrize(
+    ("faults", "more", "is_hidden"),
+    [
+        ([CRASH], {}, True),
+        ([fault(POWER, "a", 24, 25)], {}, False),
+        ([CRASH], {"is_topic_gone": False}, False),
+        ([CRASH], {"logs": logs(a=[f"25 {WRONG_SUM}"], b=[])}, False),
+    ],
+)
+def test_missing_messages_are_only_hidden_if_nothing_else_can_have_taken_them(faults, more, is_hidden):
+    found = recognizer_for(Meta(system="nats 2.12.1"))(without_stream(*faults, line=f"25 {WRONG_SUM}", **more))
+    assert [(defect.id, defect.loses_messages) for defect in found] == [("nats-hidden-stream", False)] * is_hidden
+
+
 def test_a_named_defect_comes_with_versions_tracker_remedy_and_lines():
     (defect,) = recognizer_for(Meta(system="rocketmq 5.5.1", mode="controller"))(SHRUNK)
     assert all(part in " ".join(defect.sentences) for part in ("from 5.4.0", "#9897", "version 5.3.4"))
