@@ -4,6 +4,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+import msgspec
+
 from checkers.claims import Claims
 from checkers.text.escaping import printable
 from lab.errors import PlanError
@@ -291,5 +293,6 @@ def _claimed(configuration: Configuration) -> tuple[Claims, list[str], list[bool
     plan = plan_of_tables(configuration.tables, source_of(configuration))
     product = product_named(plan.cluster.system)
     claims = product.stated_claims(plan, product.resolved_settings(plan))
+    claims = msgspec.structs.replace(claims, return_procedure=None)  # how the lab tests a return is no promise
     losses = [plan.cluster.version in loss.affects for loss in product.known_losses()]
     return claims, [setting.assignment for setting in configuration.deciding_settings], losses
