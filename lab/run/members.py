@@ -91,8 +91,8 @@ class Members:
         for group in (group for group in self._cluster.topology.groups if node in (*group.nodes, *group.spares)):
             self._guarantees.weaken(group, majority(self._voters(group)))  # before the change takes effect
         # A removal may have several steps with an election between them, and must not be left half done.
-        within_s = max(LEADER_S, self._cluster.system.declaration.recover_s)
-        done = await self._ask_leader(node, self._calls.remove_member, _is_removed, first=by, within_s=within_s)
+        recover_s = self._cluster.system.declaration.recover_s
+        done = await self._ask_leader(node, self._calls.remove_member, _is_removed, first=by, least_s=recover_s)
         if node not in self._roles.left:
             self._roles.left.append(node)
         if stop and self._cluster.supervisor.state(node) is NodeState.RUNNING:
@@ -125,14 +125,15 @@ class Members:
         return group
 
     async def _ask_leader(
-        self, node: str, call: Call, is_done: IsDone, *, first: str = "", within_s: float = LEADER_S
+        self, node: str, call: Call, is_done: IsDone, *, first: str = "", least_s: float = 0.0
     ) -> str:
         """Have the group's leader make the change. If it is deposed meanwhile, the next leader is asked, until
-        ``within_s`` seconds have passed.
+        `LEADER_S` and ``least_s`` seconds have passed.
 
         A leader that was deposed meanwhile may have made the change. So after a failure the next leader's status is
         checked first. ``first`` names a node that is asked before all others, even if it does not serve as leader yet.
         """
+        within_s = max(LEADER_S, least_s)
         group = self._group(node)
         refused = ""
         if first:

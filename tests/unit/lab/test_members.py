@@ -37,7 +37,7 @@ class FakeCluster:
         self.states = dict.fromkeys(GROUP.nodes, NodeState.RUNNING) | {"broker-a-3": NodeState.ABSENT}
         self.done: list[str] = []
         self.topology = self.supervisor = self.system = self
-        self.groups, self.declaration = (GROUP,), SimpleNamespace(leaders_are_claimed=False, start_s=0.0)
+        self.groups, self.declaration = (GROUP,), SimpleNamespace(leaders_are_claimed=False, start_s=0.0, recover_s=0.0)
         self.clock = time
         self.plan = Plan()
         self.roles = Roles(cast(RunningCluster, self))

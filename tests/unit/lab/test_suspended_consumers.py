@@ -15,7 +15,7 @@ def test_a_suspended_consumer_handles_its_backlog_leaves_and_joins_again(tmp_pat
     backlog = [[Delivery(b"a")], [Delivery(b"b")]]
     members, joined_again = [], asyncio.Event()
 
-    def join(*arguments):
+    def join(*_, **__):
         members.append(AsyncMock(receive=AsyncMock(side_effect=lambda: backlog.pop() if backlog else [])))
         members[-1].name = "member"
         if len(members) > 1:
@@ -53,7 +53,7 @@ def test_a_consumer_is_ready_for_the_load_only_after_a_receive_has_succeeded(tmp
 
     member = AsyncMock(receive=AsyncMock(side_effect=receive))
     member.name = "member"
-    monkeypatch.setattr(consumers, "Member", lambda *_: member)
+    monkeypatch.setattr(consumers, "Member", lambda *_, **__: member)
     monkeypatch.setattr(consumers, "FAILURE_PAUSE_S", 0)
     asyncio.run(consumer.run(clock))
     context.journal.close()
