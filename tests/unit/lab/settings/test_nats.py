@@ -73,7 +73,8 @@ def keys_in_files(setting):
 
 async def requested_options(node):
     """Return what the requests for the stream and the consumer contain, and with which options clients are made."""
-    request, connect = AsyncMock(), AsyncMock(return_value=Mock(jetstream=lambda timeout: AsyncMock()))
+    request = AsyncMock(return_value={})
+    connect = AsyncMock(return_value=Mock(jetstream=lambda timeout: AsyncMock()))
     with (
         patch.object(system, "request", request),
         patch.object(clients, "request", request),
