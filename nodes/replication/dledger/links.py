@@ -229,41 +229,51 @@ class _Dialler:
         return link is not None and link.write(frame)
 
     async def _keep(self) -> None:
-        loop = asyncio.get_running_loop()
         pause = RETRY_FIRST_S
-        host, _, port = self.address.rpartition(":")
         while True:
             self._retry_now.clear()
-            dialled_at = loop.time()
             try:
-                async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                    _, link = await loop.create_connection(lambda: _Dialled(self._links, self.name), host, int(port))
-            except ConnectionRefusedError:
-                if not self._down:
-                    self._down = True
-                    self._links.listener.closed_by(self.name)
-            except (OSError, TimeoutError):
-                pass
-            else:
-                self._down = False
-                self.link = link
-                peer = link.transport.get_extra_info("peername")  # None if the connection has ended already
-                self.handshake = Handshake((peer[0], peer[1]), loop.time() - dialled_at) if peer else None
-                self._links.listener.reached(self.name)
-                began = loop.time()
-                by_peer = await link.lost
-                self.link = None
-                if by_peer:
-                    self._down = True
-                    self._links.listener.closed_by(self.name)
-                if loop.time() - began > RETRY_MAX_S:
+                if await self._connect_and_wait() > RETRY_MAX_S:
                     pause = RETRY_FIRST_S
+            except Exception as error:  # it would end this task unnoticed, and the member would never be dialled again
+                self._links.warn_once(f"{self.name} {error!r}", peer=self.name, reason=f"dialling failed: {error!r}")
+                link, self.link = self.link, None
+                if link is not None:
+                    link.end()
             try:
                 async with asyncio.timeout(pause):
                     await self._retry_now.wait()
             except TimeoutError:
                 pass
             pause = min(2 * pause, RETRY_MAX_S)
+
+    async def _connect_and_wait(self) -> float:
+        """Connect once, and wait until the connection ends. Return for how many seconds it stood; 0 without one."""
+        loop = asyncio.get_running_loop()
+        host, _, port = self.address.rpartition(":")
+        dialled_at = loop.time()
+        try:
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                _, link = await loop.create_connection(lambda: _Dialled(self._links, self.name), host, int(port))
+        except ConnectionRefusedError:
+            if not self._down:
+                self._down = True
+                self._links.listener.closed_by(self.name)
+            return 0.0
+        except (OSError, TimeoutError):
+            return 0.0
+        peer = link.transport.get_extra_info("peername")  # None if the connection has ended already
+        self._down = False
+        self.link = link
+        self.handshake = Handshake((peer[0], peer[1]), loop.time() - dialled_at) if peer else None
+        self._links.listener.reached(self.name)
+        began = loop.time()
+        by_peer = await link.lost
+        self.link = None
+        if by_peer:
+            self._down = True
+            self._links.listener.closed_by(self.name)
+        return loop.time() - began
 
 
 class _Dialled(asyncio.Protocol):
