@@ -9,7 +9,8 @@ from lab.plans.plan import Plan
 from lab.settings.resolved import Resolved
 from lab.systems.registry import product_of
 
-BATCHED_POLLS: Final = {"poll_pause": "200ms", "poll_batch": 32}
+BATCHED_POLLS: Final = {"poll_pause": "100ms", "poll_batch": 32}
+"""With 200 ms, a message was often still unread when its broker failed, which changed the consumers' downtime."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
