@@ -10,7 +10,8 @@ async def rest_after_round(load: Load, clock: LoadClock, messages: int, began_ns
     A round with fewer than `load.poll_batch` messages has left no backlog, so the next one can wait for more of them.
     The time for handling counts towards that wait, which therefore never slows down a busy consumer.
     """
+    round_ns = max(0, clock.now() - began_ns)  # the clock is set back when the load begins, and after aging
     if not messages:
         await clock.rest(load.poll_pause.s)
-    elif messages < load.poll_batch and (left_ns := began_ns + load.poll_pause.ns - clock.now()) > 0:
-        await clock.rest(left_ns / 1e9)
+    elif messages < load.poll_batch and round_ns < load.poll_pause.ns:
+        await clock.rest((load.poll_pause.ns - round_ns) / 1e9)

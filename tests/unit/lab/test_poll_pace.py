@@ -28,6 +28,7 @@ class Clock:
         pytest.param(32, 31, 50, [0.2], id="a small batch"),
         pytest.param(32, 32, 50, [], id="a backlog"),
         pytest.param(32, 3, 250, [], id="a busy consumer"),
+        pytest.param(32, 3, -60_000, [0.25], id="the clock was set back"),
         pytest.param(1, 1, 0, [], id="the default"),
     ],
 )
