@@ -13,7 +13,7 @@ import psutil
 
 from benches.bench import Bench, Session
 from benches.figures import Figure
-from lab.background.cluster import Cluster, cluster
+from lab.cluster_server.cluster import Cluster, cluster
 from lab.errors import SetupError
 from lab.interpreter import python_command
 from lab.plans.topology import PROXY_PORT

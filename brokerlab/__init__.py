@@ -25,9 +25,9 @@ if TYPE_CHECKING:
     from checkers.verdict import Verdict
     from lab.assessment.assess import assess
     from lab.assessment.result import Assessment
-    from lab.background.cluster import Cluster, Fault, cluster
-    from lab.background.differences import CompatibilityWarning
     from lab.batch.process import run
+    from lab.cluster_server.cluster import Cluster, Fault, cluster
+    from lab.cluster_server.differences import CompatibilityWarning
     from lab.errors import LabError, PlanError, ProgramError, SetupError, UnprovenError
     from lab.programs.messages import Lost, Messages
     from lab.programs.program import Program
@@ -83,8 +83,8 @@ _MODULES: Final = {
     "lab.assessment.result": "Assessment",
     "lab.batch.process": "run",
     "lab.errors": "LabError PlanError ProgramError SetupError UnprovenError",
-    "lab.background.cluster": "Cluster Fault cluster",
-    "lab.background.differences": "CompatibilityWarning",
+    "lab.cluster_server.cluster": "Cluster Fault cluster",
+    "lab.cluster_server.differences": "CompatibilityWarning",
     "lab.programs.messages": "Lost Messages",
     "lab.programs.program": "Program",
     "nodes.client.admin": "AdminClient",

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 import pytest
 
 if TYPE_CHECKING:
-    from lab.background.cluster_pool import ClusterPool
+    from lab.cluster_server.cluster_pool import ClusterPool
     from lab.programs.messages import Lost
 
 NEEDS: Final = {
@@ -116,7 +116,7 @@ def brokerlab(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathF
         check_not_shadowed()
     except ImportError as error:
         pytest.fail(str(error), pytrace=False)
-    from lab.background.cluster_pool import ClusterPool
+    from lab.cluster_server.cluster_pool import ClusterPool
     from lab.errors import SetupError
 
     config = request.config

@@ -2,7 +2,8 @@
 
 from lab.plans.aging_table import AgingSign
 from lab.settings.declared import ByVersion, Declarations, Deviation, Scope, Setting
-from lab.systems.files.api import (
+from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.system_files.api import (
     Client,
     Consumer,
     Delivery,
@@ -24,8 +25,7 @@ from lab.systems.files.api import (
     Stored,
     Words,
 )
-from lab.systems.files.shipped_classes import shipped_system
-from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.system_files.shipped_classes import shipped_system
 
 __all__ = [
     "AgingSign",

@@ -9,7 +9,7 @@ The names below are the stable interface (see checkers/api.py); each is imported
 `history` reads the recording, `facts` derives what several checks need, `checks` has the checks, `judgement` runs them,
 `run_verdict` makes the verdict, `explanation` explains it, and `report` renders it. `cluster_state` tells the roles of
 the nodes and the cuts at any instant, and `node_logs` reads what the servers logged. `programs` judges users' own
-programs, `linearizability` histories of any system, and `audit` compares the logs of a producer and a consumer. `text`
+programs, `linearizability` histories of any system, and `log_comparison` the logs of a producer and a consumer. `text`
 formats values for all of them.
 """
 
@@ -63,6 +63,7 @@ _STABLE: Final = lazy_exports(
 
 _NEW_PATHS = {
     "checkers.append_log": "checkers.checks.order.log_follows_time",
+    "checkers.audit": "checkers.log_comparison",
     "checkers.availability": "checkers.checks.service.recovery_time",
     "checkers.builder": "checkers.history.builder",
     "checkers.catch_up": "checkers.checks.service.follower_catch_up",
@@ -188,6 +189,7 @@ _NEW_PATHS = {
     "checkers.meta": "checkers.history.meta",
     "checkers.names": "checkers.check_names",
     "checkers.observations": "checkers.facts.observations",
+    "checkers.outlook": "checkers.loss_bounds",
     "checkers.plain": "checkers.history.compiled_reader",
     "checkers.poll_order": "checkers.checks.order.poll_and_send_order",
     "checkers.positions": "checkers.checks.replication.positions_go_forward",

@@ -11,7 +11,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from checkers.outlook import Outlook, Purpose, Quorum
+from checkers.loss_bounds import Outlook, Purpose, Quorum
 from checkers.remedy import Remedy as Remedy
 from checkers.remedy import RemedyTable
 

@@ -5,8 +5,8 @@ from pathlib import Path
 
 from lab.assessment.result import Advice, Assessment, Candidate, Change, Exposure, Row, Timeline, Worse, Worsening
 from lab.assessment.trials.latency_cost import LatencyCost
-from lab.stored.spread import Difference, Spread
-from lab.systems.reading.configuration import Configuration, Location
+from lab.finished_runs.spread import Difference, Spread
+from lab.systems.config_parsing.configuration import Configuration, Location
 from lab.systems.registry import product_named
 
 ACKS = Change("acks", "all", "1", (Location(Path("conf/application.yml"), 14, "spring.kafka.producer.acks"),))

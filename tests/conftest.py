@@ -53,7 +53,7 @@ FIRST = (
     "tests/unit/nodes/test_raft_",
     "tests/browser/",
     "tests/released/",
-    "tests/unit/checkers/audit/",
+    "tests/unit/checkers/log_comparison/",
     "tests/unit/checkers/test_nodes_stay_steady.py",
 )
 """The beginnings of the names of long groups. They start first, so that all processes end together."""

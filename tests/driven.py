@@ -4,8 +4,8 @@ import asyncio
 import contextlib
 import json
 
-from lab.background.driven_load import drain_cluster
-from lab.background.server import Server
+from lab.cluster_server.driven_load import drain_cluster
+from lab.cluster_server.server import Server
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan, write_plan

@@ -22,10 +22,10 @@ from lab.batch.suite_table import Labels, Table, build_table, render_outcome, wr
 from lab.batch.termination import sigterm_as_interrupt
 from lab.commands.run_and_judge import carry_out
 from lab.errors import LabError
+from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.show import show_for
-from lab.stored.outcome import Outcome
 from tests.partition_cuts import LEGEND, SUCCESSOR, Cut, cut_of, render_cut, render_effects, with_cut
 from tests.partition_matrix import Case, read_matrix
 

@@ -5,7 +5,7 @@
 * `conclusions`: what follows from the rows; `trials`: the runs, their rows and the search for advice
 * `audited_rows`: puts the findings and forecasts of `lab.audit` into rows; `patching`: writes advice as patches
 * `contradictions`: whether a run has done worse than its forecast
-* `variant`: a cluster with or without changed settings
+* `cluster_variant`: a cluster with or without changed settings
 * `progress`: how far the runs have come; `result`: what came of the events of `lab.events`
 """
 
@@ -16,8 +16,8 @@ serve_paths(
         "lab.assessment.advice": "lab.assessment.trials.advice",
         "lab.assessment.candidate_runs": "lab.assessment.trials.candidate_runs",
         "lab.assessment.latency_cost": "lab.assessment.trials.latency_cost",
-        "lab.assessment.reading": "lab.sources.reading",
-        "lab.assessment.user_files": "lab.sources.user_files",
+        "lab.assessment.reading": "lab.discovery.reading",
+        "lab.assessment.user_files": "lab.discovery.user_files",
         "lab.assessment.rows": "lab.assessment.trials.rows",
         "lab.assessment.rendering_comparison": "lab.assessment.rendering.comparison",
         "lab.assessment.rendering_known_losses": "lab.assessment.rendering.known_losses",

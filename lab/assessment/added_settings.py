@@ -10,7 +10,7 @@ from lab.plans.mistakes import value_at
 from lab.plans.plan import Plan
 from lab.settings.assignments import Layer, Origin, Origins, slots_in
 from lab.settings.resolved import Resolved
-from lab.systems.reading.configuration import Configuration
+from lab.systems.config_parsing.configuration import Configuration
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,6 +12,7 @@ from typing import Any, Final
 from checkers.text.formatting import many
 from lab.assessment.chosen_load import with_load
 from lab.assessment.chosen_programs import application_of
+from lab.assessment.cluster_variant import common_load
 from lab.assessment.event_choice import refuse_unknown_events
 from lab.assessment.patching import with_patches
 from lab.assessment.progress import OnProgress
@@ -24,24 +25,23 @@ from lab.assessment.trials.costs import runs_at_once
 from lab.assessment.trials.examination import Examination
 from lab.assessment.trials.latency_cost import latency_cost_in, latency_in, measure_latency, measure_latency_cost
 from lab.assessment.trials.program_runs import ProgramRuns
-from lab.assessment.variant import common_load
-from lab.background.trial import Application
 from lab.batch.machine_load import machine_load
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
+from lab.cluster_server.trial import Application
+from lab.discovery.preview import configuration_json, configuration_text
+from lab.discovery.reading import configuration_of
 from lab.errors import PlanError
 from lab.events.program_steps import FOR_PROGRAMS
+from lab.finished_runs.outcome import Outcome
+from lab.finished_runs.run_folders import ASSESSMENT_RUNS
 from lab.plan_checks.options import version_named
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Show, Silent
-from lab.sources.preview import configuration_json, configuration_text
-from lab.sources.reading import configuration_of
-from lab.stored.outcome import Outcome
-from lab.stored.run_folders import ASSESSMENT_RUNS
+from lab.systems.config_parsing.configuration import Configuration
 from lab.systems.fetching import fetch_missing, fetching, may_fetch
-from lab.systems.reading.configuration import Configuration
 
 MOST_CANDIDATES: Final = 8
 

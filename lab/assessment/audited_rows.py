@@ -13,11 +13,11 @@ from lab.audit.sources import as_files
 from lab.errors import PlanError
 from lab.events import Event
 from lab.events.forecasts import forecast_of, with_findings
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.finding import Finding
 from lab.findings.forecast import Failure
 from lab.plans.plan import Plan
-from lab.systems.reading.configuration import Configuration
+from lab.systems.config_parsing.configuration import Configuration
 
 
 class AuditedRows:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from lab.errors import PlanError
-from lab.systems.reading.configuration import Configuration
+from lab.systems.config_parsing.configuration import Configuration
 
 RATE_OF_PRODUCER: Final = 25
 """A producer has one send under way, so it keeps this rate while answers take up to 40 ms."""

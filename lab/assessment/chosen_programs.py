@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from lab.background.trial import Application, refuse_mistakes
+from lab.cluster_server.trial import Application, refuse_mistakes
 from lab.errors import PlanError
 from lab.programs.program_command import words_of
 

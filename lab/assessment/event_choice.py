@@ -8,7 +8,7 @@ from lab.events import EVENTS
 from lab.plan_checks.checked_plan import NOWHERE, plan_to_show
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
-from lab.systems.reading.configuration import Configuration
+from lab.systems.config_parsing.configuration import Configuration
 from lab.systems.registry import product_of
 
 

@@ -21,8 +21,8 @@ from lab.patches.hunks import hunks_of_edits
 from lab.patches.patch import Patch
 from lab.patches.writing import patch_of, remove_earlier, written
 from lab.settings.declared import Scope
-from lab.systems.reading.configuration import Configuration, Named
-from lab.systems.reading.editing import ManualStep, StepKind
+from lab.systems.config_parsing.configuration import Configuration, Named
+from lab.systems.config_parsing.editing import ManualStep, StepKind
 
 FIRST: Final = "advice.patch"
 SECOND: Final = "advice-2.patch"

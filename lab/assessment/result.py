@@ -21,12 +21,12 @@ from lab.events.exposures import Exposure as Exposure
 from lab.events.row_evidence import Evidence
 from lab.findings.finding import Finding
 from lab.findings.forecast import Forecast, Service
+from lab.finished_runs.spread import Spread
 from lab.patches.hunks import Hunk
 from lab.patches.patch import Patch
-from lab.stored.spread import Spread
+from lab.systems.config_parsing.configuration import Configuration, Location
 from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.interface.modes import ModeChoice
-from lab.systems.reading.configuration import Configuration, Location
 from nemesis.restarting import Handover
 
 VALID: Final = "valid"

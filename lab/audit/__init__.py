@@ -2,7 +2,7 @@
 
 * `sources`: audits each cluster of what a user names; `audit`: all topics of one cluster; `judging`: one topic
 * `catalogue`: all rules: those of `rules`, `version_rules`, `omission_rules`, `baseline` and each system's own
-* `case` and `hazard_rule`: what the rules check, and parts that they share
+* `rule_input` and `hazard_rule`: what the rules check, and parts that they share
 * `result`: what is said about a cluster; `accepting`: what --accept excuses; `report` and `sarif`: the output
 * `baseline`: whether clusters promise less than they did
 * `proof`: lets each failure domain of a RocketMQ cluster fail

@@ -6,13 +6,14 @@ from pathlib import Path
 from typing import Final
 
 from checkers.text.passwords import masked_command
+from lab.audit.compose_findings import with_footprints
 from lab.audit.intended_risks import with_intentions
 from lab.audit.judging import Judge, node_findings
 from lab.audit.omission_rules import omission_findings
-from lab.audit.one_machine import with_footprints
 from lab.audit.result import Audit, Group, Judged, merged
 from lab.audit.shared_fixes import FixCheck
 from lab.audit.version_rules import version_findings
+from lab.discovery.user_files import UnappliedFiles
 from lab.errors import PlanError
 from lab.findings.finding import Finding
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
@@ -23,9 +24,8 @@ from lab.plans.topology import topology_of
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place
 from lab.settings.grouping import grouped
-from lab.sources.user_files import UnappliedFiles
-from lab.systems.reading.configuration import Configuration
-from lab.systems.reading.inventory import Inventory, TopicId
+from lab.systems.config_parsing.configuration import Configuration
+from lab.systems.config_parsing.inventory import Inventory, TopicId
 from lab.systems.registry import product_named, product_of
 
 READ_SINGLY: Final = 100

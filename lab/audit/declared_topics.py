@@ -10,10 +10,10 @@ from typing import Final
 from lab.audit.omission_rules import omission_findings
 from lab.audit.result import Judged
 from lab.errors import PlanError
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.assignments import Assignment, Layer, Origin, slot_of
-from lab.systems.reading.client_values import ClientValue
+from lab.systems.config_parsing.client_values import ClientValue
 
 _TO_DECLARE: Final = "declare it with three replicas on disk"
 

@@ -2,7 +2,7 @@
 
 from lab.events.placement import HOST
 from lab.settings.deployment import Fact, NodeSet, Spread, Storage
-from lab.systems.reading.unwrapping import Form
+from lab.systems.config_parsing.unwrapping import Form
 
 
 def to_separate(nodes: NodeSet, form: Form | None, domain: str) -> str:

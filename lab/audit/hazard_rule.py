@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 
 from checkers.claims import Claims
-from checkers.outlook import Hazard, HazardKind
-from lab.audit.case import Case, as_assumed, at_setting
+from checkers.loss_bounds import Hazard, HazardKind
+from lab.audit.rule_input import Case, as_assumed, at_setting
 from lab.events.consumer_absence import CONSUMER_AWAY
 from lab.findings.finding import Counted, Severity
 from lab.findings.forecast import Failure

@@ -8,8 +8,7 @@ from typing import Final
 
 import msgspec
 
-from checkers.outlook import Capacity
-from lab.audit.case import Case
+from checkers.loss_bounds import Capacity
 from lab.audit.declared_topics import as_declared, of_weak_declaration, with_declared_value, with_other_topics_unjudged
 from lab.audit.library_clients import (
     joined,
@@ -21,6 +20,7 @@ from lab.audit.library_clients import (
 from lab.audit.measures import measures_of
 from lab.audit.omission_rules import omission_findings
 from lab.audit.result import Judged
+from lab.audit.rule_input import Case
 from lab.audit.rules.replication import ONE_COPY
 from lab.audit.rules.service import QUORUM_RULES
 from lab.audit.version_rules import known_defect, open_defects
@@ -30,7 +30,7 @@ from lab.events.claimed_advice import promising_advice
 from lab.events.consumer_absence import CONSUMER_AWAY
 from lab.events.forecasts import forecast_of, with_defects, with_findings
 from lab.events.placement import replica_zones
-from lab.events.subject import Subject, subject_of
+from lab.events.user_topic import Subject, subject_of
 from lab.findings.finding import Finding, Where
 from lab.findings.forecast import Failure, Forecast
 from lab.findings.hazards import limits_of_absence
@@ -44,9 +44,9 @@ from lab.settings.deployment import BROKER
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place, places_text
 from lab.settings.grouping import grouped
+from lab.systems.config_parsing.configuration import Configuration
+from lab.systems.config_parsing.inventory import Client, Inventory, TopicId
 from lab.systems.product import Product
-from lab.systems.reading.configuration import Configuration
-from lab.systems.reading.inventory import Client, Inventory, TopicId
 from lab.systems.registry import product_of
 
 CLIENTS_JUDGED_SINGLY: Final = 200

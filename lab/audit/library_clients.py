@@ -11,13 +11,13 @@ import msgspec
 
 from lab.audit.result import Judged
 from lab.audit.rules.settings import NO_ACKNOWLEDGEMENT
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.finding import Basis, Counted, Finding, Fix, Location, Severity
 from lab.settings.assignments import Assignment, Layer, Origin
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import places_text
-from lab.systems.reading.client_values import ClientValue, Evidence
-from lab.systems.reading.inventory import Client
+from lab.systems.config_parsing.client_values import ClientValue, Evidence
+from lab.systems.config_parsing.inventory import Client
 
 
 @dataclass(frozen=True)

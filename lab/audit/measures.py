@@ -4,10 +4,10 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from checkers.outlook import DeadLetters, HazardKind, Purpose
+from checkers.loss_bounds import DeadLetters, HazardKind, Purpose
 from lab.audit.rules.service import QUORUM_RULES
 from lab.events.placement import known_zones, replica_zones
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.forecast import Forecast, Loss, duration_text
 from lab.findings.hazards import amount_text
 from lab.settings.deployment import Spread

@@ -19,7 +19,7 @@ from lab.audit.screen.wrapping import wrapped
 from lab.findings.finding import Basis, Finding, Footprint, Severity
 from lab.findings.forecast import SERVICE_TEXT
 from lab.settings.formats.text_files import places_text
-from lab.systems.reading.inventory import TopicId
+from lab.systems.config_parsing.inventory import TopicId
 
 GROUPS_SHOWN: Final = 12
 OPENING_FINDINGS: Final = 8

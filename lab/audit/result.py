@@ -7,15 +7,15 @@ from typing import Any
 
 from lab.audit.measures import Measures
 from lab.errors import ExitCode
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.finding import Extent, Finding, Severity, topics_json
 from lab.findings.forecast import Forecast
 from lab.findings.omission import Omission
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import places_text
 from lab.settings.grouping import grouped
-from lab.systems.reading.configuration import Configuration
-from lab.systems.reading.inventory import Client, Guess, TopicId
+from lab.systems.config_parsing.configuration import Configuration
+from lab.systems.config_parsing.inventory import Client, Guess, TopicId
 
 
 @dataclass(frozen=True, eq=False)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from checkers.text.formatting import listed, many
 from lab.audit.result import Judged
 from lab.errors import PlanError
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.finding import Finding, Fix
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import places_text

@@ -8,15 +8,15 @@ from checkers.text.passwords import masked_command
 from lab.audit.audit import audit_of, audit_of_refused
 from lab.audit.result import Audit, Audits
 from lab.audit.screen.entries import is_plain_cache
+from lab.discovery.reading import SourceCluster, cluster_of_unwrapped, clusters_of, configuration_of
 from lab.errors import PlanError
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.settings.assignments import assignments_in
 from lab.settings.formats.containers import NOWHERE
 from lab.settings.formats.text_files import Place
-from lab.sources.reading import SourceCluster, cluster_of_unwrapped, clusters_of, configuration_of
-from lab.systems.reading.configuration import Configuration, Named
-from lab.systems.reading.inventory import Inventory
-from lab.systems.reading.unwrapping import Unwrapped
+from lab.systems.config_parsing.configuration import Configuration, Named
+from lab.systems.config_parsing.inventory import Inventory
+from lab.systems.config_parsing.unwrapping import Unwrapped
 from lab.systems.registry import product_of, readers
 
 

@@ -6,10 +6,10 @@ from typing import Final
 
 from checkers.remedy import MODE, Remedy
 from checkers.text.formatting import listed
-from lab.audit.case import at_places, at_setting
+from lab.audit.rule_input import at_places, at_setting
 from lab.events.added_defects import with_caveat
 from lab.events.exposures import Exposure, exposures_of
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.finding import Basis, Counted, Finding, Severity
 from lab.findings.rule import Match, Rule
 from lab.systems.interface.known_losses import Promise

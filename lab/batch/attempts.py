@@ -13,10 +13,10 @@ from lab.batch.result_file import ResultFile
 from lab.batch.same_failure import Ending, Failure
 from lab.batch.smaller_plans import render_faults, render_size
 from lab.errors import SetupError
+from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.show import Show
-from lab.stored.outcome import Outcome
 
 REFUSALS: Final = 3
 """The search gives up after so many refusals in a row. A refused run says nothing about its plan."""

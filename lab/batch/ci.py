@@ -13,9 +13,9 @@ from checkers.text.escaping import markdown_cell, visible, visible_line
 from checkers.text.tables import render_markdown
 from lab.batch.repeated_runs import render_rate, run_series
 from lab.errors import ExitCode, PlanError, SetupError
+from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.show import Show
-from lab.stored.outcome import Outcome
 
 JUNIT: Final = "junit.xml"
 SUMMARY: Final = "summary.md"

@@ -13,8 +13,8 @@ from typing import Any, Final, Protocol, Self
 from checkers.safe_files import read_regular, replace_file
 from lab.batch.process import RunProcess, end_runs
 from lab.errors import SetupError
+from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
-from lab.stored.outcome import Outcome
 
 CONNECT: Final = "20s"
 REPORTS: Final = "suite"

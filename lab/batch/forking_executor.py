@@ -13,11 +13,11 @@ from lab.batch.forked_children import ChildEndedError, ForkedChildren
 from lab.batch.process import ERROR_CHARS, outcome_of
 from lab.batch.simulated_runs import prepare_forks
 from lab.errors import ExitCode, LabBugError, LabError
+from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.run.runner import RunResult
-from lab.stored.outcome import Outcome
 
-REPORTING: Final = ("lab.run.judging", "lab.stored.index_page")
+REPORTING: Final = ("lab.run.judging", "lab.finished_runs.index_page")
 """Modules that a run with a report imports late."""
 
 

@@ -17,12 +17,12 @@ from typing import Any, Final
 
 from checkers.verdict import Verdict
 from lab.errors import ExitCode, LabBugError, LabError, SetupError
+from lab.finished_runs.outcome import REFUSAL, Outcome, read_outcome
 from lab.interpreter import python_command
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.recording.phases import read_phases
 from lab.recording.rundir import RunDir
-from lab.stored.outcome import REFUSAL, Outcome, read_outcome
 
 PROGRAM: Final = "lab.commands.run_process"
 SECOND_SIGNAL_S: Final = 1.0

@@ -8,10 +8,10 @@ from msgspec.structs import replace
 from checkers.safe_files import read_regular
 from lab.batch.smaller_plans import written_out
 from lab.errors import PlanError
+from lab.finished_runs.settings import stored_plan
 from lab.plans.plan import FaultStep, Plan
 from lab.plans.planfile import build_plan, read_plan
 from lab.recording.rundir import RunDir
-from lab.stored.settings import stored_plan
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
 from nemesis.fault import NO_EFFECT

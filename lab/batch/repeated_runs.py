@@ -7,10 +7,10 @@ from pathlib import Path
 
 from lab.batch.process import run_once
 from lab.errors import VERDICT_EXIT, ExitCode
+from lab.finished_runs.outcome import NOT_RUN, Outcome
 from lab.plans.plan import Plan
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
-from lab.stored.outcome import NOT_RUN, Outcome
 
 WORST_FIRST = ("invalid", "unknown", NOT_RUN, "valid")
 

@@ -22,6 +22,8 @@ from lab.batch.repeatable_plans import repeatable_plan, with_hit_nodes
 from lab.batch.same_failure import Ending, failure_of
 from lab.batch.smaller_plans import render_faults, render_size, render_step, smaller
 from lab.errors import ExitCode, PlanError, UnprovenError
+from lab.finished_runs.settings import stored_plan
+from lab.finished_runs.unplanned import refuse_unplanned
 from lab.plan_checks.checks import mistakes_of
 from lab.plan_checks.seed_and_versions import resolve
 from lab.plans.duration import Duration
@@ -30,8 +32,6 @@ from lab.plans.planfile import write_plan
 from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
-from lab.stored.settings import stored_plan
-from lab.stored.unplanned import refuse_unplanned
 
 FILE: Final = "smallest.toml"
 FOLDER: Final = "smaller"

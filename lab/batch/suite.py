@@ -27,10 +27,10 @@ from lab.batch.result_file import ResultFile
 from lab.batch.suite_cells import INVALID, Cell, CellRun, expected_demand, next_run
 from lab.batch.suite_table import render_outcome
 from lab.errors import PlanError
+from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.run.runner import RunResult
 from lab.show import Live, Show
-from lab.stored.outcome import Outcome
 
 FILE: Final = "suite.jsonl"
 LIVE_PROGRESS_S: Final = 1.0

@@ -11,7 +11,7 @@ import msgspec
 from checkers.reasons import SentenceKind
 from checkers.verdict import Validity
 from lab.batch.admission import Demand
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 
 VALID: Final = Validity.VALID.word
 INVALID: Final = Validity.INVALID.word

@@ -13,10 +13,10 @@ from checkers.safe_files import replace_file
 from checkers.text.escaping import clipped, markdown_cell, visible_line
 from checkers.text.tables import render_columns, render_markdown
 from lab.batch.suite_cells import INVALID, VALID, Cell, CellRun, State, state, worst_run
-from lab.stored.formatting import cell as render_figure
-from lab.stored.formatting import count, recovery
-from lab.stored.html_pages import render_page
-from lab.stored.outcome import Outcome
+from lab.finished_runs.formatting import cell as render_figure
+from lab.finished_runs.formatting import count, recovery
+from lab.finished_runs.html_pages import render_page
+from lab.finished_runs.outcome import Outcome
 
 MARKS: Final = {State.EXPECTED: "✓", State.OTHERWISE: "✗", State.OPEN: "?", State.DECIDED: "·", State.NOT_TRIED: "–"}
 PAGE: Final = "suite.html"

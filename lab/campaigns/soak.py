@@ -21,11 +21,11 @@ from lab.batch.repeated_runs import batch_code
 from lab.campaigns.leaks import list_resources
 from lab.commands.run_and_judge import plan_of
 from lab.errors import ExitCode
+from lab.finished_runs.outcome import NOT_RUN, Outcome
 from lab.plan_checks.options import RunOptions
 from lab.plans.duration import Duration
 from lab.plans.plan import Drain, FaultStep, Nemesis, Plan
 from lab.plans.shipped_plans import SHIPPED
-from lab.stored.outcome import NOT_RUN, Outcome
 from nemesis.catalogue import parse
 from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, LeverFlaw
 

@@ -16,8 +16,8 @@ from lab.errors import ExitCode, PlanError, SetupError
 from lab.plans.system_names import names_text
 
 if TYPE_CHECKING:
-    from lab.background.trial import Application
-    from lab.systems.reading.configuration import Configuration
+    from lab.cluster_server.trial import Application
+    from lab.systems.config_parsing.configuration import Configuration
 
 
 class _WithEvents(click.Command):

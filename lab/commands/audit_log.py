@@ -41,8 +41,8 @@ def audit_log(sent: Path, seen: Path, tolerance: str, as_json: bool, **asked: An
 
     It needs no lab: the logs may come from production.
     """
-    from checkers.audit.audit import AuditOptions, audit
-    from checkers.audit.log_text import LogError
+    from checkers.log_comparison.audit import AuditOptions, audit
+    from checkers.log_comparison.log_text import LogError
 
     try:
         allowed = parse_time("--tolerance", tolerance).ns // 1000

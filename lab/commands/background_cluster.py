@@ -14,8 +14,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from lab.background.control_socket import ask, newest_cluster, running_clusters, wait_for_end
-from lab.background.host_command import run_and_report, run_on_host
+from lab.cluster_server.control_socket import ask, newest_cluster, running_clusters, wait_for_end
+from lab.cluster_server.host_command import run_and_report, run_on_host
 from lab.errors import ExitCode, LabError
 from lab.recording.rundir import META
 

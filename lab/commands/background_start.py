@@ -5,9 +5,9 @@ from pathlib import Path
 from typing import Final
 
 from checkers.text.passwords import masked_command
-from lab.background.control_socket import ask
-from lab.background.startup import start_cluster, with_spare_hosts
 from lab.cluster.privileges.sudo_user import lab_command, typed_command
+from lab.cluster_server.control_socket import ask
+from lab.cluster_server.startup import start_cluster, with_spare_hosts
 from lab.commands.background_cluster import answer_text, still_running_text
 from lab.commands.run_and_judge import tables_of
 from lab.plan_checks.checked_plan import check_tables

@@ -4,16 +4,16 @@ import contextlib
 from functools import partial
 from pathlib import Path
 
-from lab.background.control_socket import ask, wait_for_end
-from lab.background.driven_load import drain_cluster
+from lab.cluster_server.control_socket import ask, wait_for_end
+from lab.cluster_server.driven_load import drain_cluster
 from lab.commands.background_cluster import still_running_text
 from lab.commands.run_and_judge import verdict_output
 from lab.errors import ExitCode, LabBugError, LabError
+from lab.finished_runs.index_page import write_index
+from lab.finished_runs.settings import stored_plan
 from lab.recording.rundir import RunDir
 from lab.run.judging_phase import judge_recording
 from lab.show import show_for
-from lab.stored.index_page import write_index
-from lab.stored.settings import stored_plan
 
 
 def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -> tuple[ExitCode, str]:

@@ -19,10 +19,10 @@ from lab.batch.termination import sigterm_as_interrupt
 from lab.commands.consent import ask_for_consent
 from lab.commands.console import RUNS
 from lab.errors import ExitCode, PlanError, SetupError
+from lab.finished_runs.run_folders import require_run
 from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import show_for
-from lab.stored.run_folders import require_run
 from lab.systems.fetching import fetch_missing, fetching
 from lab.systems.registry import product_of
 

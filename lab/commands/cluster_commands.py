@@ -127,7 +127,7 @@ def down(out: Path, no_verdict: bool, verbose: bool, as_json: bool) -> None:
     After `lab up --load`, first heal all faults and read all messages back; then print the verdict, and exit as
     `lab run` does.
     """
-    from lab.background.control_socket import newest_cluster
+    from lab.cluster_server.control_socket import newest_cluster
     from lab.recording.rundir import META
 
     folder = newest_cluster(out)
@@ -144,8 +144,8 @@ def down(out: Path, no_verdict: bool, verbose: bool, as_json: bool) -> None:
 @click.option("--plan", type=click.Path(path_type=Path), help="Use this plan instead of the one in the folder.")
 def serve(folder: Path, owner: str | None, plan: Path | None) -> None:
     """The background process of `lab up`."""
-    from lab.background.server import serve_folder
     from lab.cluster.privileges.abilities import missing
+    from lab.cluster_server.server import serve_folder
     from lab.run.local_infrastructure import FUSE, LIMITS, MACHINES, PRELOAD
 
     enter_namespace()
@@ -168,7 +168,7 @@ def admin(arguments: tuple[str, ...]) -> None:
 
 def _suggest_exec(arguments: tuple[str, ...]) -> None:
     """Suggest `lab exec` after a failed connection if a cluster of `lab up` runs: only its own hosts can reach it."""
-    from lab.background.control_socket import running_clusters
+    from lab.cluster_server.control_socket import running_clusters
 
     if any(running_clusters(RUNS)):
         names = ("-n", "--namesrvAddr")  # not needed on a host, where NAMESRV_ADDR is set

@@ -10,8 +10,8 @@ from checkers.text.escaping import printable
 from checkers.text.passwords import masked_tables, secrets_in
 from lab.plans.planfile import tables_text
 from lab.settings.assignments import Origins, Slot, key_of, slots_in
-from lab.systems.files.templates import plan_name
-from lab.systems.reading.configuration import Configuration
+from lab.systems.config_parsing.configuration import Configuration
+from lab.systems.system_files.templates import plan_name
 
 WIDTH: Final = 120
 FIRST_TABLES: Final = ("cluster",)

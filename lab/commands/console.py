@@ -98,7 +98,7 @@ class RunPath(click.Path):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         """Return the path itself if it is a run or another file; else the run of this name, if there is one."""
-        from lab.stored.run_folders import RELATIVE_NAMES, find_run, folder_of_file, holds_run, require_run
+        from lab.finished_runs.run_folders import RELATIVE_NAMES, find_run, folder_of_file, holds_run, require_run
 
         path = folder_of_file(Path(os.fsdecode(super().convert(value, param, ctx))))
         if holds_run(path) or (os.path.lexists(path) and not path.is_dir()):

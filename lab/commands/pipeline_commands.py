@@ -106,7 +106,7 @@ def try_(
     pause:consumer and partition:isolate-consumer then hit the first consumer. The target `connected` is the broker to
     which your program is connected.
     """
-    from lab.background.trial import Application, checked_trial, refuse_mistakes, try_program
+    from lab.cluster_server.trial import Application, checked_trial, refuse_mistakes, try_program
     from lab.commands.trial_plan import tables_of_trial
     from lab.plan_checks.options import RunOptions
     from lab.programs.program_command import words_of
@@ -193,10 +193,10 @@ def shrink(folder: Path, tries: int, within: str, jobs: int, to: Path | None, ou
     from lab.batch.shrinking import shrink as shrunk
     from lab.batch.termination import sigterm_as_interrupt
     from lab.commands.consent import ask_for_consent
+    from lab.finished_runs.run_folders import require_run
+    from lab.finished_runs.settings import stored_plan
     from lab.recording.rundir import RunDir
     from lab.show import show_for
-    from lab.stored.run_folders import require_run
-    from lab.stored.settings import stored_plan
 
     try:
         limit = parse_time("--within", within)

@@ -99,8 +99,8 @@ def _new_plan_from_files(file: Path | None, source: Path, *, system: str | None,
     """Write a plan with the cluster of a user's files. ``options`` are those of `configuration_of`."""
     from lab.commands.commented_plan import commented_plan, secret_slots
     from lab.commands.plan_of_files import runnable_configuration
+    from lab.discovery.reading import configuration_of
     from lab.settings.assignments import key_of
-    from lab.sources.reading import configuration_of
 
     if file is None:
         raise click.UsageError(f"name the file to write, for example: lab new mine.toml --from {source}")
@@ -117,7 +117,7 @@ def _new_plan_from_files(file: Path | None, source: Path, *, system: str | None,
 
 def _new_example(system: str, folder: Path) -> NoReturn:
     """Write the configuration files of a system's example into a folder."""
-    from lab.sources.shipped_examples import example_files
+    from lab.discovery.shipped_examples import example_files
 
     texts = example_files(system)
     _write_all_new({folder / name: text for name, text in texts.items()})
@@ -155,7 +155,7 @@ def _new_plan(
     elif source is not None or all_keys:
         raise click.UsageError(f"--system {name} and {'--all-keys' if all_keys else '--from'} exclude each other")
     else:
-        from lab.systems.files.templates import plan_for
+        from lab.systems.system_files.templates import plan_for
 
         text = plan_for(file, name, mode or "")
     _write_new(file, text)
@@ -164,7 +164,7 @@ def _new_plan(
 
 def _new_system(system: Path, plan: Path, source: str | None) -> NoReturn:
     """Write a system file and a plan that names it."""
-    from lab.systems.files.templates import first_plan, first_system_file
+    from lab.systems.system_files.templates import first_plan, first_system_file
 
     if plan == system:
         raise PlanError(f"--system {system}: the plan needs another name than its system file")

@@ -11,7 +11,8 @@ import msgspec
 
 from checkers.claims import Claims
 from lab.assessment.added_settings import added_settings, origins_with_added
-from lab.assessment.variant import BY_HAND, COMMON_LOAD, CONSUMERS, OWN_LOAD
+from lab.assessment.cluster_variant import BY_HAND, COMMON_LOAD, CONSUMERS, OWN_LOAD
+from lab.discovery.applied_options import source_of
 from lab.errors import PlanError, SetupError
 from lab.events import EVENTS, Step, Target
 from lab.events.program_steps import KILL_LEADER
@@ -24,8 +25,7 @@ from lab.plans.plan import Plan
 from lab.plans.planfile import without_consumers
 from lab.plans.topology import topology_of
 from lab.settings.resolved import Resolved
-from lab.sources.completing import source_of
-from lab.systems.reading.configuration import Configuration
+from lab.systems.config_parsing.configuration import Configuration
 from lab.systems.registry import product_of
 
 RUN: Final = {"text": "The leader is killed under load and comes back.", "time_limit": "20s"}

@@ -25,9 +25,10 @@ from lab.batch.real_search.search_runs import SearchRun, remove_other_runs
 from lab.batch.result_file import ResultFile
 from lab.commands.search_run import FOLDER
 from lab.errors import PlanError, SetupError
+from lab.finished_runs.index_page import write_index
 from lab.generator.crash_plans import crashing_kind
-from lab.generator.envelope import Envelope
 from lab.generator.search_plans import narrowed
+from lab.generator.tolerated_faults import Envelope
 from lab.plan_checks.checked_plan import check_plan, check_tables
 from lab.plan_checks.cpu_savings import cpu_savings
 from lab.plan_checks.machine import refuse_lacking
@@ -37,7 +38,6 @@ from lab.plans.planfile import plan_tables, value_text
 from lab.plans.system_names import is_compose_file
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
-from lab.stored.index_page import write_index
 from lab.systems import envelope_of
 from lab.systems.registry import product_of
 

@@ -17,6 +17,9 @@ from checkers.verdict import Verdict
 from lab.cluster.cleanup.manifest import boot_id, owner_of
 from lab.cluster.kernel.netns import NamespaceError
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
+from lab.finished_runs.run_folders import require_run
+from lab.finished_runs.settings import stored_plan
+from lab.finished_runs.unplanned import refuse_unplanned
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables, plan_of_tables
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.options import RunOptions, apply_options, default_tables, option_origins
@@ -32,9 +35,6 @@ from lab.recording.merge import merge_again
 from lab.recording.rundir import RunDir
 from lab.run.runner import RunResult, run_plan
 from lab.show import Show, show_for
-from lab.stored.run_folders import require_run
-from lab.stored.settings import stored_plan
-from lab.stored.unplanned import refuse_unplanned
 from lab.systems.interface.plan_settings import added_by_lab
 
 HISTORY = "history.jsonl.zst"

@@ -195,8 +195,8 @@ def replay(folder: Path, times: int, out: Path, verbose: bool, as_json: bool, ye
     """
     from lab.commands.consent import ask_for_consent
     from lab.commands.run_and_judge import run_tables, tables_to_replay
+    from lab.finished_runs.run_folders import require_run
     from lab.plan_checks.checked_plan import plan_of_tables
-    from lab.stored.run_folders import require_run
 
     if not folder.is_file():  # the name of a run, also where a shipped plan has the same name
         folder = require_run(str(folder), RUNS).path

@@ -1,4 +1,4 @@
-"""The commands on stored runs: `runs`, `compare`, `open`. The package lab.stored implements them."""
+"""The commands on stored runs: `runs`, `compare`, `open`. The package lab.finished_runs implements them."""
 
 import json
 import os
@@ -29,10 +29,10 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
     Other commands take a run by the name that is printed here, by its plan's name (the newest run of the plan), or as
     latest or previous. The folder's index.html shows the same with links to the reports.
     """
-    from lab.stored.assessments import runs_to_list, stored_assessments
-    from lab.stored.index_page import write_index
-    from lab.stored.run_folders import folders_without_run
-    from lab.stored.text_tables import assessments_text, runs_json, runs_text
+    from lab.finished_runs.assessments import runs_to_list, stored_assessments
+    from lab.finished_runs.index_page import write_index
+    from lab.finished_runs.run_folders import folders_without_run
+    from lab.finished_runs.text_tables import assessments_text, runs_json, runs_text
 
     stored_runs = write_index(out)
     if other_folders := folders_without_run(out):
@@ -69,13 +69,13 @@ def compare(first: str, second: str, page: Path | None, as_json: bool) -> None:
 
     By default the latest run is compared with the previous one.
     """
-    from lab.stored.comparison import compare as compared
-    from lab.stored.run_folders import require_run
-    from lab.stored.text_tables import comparison_text
+    from lab.finished_runs.comparison import compare as compared
+    from lab.finished_runs.run_folders import require_run
+    from lab.finished_runs.text_tables import comparison_text
 
     comparison = compared(require_run(first, RUNS).path, require_run(second, RUNS).path)
     if page is not None:
-        from lab.stored.comparison_page import write_page
+        from lab.finished_runs.comparison_page import write_page
 
         write_page(comparison, page)
     if as_json:
@@ -90,9 +90,9 @@ def open_(name: str | None) -> None:
 
     By default it is the latest run, or the assessment that this run belongs to.
     """
-    from lab.stored.assessments import assessment_page
-    from lab.stored.browser import show_assessment, show_report
-    from lab.stored.run_folders import require_run
+    from lab.finished_runs.assessments import assessment_page
+    from lab.finished_runs.browser import show_assessment, show_report
+    from lab.finished_runs.run_folders import require_run
 
     if (page := assessment_page(name, RUNS)) is not None:
         end(ExitCode.VALID, show_assessment(page))

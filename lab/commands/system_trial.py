@@ -17,11 +17,11 @@ from lab.recording.rundir import LATEST, RunDir
 from lab.run.store_evidence import store_evidence
 from lab.run.testcluster import TestCluster
 from lab.show import Show
-from lab.systems.files.adapter import SystemOfFile
-from lab.systems.files.api import REPLICA, Delivery, NotStored
-from lab.systems.files.connection import READ_BATCH, Entry
-from lab.systems.files.system_file import CallFailedError, short
 from lab.systems.registry import product_of
+from lab.systems.system_files.adapter import SystemOfFile
+from lab.systems.system_files.api import REPLICA, Delivery, NotStored
+from lab.systems.system_files.connection import READ_BATCH, Entry
+from lab.systems.system_files.system_file import CallFailedError, short
 from lab.workloads.values import body_of, value_of
 from nemesis.world import LeverError, PortState
 

@@ -5,10 +5,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from lab.assessment.variant import BY_HAND, CONSUMERS, Variant
-from lab.background.cluster_arguments import with_proxy
-from lab.background.trial import Application, checked_trial
+from lab.assessment.cluster_variant import BY_HAND, CONSUMERS, Variant
+from lab.cluster_server.cluster_arguments import with_proxy
+from lab.cluster_server.trial import Application, checked_trial
 from lab.commands.run_and_judge import tables_to_run
+from lab.discovery.applied_options import source_of
+from lab.discovery.reading import configuration_of
 from lab.errors import PlanError
 from lab.events import Target
 from lab.events.faults import Step, duration
@@ -19,8 +21,6 @@ from lab.plans.duration import Duration
 from lab.plans.mistakes import Source
 from lab.plans.plan import MIN_TIME_LIMIT
 from lab.plans.planfile import plan_tables, stands_for_default_plan
-from lab.sources.completing import source_of
-from lab.sources.reading import configuration_of
 from lab.systems.product import RELEASE_TIME_LIMIT
 
 

@@ -1,5 +1,5 @@
 """The events that an audit forecasts and an assessment tries. `catalogue` defines each as one value, from `faults`,
-`promises` and `evidence`. `forecasts` and `claimed_advice` derive what follows from the claims of a `subject`.
+`promises` and `evidence`. `forecasts` and `claimed_advice` derive what follows from the claims of a `user_topic`.
 
 An event reads a cluster's claims and its topology, and never asks which system it is.
 """

@@ -11,8 +11,8 @@ from lab.events.event import Event, Operator, Victim
 from lab.events.frozen_consumer import PAUSE_CONSUMER
 from lab.events.planned_restarts import RESTART_ALL, as_rolled_out
 from lab.events.returning_leader import OLD_MASTER_RETURNS
-from lab.events.subject import Subject
 from lab.events.target import Target
+from lab.events.user_topic import Subject
 from lab.events.zone_loss import LOSE_ZONE
 from lab.findings.forecast import Failure
 from lab.plans.topology import NAMESRV

@@ -9,7 +9,7 @@ from enum import StrEnum, auto
 from typing import Final, Protocol
 
 from checkers.claims import Claims
-from checkers.outlook import Purpose, Quorum
+from checkers.loss_bounds import Purpose, Quorum
 from checkers.remedy import MODE, REPLICAS, ROLE, SPREAD, Remedy, combined, is_of_topology
 from lab.errors import PlanError
 from lab.events import Event

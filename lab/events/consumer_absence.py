@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from checkers.claims import Claims
-from checkers.outlook import Hazard, HazardKind, ScaledLimit
+from checkers.loss_bounds import Hazard, HazardKind, ScaledLimit
 from checkers.remedy import combined
 from checkers.text.formatting import listed
 from lab.errors import PlanError
@@ -20,8 +20,8 @@ from lab.events import evidence, faults, promises
 from lab.events.event import Event, Operator, Victim
 from lab.events.faults import Step
 from lab.events.promises import Promised
-from lab.events.subject import Subject
 from lab.events.target import NotApplicableError, Target
+from lab.events.user_topic import Subject
 from lab.findings.forecast import Failure, Forecast, Loss, Service
 from lab.findings.hazards import TIMED, amount_text, is_error, limits_of_absence
 

@@ -11,8 +11,8 @@ from lab.events.evidence import Proof
 from lab.events.faults import OPERATOR, Step, promotion
 from lab.events.notes import Notes
 from lab.events.promises import Promised, PromiseRule, with_promotion
-from lab.events.subject import Subject
 from lab.events.target import Target
+from lab.events.user_topic import Subject
 from lab.findings.forecast import Failure, Forecast, Scope, scope_of
 
 

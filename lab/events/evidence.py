@@ -25,7 +25,7 @@ from lab.events.faults import (
 )
 from lab.events.observed import Observed, observed_in
 from lab.events.row_evidence import WINDOWS, Evidence, EvidenceKind
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 
 
 class Gap(Enum):

@@ -14,7 +14,7 @@ from checkers.history.older_verdicts import handover_in
 from checkers.programs.result import result_in
 from checkers.risk import RiskGap
 from checkers.summary import Interval, RecoveryState
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 from nemesis.restarting import Handover
 
 NO_OUTAGE: Final = (None, RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)

@@ -8,12 +8,12 @@ from dataclasses import dataclass, field
 from itertools import cycle, islice
 from typing import Final
 
-from lab.events.subject import Subject
+from lab.discovery.zones import ZONES_MAX, numbered_zones
+from lab.events.user_topic import Subject
 from lab.plans.topology import topology_of
 from lab.settings.deployment import BROKER, NodeSet, Spread
 from lab.settings.formats.text_files import Place, places_text
-from lab.sources.zones import ZONES_MAX, numbered_zones
-from lab.systems.reading.inventory import NodeValue, ReplicaZones
+from lab.systems.config_parsing.inventory import NodeValue, ReplicaZones
 
 ZONE: Final = "zone"
 HOST: Final = "host"

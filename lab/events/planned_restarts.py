@@ -8,7 +8,7 @@ from checkers.claims import Claims
 from lab.events import evidence, faults, promises
 from lab.events.event import Event, Operator, Victim
 from lab.events.forecasts import forecast_of
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.forecast import Failure, Forecast, Loss, duration_text
 from lab.settings.deployment import Fact, NodeSet, Ready, T
 

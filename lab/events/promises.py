@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from checkers.claims import Claims
 from lab.events.faults import KILL
-from lab.generator.envelope import Reach, envelope_for, family_of
+from lab.generator.tolerated_faults import Reach, envelope_for, family_of
 
 
 @dataclass(frozen=True, slots=True)

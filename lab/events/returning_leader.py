@@ -13,8 +13,8 @@ from lab.events import evidence, faults, promises
 from lab.events.event import Event, Operator
 from lab.events.faults import FIRST_PROMOTION, FORMER_LEADER, LAG, LEADER, OPERATOR, Step
 from lab.events.forecasts import forecast_of
-from lab.events.subject import Subject
 from lab.events.target import NotApplicableError, Target
+from lab.events.user_topic import Subject
 from lab.findings.forecast import Failure, Forecast
 from nemesis.targets import LONGEST_LOG, RESTARTED
 

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.outlook import Purpose, Quorum
+from checkers.loss_bounds import Purpose, Quorum
 from checkers.text.formatting import listed, many
 from lab.events import evidence, faults, promises
 from lab.events.event import Event, Operator, Victim
@@ -15,8 +15,8 @@ from lab.events.faults import Step
 from lab.events.forecasts import forecast_of
 from lab.events.placement import EVEN, ZONE, Placement, Zones, most_together, placement_of
 from lab.events.promises import Promised
-from lab.events.subject import Subject
 from lab.events.target import RESUMING_S, NotApplicableError, Target
+from lab.events.user_topic import Subject
 from lab.findings.forecast import Failure, Forecast, Service
 from lab.plans.fault_tables import SERVICE
 from lab.plans.topology import NAMESRV, PROXY, Group, majority

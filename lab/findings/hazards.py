@@ -3,7 +3,7 @@
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.outlook import Hazard, HazardKind
+from checkers.loss_bounds import Hazard, HazardKind
 from checkers.text.formatting import many
 from lab.findings.finding import Severity
 from lab.findings.forecast import duration_text

@@ -8,9 +8,9 @@ from dataclasses import replace
 from typing import Final
 
 from lab.generator.admin_operations import is_operation
-from lab.generator.aiming import Aim, FaultWord, Step
-from lab.generator.envelope import Envelope, Reach
 from lab.generator.episodes import Episode
+from lab.generator.target_choice import Aim, FaultWord, Step
+from lab.generator.tolerated_faults import Envelope, Reach
 from lab.plans.plan import Plan
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import effects_of

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from lab.generator.admin_operations import ROUND
 from lab.generator.aged_plans import MESSAGES_PER_FILE
 from lab.generator.crash_episodes import topic_changes
-from lab.generator.envelope import Envelope, Reach
 from lab.generator.search_plans import MESSAGE_BYTES, NO_SIGNS, rate_for, search_plan
+from lab.generator.tolerated_faults import Envelope, Reach
 from lab.plans.aging_table import ROLLED_FILE, AgingSign, AgingSigns
 from lab.plans.plan import Load, Plan
 from lab.plans.topology import topology_of

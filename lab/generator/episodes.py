@@ -2,7 +2,7 @@
 
 An episode is a few steps that are meant to meet each other, such as "a follower falls behind, and when it returns the
 leader is hit". It begins when the last one is healed. A step says what happens and when; its nodes are chosen when it
-is due (`lab.generator.aiming`).
+is due (`lab.generator.target_choice`).
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -10,9 +10,9 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from lab.generator.admin_operations import is_operation
-from lab.generator.aiming import Aim, FaultWord, Step
-from lab.generator.envelope import SLOW_DISK, Envelope, Reach
 from lab.generator.search_plans import DAMAGING, PACE_S, RESTARTING, ROLLS, log_uniform
+from lab.generator.target_choice import Aim, FaultWord, Step
+from lab.generator.tolerated_faults import SLOW_DISK, Envelope, Reach
 from lab.plans.plan import Plan
 from lab.recording.randomness import random_stream
 from nemesis.targets import RESTARTED

@@ -7,10 +7,10 @@ each is followed by the failure that makes clients depend on its result.
 from typing import Final
 
 from lab.generator.admin_operations import ADD, IDLE, PROMOTE, REMOVE, WITH_STORE, is_operation
-from lab.generator.aiming import Aim, FaultWord, Step
-from lab.generator.envelope import Envelope
 from lab.generator.episodes import Episode
 from lab.generator.search_plans import log_uniform
+from lab.generator.target_choice import Aim, FaultWord, Step
+from lab.generator.tolerated_faults import Envelope
 from lab.generator.topic_changes import TopicChangeEpisodes
 from lab.plans.plan import COPIED, EMPTY, Plan
 from lab.recording.randomness import random_stream

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from lab.generator.admin_operations import is_operation
-from lab.generator.aiming import AimedFault
+from lab.generator.target_choice import AimedFault
 from lab.plans.duration import Duration
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from nemesis.fault import Record

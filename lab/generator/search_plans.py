@@ -17,9 +17,9 @@ from msgspec.structs import replace
 from lab.errors import PlanError
 from lab.generator.admin_operations import Operation, drawn_operations, is_operation, promoting_cluster
 from lab.generator.aged_plans import aged, drawn_milestone, fitting_sizes, milestone_for_copy
-from lab.generator.envelope import SLOW_DISK, Envelope
 from lab.generator.faults import EVERY, spec_of
 from lab.generator.full_disks import with_real_full_disks
+from lab.generator.tolerated_faults import SLOW_DISK, Envelope
 from lab.plans.aging_table import AgingSigns
 from lab.plans.duration import Duration
 from lab.plans.plan import NOISE, Drain, Load, Nemesis, Plan

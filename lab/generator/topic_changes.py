@@ -7,10 +7,10 @@ them, so that a node restarts or takes over with half of the news, and during th
 from dataclasses import replace
 from typing import Final
 
-from lab.generator.aiming import Aim, FaultWord, Step
-from lab.generator.envelope import Envelope, Reach
 from lab.generator.episodes import Episode
 from lab.generator.search_plans import log_uniform
+from lab.generator.target_choice import Aim, FaultWord, Step
+from lab.generator.tolerated_faults import Envelope, Reach
 from lab.plans.plan import Plan
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import kind_of

@@ -3,5 +3,5 @@
 `draft` holds the edited copies, and keeps an edit only if the lab's reader finds the advised value and no other change.
 `edits` chooses the edit, with `containers`, `trees` and `documents` below it. `diffs` writes the patch and `hunks`
 the lines for the advice. Both show only lines without secrets. What depends on the broker is in its
-`lab.systems.reading.editing.Editing`.
+`lab.systems.config_parsing.editing.Editing`.
 """

@@ -13,8 +13,8 @@ from lab.errors import PlanError
 from lab.findings.finding import Severity
 from lab.findings.forecast import Failure
 from lab.patches.draft import Draft, Wanted
-from lab.systems.reading.configuration import Named
-from lab.systems.reading.editing import ManualStep, StepKind
+from lab.systems.config_parsing.configuration import Named
+from lab.systems.config_parsing.editing import ManualStep, StepKind
 
 TOPICS_NAMED: Final = 8
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from lab.patches.documents import NotEditableError, Splice
 from lab.patches.trees import Node, Tree
-from lab.systems.reading.editing import Editing
+from lab.systems.config_parsing.editing import Editing
 
 
 def with_variable(tree: Tree, line: int, name: str, value: str) -> Splice:

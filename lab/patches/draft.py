@@ -7,8 +7,11 @@ from functools import cache, cached_property
 from pathlib import Path
 from typing import NamedTuple
 
+from lab.discovery.helm import is_rendered
+from lab.discovery.listing import is_stream, listing_of
+from lab.discovery.reading import edited_configuration
 from lab.errors import PlanError
-from lab.events.subject import Subject, subject_of
+from lab.events.user_topic import Subject, subject_of
 from lab.patches.documents import NotEditableError, Revision, Splice
 from lab.patches.edits import Editor, written_place
 from lab.patches.hunks import Edit
@@ -16,13 +19,10 @@ from lab.plans.plan_from_tables import plan_from_tables
 from lab.settings.assignments import role_and_key
 from lab.settings.declared import Scope
 from lab.settings.formats.entries import FormatError
-from lab.sources.helm import is_rendered
-from lab.sources.listing import is_stream, listing_of
-from lab.sources.reading import edited_configuration
-from lab.systems.reading.configuration import Configuration, Named
-from lab.systems.reading.editing import Changing, Editing, ManualStep, StepKind
-from lab.systems.reading.inventory import Holder, TopicId
-from lab.systems.reading.unwrapping import Form, SourceFiles
+from lab.systems.config_parsing.configuration import Configuration, Named
+from lab.systems.config_parsing.editing import Changing, Editing, ManualStep, StepKind
+from lab.systems.config_parsing.inventory import Holder, TopicId
+from lab.systems.config_parsing.unwrapping import Form, SourceFiles
 from lab.systems.registry import product_of
 
 

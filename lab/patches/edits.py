@@ -14,9 +14,9 @@ from lab.patches.trees import Node, Tree, typed
 from lab.settings.declared import Scope
 from lab.settings.formats.entries import Entry, Part
 from lab.settings.formats.text_files import Place
-from lab.systems.reading.editing import JSON, Changing, Editing, Member, Shape
-from lab.systems.reading.file_reading import may_be_json
-from lab.systems.reading.inventory import Holder
+from lab.systems.config_parsing.editing import JSON, Changing, Editing, Member, Shape
+from lab.systems.config_parsing.file_reading import may_be_json
+from lab.systems.config_parsing.inventory import Holder
 
 _VALUE: Final = r"""(\$\{[^}]*\}|[^\s"',;}\]\\#]+)"""
 _SEPARATOR: Final = r"""\\?["']?(?:[ \t]*[=:]\s*|\s+)(?:\\\s+)?\\?["']?"""

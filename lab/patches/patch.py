@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from lab.systems.reading.editing import ManualStep, StepKind
+from lab.systems.config_parsing.editing import ManualStep, StepKind
 
 STEPS_SHOWN: Final = 12  # of each kind
 

@@ -14,7 +14,7 @@ from lab.patches.diffs import binary_diff, text_diff
 from lab.patches.documents import Revision
 from lab.patches.draft import Outcome
 from lab.patches.patch import Patch
-from lab.systems.reading.editing import ManualStep
+from lab.systems.config_parsing.editing import ManualStep
 
 FIRST_LINE: Final = b"# Written by brokerlab.\n"
 

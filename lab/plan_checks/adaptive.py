@@ -6,10 +6,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from lab.generator.admin_operations import is_operation
-from lab.generator.aiming import FaultWord
-from lab.generator.envelope import Envelope, Reach, family_of
 from lab.generator.faults import EVERY
 from lab.generator.search_plans import drawn_families
+from lab.generator.target_choice import FaultWord
+from lab.generator.tolerated_faults import Envelope, Reach, family_of
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import SAME, Plan
 from lab.plans.synonyms import nearest

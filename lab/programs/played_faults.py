@@ -12,10 +12,10 @@ from typing import Any, Final
 import msgspec
 
 from lab.generator.faults import FaultPlan, with_leader
+from lab.programs.connected_broker import OwnNodes
 from lab.programs.fault_names import KILLS_AT_WORK, OF_OWN_NODE
 from lab.programs.fault_play import AimedFault, Half, PlayState
 from lab.programs.hosted_programs import HostedPrograms
-from lab.programs.own_nodes import OwnNodes
 from lab.programs.program_service import ProgramCounts, ProgramService
 from lab.programs.program_targets import with_connected
 from lab.recording.journal import Journal

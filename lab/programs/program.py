@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.programs.observations import Exit, Keys, Observation, Start, Stop
-from lab.background.control_socket import ask
+from lab.cluster_server.control_socket import ask
 from lab.errors import LabError, PlanError, ProgramError
 from lab.programs.program_output import Acknowledged, PrintedKeys, decode_line
 from lab.recording.rundir import RunDir

@@ -12,7 +12,7 @@ from lab.programs.program import Program
 
 
 class ProgramCluster(Protocol):
-    """The members of `lab.background.cluster.Cluster`, which describes them."""
+    """The members of `lab.cluster_server.cluster.Cluster`, which describes them."""
 
     plan: Plan
     topics: tuple[str, ...]

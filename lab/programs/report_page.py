@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Final
 
 from checkers.safe_files import replace_file
 from lab.errors import LabError
+from lab.finished_runs.outcome import Outcome, read_outcome
 from lab.interpreter import python_command
 from lab.recording.merge import merge_journals
 from lab.recording.rundir import RunDir
-from lab.stored.outcome import Outcome, read_outcome
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict

@@ -53,7 +53,7 @@ class RunDir:
 
     @property
     def unplanned(self) -> Path:
-        """What a run has done that its plan cannot say; see `lab.stored.unplanned`."""
+        """What a run has done that its plan cannot say; see `lab.finished_runs.unplanned`."""
         return self.path / "unplanned.json"
 
     @property

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from lab.reference.table import Table, code, codes
-from lab.systems.reading.libraries import Library, Since, SourceRule
+from lab.systems.config_parsing.libraries import Library, Since, SourceRule
 from lab.systems.registry import libraries_of, readers
 
 

@@ -11,10 +11,10 @@ from lab.reference.source_code import attribute_docstrings
 from lab.reference.table import Table, code
 from lab.settings.declared import ByVersion, Declarations, Deviation, Scope, Setting
 from lab.settings.resolved import Resolved
-from lab.systems.files import api
-from lab.systems.files.optional_members import OptionalAttributes, OptionalClientMethods, OptionalMethods
-from lab.systems.files.shipped_classes import shipped_system
 from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.system_files import api
+from lab.systems.system_files.optional_members import OptionalAttributes, OptionalClientMethods, OptionalMethods
+from lab.systems.system_files.shipped_classes import shipped_system
 
 PROTOCOLS: Final[Mapping[str, type]] = {
     "System": api.MessageSystem,

@@ -11,13 +11,13 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from lab.cluster.processes.log_tails import LogTails
-from lab.generator.aiming import Aim, Aiming, Step
 from lab.generator.crash_episodes import CrashEpisodes, has_only_crashes
 from lab.generator.episodes import Episode, Episodes
 from lab.generator.faults import FaultPlan
 from lab.generator.log_lines import line_pattern
 from lab.generator.operation_episodes import OperationEpisodes
 from lab.generator.recorded_schedule import InjectedFault, schedule_plan
+from lab.generator.target_choice import Aim, Aiming, Step
 from lab.plans.plan import Plan
 from lab.plans.topology import Group
 from lab.recording.randomness import random_stream

@@ -12,9 +12,9 @@ from checkers.safe_files import replace_file
 from checkers.summary import Summary
 from checkers.verdict import Verdict
 from lab.cluster.privileges.sudo_user import lab_command
+from lab.finished_runs.known_defects import recognizer_for
+from lab.finished_runs.settings import changed_settings, read_tables, settings_text
 from lab.recording.rundir import RunDir
-from lab.stored.known_defects import recognizer_for
-from lab.stored.settings import changed_settings, read_tables, settings_text
 
 
 def judge_run(folder: RunDir, without: Sequence[str] = ()) -> Verdict:

@@ -5,7 +5,7 @@ All of it follows from the answers that the status polls get anyway.
 
 from collections.abc import Collection, Iterable
 
-from lab.generator.aiming import ClusterState
+from lab.generator.target_choice import ClusterState
 from lab.plans.topology import Group
 from lab.run.testcluster import TestCluster
 from lab.systems.interface.contract import View, Views

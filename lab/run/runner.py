@@ -1,7 +1,7 @@
 """Carries out one run from its plan to its verdict.
 
 Each phase has a module: `start_phase`, `load_phase`, `drain_phase` and `judging_phase`. `planned_run` goes through the
-first three as a plan directs, and `lab.background.driven_run` as a person or a program does.
+first three as a plan directs, and `lab.cluster_server.driven_run` as a person or a program does.
 """
 
 import time
@@ -53,7 +53,7 @@ def run_plan(
     began = time.monotonic() if began is None else began
     run = record_plan(checked, out, show, began=began, infrastructure_of=infrastructure_of)
     plan, folder = checked.plan, run.folder
-    from lab.stored.index_page import write_index  # imported late, because the templates would delay the start
+    from lab.finished_runs.index_page import write_index  # imported late, because the templates would delay the start
 
     verdict = judge_recording(folder, run.recording.sizes, plan.judge.remove, run.show)
     run.timings.judged = time.monotonic() - began

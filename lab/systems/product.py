@@ -24,14 +24,14 @@ if TYPE_CHECKING:
     from lab.settings.declared import Declarations
     from lab.settings.resolved import Resolved
     from lab.systems.compose.drivers.interface import Driver
+    from lab.systems.config_parsing.dump_commands import DumpCommand
+    from lab.systems.config_parsing.editing import Editing
+    from lab.systems.config_parsing.file_reading import Reader
+    from lab.systems.config_parsing.unwrapping import Unwrapper
     from lab.systems.downloads.downloading import Download, Needed
-    from lab.systems.files.system_file import SystemFile
     from lab.systems.interface.contract import System
     from lab.systems.interface.known_losses import KnownLoss
-    from lab.systems.reading.dump_commands import DumpCommand
-    from lab.systems.reading.editing import Editing
-    from lab.systems.reading.file_reading import Reader
-    from lab.systems.reading.unwrapping import Unwrapper
+    from lab.systems.system_files.system_file import SystemFile
     from nemesis.catalogue import FaultSpec
     from nemesis.restarting import Change
 
@@ -295,7 +295,7 @@ class Rolling(PlanMaking, Servers, Protocol):
 
 
 class BackgroundClusters(Modes, Protocol):
-    """What differs in a cluster for a user's own programs (`lab.background`)."""
+    """What differs in a cluster for a user's own programs (`lab.cluster_server`)."""
 
     def background_mode(self, setting_keys: Collection[str]) -> str | None:
         """Return the mode of a test's cluster that names none; None leaves it to the defaults of a plan."""

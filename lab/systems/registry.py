@@ -13,10 +13,10 @@ if TYPE_CHECKING:
 
     from lab.plans.plan import Plan
     from lab.settings.formats.text_files import TextFile
+    from lab.systems.config_parsing.file_reading import Reader
+    from lab.systems.config_parsing.libraries import Library
     from lab.systems.interface.known_losses import KnownLoss
     from lab.systems.product import Product
-    from lab.systems.reading.file_reading import Reader
-    from lab.systems.reading.libraries import Library
 
 
 def product_of(plan: Plan) -> Product:

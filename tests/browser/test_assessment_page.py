@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from lab.assessment.rendering import write_page
-from lab.sources.reading import configuration_of
+from lab.discovery.reading import configuration_of
 from tests.assessments import LOSING, advised, assessment, candidate
 
 MARKUP = "<img src=x onerror=alert(1)>"

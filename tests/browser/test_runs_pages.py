@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from lab.stored.comparison import compare
-from lab.stored.comparison_page import write_page
-from lab.stored.index_page import write_index
+from lab.finished_runs.comparison import compare
+from lab.finished_runs.comparison_page import write_page
+from lab.finished_runs.index_page import write_index
 from tests.browser.conftest import Open
 
 pytestmark = pytest.mark.slow

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lab.cluster.privileges import abilities
-from lab.stored.outcome import read_outcome
+from lab.finished_runs.outcome import read_outcome
 from tests.interop.conftest import release_or_skip
 from tests.live.judged import FEW_POLLS, ROOT, Judged, lab, lab_in_this_process
 

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from lab.systems.files.api import Delivery, Node, Program, Promise, Status
+from lab.systems.system_files.api import Delivery, Node, Program, Promise, Status
 
 PORT = 7000
 LEASE_S = 1.0

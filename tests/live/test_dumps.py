@@ -9,10 +9,10 @@ import sys
 import msgspec
 import pytest
 
+from lab.discovery.reading import configuration_of
 from lab.plan_checks.checked_plan import check_tables
 from lab.plans.mistakes import Source
 from lab.plans.planfile import tables_text
-from lab.sources.reading import configuration_of
 from lab.systems.registry import product_named, product_of
 from tests.live.vendor_tools import install_tools
 

@@ -1,4 +1,4 @@
-"""Experiments by hand and in Python on real processes. tests/unit/lab/test_driven_runs.py has their rules."""
+"""Experiments by hand and in Python on real processes. test_driven_runs.py has their rules."""
 
 import contextlib
 import json
@@ -8,11 +8,11 @@ import sys
 import pytest
 
 import brokerlab
-from lab.background.cluster_pool import ClusterPool
+from lab.cluster_server.cluster_pool import ClusterPool
+from lab.finished_runs.outcome import read_outcome
+from lab.finished_runs.settings import stored_plan
 from lab.plans.plan import SHIPPED_SYSTEMS
 from lab.recording.rundir import RunDir
-from lab.stored.outcome import read_outcome
-from lab.stored.settings import stored_plan
 from tests.live.judged import ROOT
 from tests.servers import server_or_skip
 

@@ -3,9 +3,9 @@
 import pytest
 
 import brokerlab
-from lab.background.cluster_pool import ClusterPool
+from lab.cluster_server.cluster_pool import ClusterPool
 from lab.plans.plan import SHIPPED_SYSTEMS
-from lab.systems.files.templates import first_system_file
+from lab.systems.system_files.templates import first_system_file
 from tests.servers import server_or_skip
 
 pytestmark = pytest.mark.live

@@ -8,10 +8,10 @@ import pytest
 import brokerlab
 from checkers.history.builder import load_history
 from checkers.programs.result import result_in
-from lab.background.cluster_pool import ClusterPool
+from lab.cluster_server.cluster_pool import ClusterPool
+from lab.finished_runs.outcome import read_outcome
+from lab.finished_runs.unplanned import refuse_unplanned
 from lab.recording.rundir import RunDir
-from lab.stored.outcome import read_outcome
-from lab.stored.unplanned import refuse_unplanned
 
 pytestmark = pytest.mark.live
 

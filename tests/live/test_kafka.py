@@ -5,8 +5,8 @@ import sys
 import pytest
 
 import brokerlab
+from lab.discovery.reading import configuration_of
 from lab.plans.planfile import tables_text
-from lab.sources.reading import configuration_of
 from tests.live.judged import ROOT, UNKNOWN, events, lab
 from tests.servers import server_or_skip
 

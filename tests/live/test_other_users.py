@@ -19,10 +19,10 @@ from pathlib import Path
 
 import pytest
 
-from lab.background.cluster import cluster
-from lab.background.control_socket import ask, newest_cluster, wait_for_end
 from lab.campaigns.leaks import list_resources
 from lab.cluster.cleanup.manifest import Kind, Manifest, boot_id, clean
+from lab.cluster_server.cluster import cluster
+from lab.cluster_server.control_socket import ask, newest_cluster, wait_for_end
 from lab.recording.rundir import RunDir
 from tests.live.judged import ROOT
 from tests.live.leftovers import assert_nothing_left

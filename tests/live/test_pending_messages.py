@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from lab.background.masters import Masters
+from lab.cluster_server.masters import Masters
 from lab.commands.run_and_judge import tables_of
 from lab.plan_checks.checked_plan import check_tables
 from lab.plan_checks.options import RunOptions

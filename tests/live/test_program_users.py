@@ -22,8 +22,8 @@ from lab.cluster.processes.supervisor import Supervisor
 from lab.cluster.storage.disks import FileSystem
 from lab.recording.rundir import RunDir
 from lab.run.store_disks import StoreDisks
-from lab.systems.files.api import Node, Program, Settings
-from lab.systems.files.programs import node_spec
+from lab.systems.system_files.api import Node, Program, Settings
+from lab.systems.system_files.programs import node_spec
 from nemesis.world import Tail, WrongTime
 
 pytestmark = [

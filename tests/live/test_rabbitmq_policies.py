@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 import brokerlab
+from lab.discovery.reading import configuration_of
 from lab.plans.planfile import tables_text
-from lab.sources.reading import configuration_of
 from tests.live.judged import lab
 from tests.servers import server_or_skip
 

@@ -12,7 +12,7 @@ import pytest
 
 from checkers.history.builder import load_history
 from lab.campaigns.leaks import list_resources
-from lab.stored.outcome import read_outcome
+from lab.finished_runs.outcome import read_outcome
 from tests.live.judged import LIGHT, ROOT, with_few_polls
 from tests.live.leftovers import assert_nothing_left
 

@@ -4,8 +4,8 @@ import pytest
 
 from tests.live.test_deployment_events import pytestmark as pytestmark
 from tests.live.test_deployment_events import row_of
+from tests.unit.lab.audit.test_containers import written
 from tests.unit.lab.audit.test_setup_mistakes import CASES
-from tests.unit.lab.test_audit_containers import written
 
 
 @pytest.mark.parametrize(

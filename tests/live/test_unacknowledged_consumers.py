@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.systems.files.templates import first_system_file
+from lab.systems.system_files.templates import first_system_file
 from tests.live.judged import lab
 from tests.servers import server_or_skip
 

@@ -7,7 +7,7 @@ import sys
 import threading
 from collections import defaultdict
 
-from lab.systems.files.api import Program, Promise, Status
+from lab.systems.system_files.api import Program, Promise, Status
 
 PORT = 7000
 

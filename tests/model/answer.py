@@ -17,8 +17,8 @@ from lab.batch.real_search.examined_run import ExaminedRun, examine
 from lab.batch.real_search.findings import group_of
 from lab.batch.real_search.result import Subject, result_of
 from lab.batch.real_search.search_runs import SearchRun
+from lab.finished_runs.outcome import read_outcome
 from lab.recording.merge import merge_journals
-from lab.stored.outcome import read_outcome
 
 NO_CAUSE = "unknown"
 ROUNDING_S = 0.001

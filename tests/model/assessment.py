@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from math import inf
 
 from lab.assessment.assess import assess
+from lab.assessment.cluster_variant import CONSUMERS
 from lab.assessment.trials.sample_cells import REPEATED
-from lab.assessment.variant import CONSUMERS
 from lab.batch.process import outcome_of
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import tables_text
@@ -190,7 +190,7 @@ def _assessed(order, folder):
         replacements = {
             "lab.batch.suite.LocalExecutor": executor.opened,
             "lab.assessment.trials.candidate_runs.refuse_lacking": lambda plan: None,  # the model needs no root
-            "lab.assessment.variant.Variant.has_costly_start": order.has_costly_start,
+            "lab.assessment.cluster_variant.Variant.has_costly_start": order.has_costly_start,
         }
         with replaced(replacements):
             options = {

@@ -9,8 +9,8 @@ from checkers.facts.restarts import OPERATOR_RESTART, HangSign
 from checkers.history.builder import load_history
 from checkers.judgement import judge
 from lab.batch.real_search.examined_run import Category, examine
+from lab.finished_runs.outcome import read_outcome
 from lab.recording.rundir import RunDir
-from lab.stored.outcome import read_outcome
 from tests.model.broker import Broker
 from tests.model.scenario import DROP, HANG, Defect, Fault
 from tests.model.test_comparison import POWER_CUT

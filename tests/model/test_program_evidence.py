@@ -10,7 +10,7 @@ from checkers.history.builder import load_history
 from checkers.history.meta import PROGRAM_FINDING, PROGRAM_HANDLING
 from checkers.verdict import Severity
 from lab.assessment.program_result import ProgramResult
-from lab.background.trial import Application, checked_trial
+from lab.cluster_server.trial import Application, checked_trial
 from lab.commands.cli import main
 from lab.plan_checks.checked_plan import NOWHERE
 from lab.programs.fault_names import KILLS_AT_WORK

@@ -9,8 +9,8 @@ from lab.assessment.conclusions.verdict import Ground, headline_of
 from lab.assessment.program_result import ProgramResult
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.rendering.folding import has_passed
-from lab.assessment.rendering.three_lines import three_lines
-from lab.background.trial import Application, checked_trial
+from lab.assessment.rendering.risk_change_cost import three_lines
+from lab.cluster_server.trial import Application, checked_trial
 from lab.commands.trial_plan import tables_of_trial
 from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import tables_text

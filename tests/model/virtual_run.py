@@ -14,7 +14,7 @@ from lab.plans.planfile import write_plan
 from lab.recording.rundir import RunDir
 from lab.run.planned_run import Run
 from lab.show import Silent
-from lab.systems.files.api import NoSuchTopic, NotStored
+from lab.systems.system_files.api import NoSuchTopic, NotStored
 from lab.workloads.handling import handle
 from nemesis.effects import Need
 from nemesis.vocabulary import kinds_with
@@ -25,9 +25,11 @@ from tests.model.transaction_system import FILE_ENDING
 USERS_OF_THREADS = ("node_calls", "connection", "consumers", "transactors")
 SHORTCUTS = {
     "lab.run.planned_run.log_workers": lambda *_, **__: None,
-    "lab.systems.files.system_file.SystemFile.method_mistakes": lambda *_: [],
-    "lab.systems.files.system_file.SystemFile.error_text": lambda _, error, *__, **___: type(error).__name__,
-    "lab.systems.files.adapter.refused_faults": lambda *_: dict.fromkeys(kinds_with(Need.HAND_OVER), "no such method"),
+    "lab.systems.system_files.system_file.SystemFile.method_mistakes": lambda *_: [],
+    "lab.systems.system_files.system_file.SystemFile.error_text": lambda _, error, *__, **___: type(error).__name__,
+    "lab.systems.system_files.adapter.refused_faults": lambda *_: dict.fromkeys(
+        kinds_with(Need.HAND_OVER), "no such method"
+    ),
     "lab.workers.worker.PROGRESS_S": 1.0,
 }
 """These save processor time in parts of the lab that no check depends on: logs, the wording of errors, the review of
@@ -55,8 +57,10 @@ def replaced(replacements):
 def calls_in_virtual_time():
     """Let the lab call the system file without threads. In the end, raise what the model did not mean to raise."""
     errors = []
-    threads = {f"lab.systems.files.{module}.CallThread": partial(InlineCalls, errors) for module in USERS_OF_THREADS}
-    with replaced({**threads, "lab.systems.files.consumers.handle": _recorded_handling, **SHORTCUTS}):
+    threads = {
+        f"lab.systems.system_files.{module}.CallThread": partial(InlineCalls, errors) for module in USERS_OF_THREADS
+    }
+    with replaced({**threads, "lab.systems.system_files.consumers.handle": _recorded_handling, **SHORTCUTS}):
         yield
     if errors:
         raise errors[0]

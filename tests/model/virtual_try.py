@@ -14,9 +14,9 @@ from types import SimpleNamespace
 from unittest import mock
 
 from checkers.programs.result import Finding
-from lab.background.cluster import Cluster
-from lab.background.server import Server
-from lab.background.trial import Application, checked_trial, try_program
+from lab.cluster_server.cluster import Cluster
+from lab.cluster_server.server import Server
+from lab.cluster_server.trial import Application, checked_trial, try_program
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE
 from lab.programs.program import Program
@@ -81,18 +81,18 @@ class _Background:
     def replacements(self):
         clock = self._infrastructure.clock
         virtual = SimpleNamespace(monotonic=clock.monotonic, monotonic_ns=clock.monotonic_ns, sleep=self._sleep)
-        modules = [name for name in sys.modules if name.startswith(("lab.background.", "lab.programs."))]
+        modules = [name for name in sys.modules if name.startswith(("lab.cluster_server.", "lab.programs."))]
         return {
             **{f"{name}.time": virtual for name in modules if vars(sys.modules[name]).get("time") is time},
-            "lab.background.trial.Cluster": self._cluster,
-            "lab.background.cluster.start_cluster": self._start,
-            "lab.background.cluster.ask": self._ask,
+            "lab.cluster_server.trial.Cluster": self._cluster,
+            "lab.cluster_server.cluster.start_cluster": self._start,
+            "lab.cluster_server.cluster.ask": self._ask,
             "lab.programs.program.ask": self._ask,
-            "lab.background.cluster.Program": self._program,
-            "lab.background.cluster.ClientThread": mock.Mock(),
+            "lab.cluster_server.cluster.Program": self._program,
+            "lab.cluster_server.cluster.ClientThread": mock.Mock(),
             "lab.programs.consumer_start.connections_of": lambda pid: None,  # its pid is none of this machine
             "lab.programs.hosted_programs.peer_addresses": self._peer_addresses,
-            "lab.background.cluster.wait_for_end": lambda pid: None,
+            "lab.cluster_server.cluster.wait_for_end": lambda pid: None,
             "lab.programs.kill_at_work.output_size": lambda spec: len(self._outputs[spec.name]._lines),
             "lab.run.judging.write_report": lambda *_, **__: None,
         }

@@ -4,16 +4,16 @@ import ast
 import inspect
 
 import pytest
+from lab.systems.files.system_file import system_file_of
+from lab.systems.files.templates import first_system_file
 
 import brokerlab.system
 from lab.plans.planfile import build_plan
 from lab.plans.system_names import SHIPPED_SYSTEMS
-from lab.systems.files.system_file import system_file_of
-from lab.systems.files.templates import first_system_file
 from lab.systems.kafka import protocol
 from tests.released import copied, names
 from tests.released.test_names import listed
-from tests.unit.lab.test_kafka_file import batch
+from tests.unit.lab.systems.kafka.test_system_file import batch
 
 
 def test_all_that_the_copies_import_is_there_and_takes_the_same_arguments():

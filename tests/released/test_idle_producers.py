@@ -4,11 +4,11 @@ import base64
 from types import SimpleNamespace
 
 import pytest
+from lab.background import program
+from lab.background.cluster import Cluster
 from lab.background.loss_explanation import FaultTimes
 from lab.background.messages import Messages
 
-from lab.background import program
-from lab.background.cluster import Cluster
 from lab.errors import UnprovenError
 
 MS = 1_000_000

@@ -11,7 +11,7 @@ import pytest
 
 import brokerlab
 from brokerlab import Lost, pytest_plugin
-from lab.background import cluster_pool
+from lab.cluster_server import cluster_pool
 from lab.errors import ProgramError
 
 pytest_plugins = "pytester"

@@ -10,7 +10,7 @@ from lab.assessment.conclusions.known_losses import unavoidable
 from lab.assessment.conclusions.risks import rows_by_stop
 from lab.assessment.conclusions.table import excludes_loss
 from lab.assessment.result import INVALID, NOT_TRIED, AdviceStep, Candidate, Change, ExpectedCost, Goal, Row, Worse
-from lab.stored.spread import Difference
+from lab.finished_runs.spread import Difference
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,12 +25,12 @@ from lab.assessment.rendering.causes import cause_line
 from lab.assessment.rendering.comparison import CHOICE, comparisons, mode_choices
 from lab.assessment.rendering.markdown import markdown_text
 from lab.assessment.rendering.privacy import forwardable, report_command
+from lab.assessment.rendering.risk_change_cost import three_lines
 from lab.assessment.rendering.screen import render_row, render_text
-from lab.assessment.rendering.three_lines import three_lines
 from lab.assessment.result import Assessment
 from lab.errors import SetupError
-from lab.stored.assessments import HEADLINE, PAGE, Headline
-from lab.stored.html_pages import render_page
+from lab.finished_runs.assessments import HEADLINE, PAGE, Headline
+from lab.finished_runs.html_pages import render_page
 from lab.version import VERSION
 
 __all__ = ["PAGE", "render_html", "render_markdown", "render_row", "render_text", "write_page"]

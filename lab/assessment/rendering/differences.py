@@ -6,9 +6,9 @@ from typing import Final
 
 from checkers.remedy import ChangeKind
 from lab.assessment.result import AdviceStep, Candidate, Change
+from lab.finished_runs.formatting import NOTHING
 from lab.patches.hunks import Hunk
-from lab.stored.formatting import NOTHING
-from lab.systems.reading.configuration import Location
+from lab.systems.config_parsing.configuration import Location
 
 IN_APPLICATION: Final = "In the application"
 

@@ -6,7 +6,7 @@ from typing import Final
 from checkers.text.formatting import listed, many
 from lab.assessment.conclusions.downtime import SHORTEST_STOP_S, longest_wait
 from lab.assessment.result import CONSUMERS, PRODUCERS, Row
-from lab.stored.formatting import cell
+from lab.finished_runs.formatting import cell
 
 WITHOUT_FAULTS: Final = "not counting the time until the lab ended a fault"
 

@@ -12,10 +12,10 @@ from lab.assessment.rendering.differences import differing_settings
 from lab.assessment.rendering.folding import worst_first
 from lab.assessment.rendering.known_losses import known_losses
 from lab.assessment.rendering.privacy import report_command
-from lab.assessment.rendering.three_lines import three_lines
+from lab.assessment.rendering.risk_change_cost import three_lines
 from lab.assessment.result import AdviceStep, Assessment, Candidate, Change, Row
+from lab.finished_runs.formatting import NOTHING
 from lab.patches.patch import Patch
-from lab.stored.formatting import NOTHING
 
 
 def markdown_text(assessment: Assessment) -> str:

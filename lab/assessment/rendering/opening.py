@@ -9,7 +9,7 @@ from lab.audit.audit import audit_of
 from lab.audit.sources import as_files
 from lab.errors import PlanError, SetupError
 from lab.events import EVENTS
-from lab.systems.reading.configuration import Configuration
+from lab.systems.config_parsing.configuration import Configuration
 
 
 def opening_lines(configurations: Sequence[Configuration], only: Collection[str], *, has_root: bool) -> Iterator[str]:

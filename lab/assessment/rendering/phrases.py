@@ -12,7 +12,7 @@ from lab.assessment.conclusions.table import Result, Table, excludes_loss, resul
 from lab.assessment.rendering.downtimes import notable_recovery_s, samples_text
 from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Assessment, Candidate, Change, ExpectedCost, Row
 from lab.findings.forecast import SERVICE_TEXT, Forecast
-from lab.stored.formatting import NOTHING, cell, count
+from lab.finished_runs.formatting import NOTHING, cell, count
 
 Tone = Literal["valid", "unpromised", "stopped", "unknown", "untried", "invalid"]
 """The colour of a row. Only `valid` is green."""

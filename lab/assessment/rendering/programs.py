@@ -11,7 +11,7 @@ from lab.assessment.rendering.downtimes import WITHOUT_FAULTS
 from lab.assessment.rendering.phrases import MARKS, Tone, named_events, shown_row, when
 from lab.assessment.rendering.terminal_text import INDENT, table_rows, wrapped
 from lab.assessment.result import Candidate, Row
-from lab.stored.formatting import NOTHING, cell, count
+from lab.finished_runs.formatting import NOTHING, cell, count
 
 TITLE: Final = "Your programs"
 HEAD: Final = ("event", "the lab's clients", "your programs", "producer down", "consumers down")

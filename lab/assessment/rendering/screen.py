@@ -14,9 +14,9 @@ from lab.assessment.rendering import tradeoffs as costs
 from lab.assessment.rendering.comparison import CHOICE, comparisons, mode_choices
 from lab.assessment.rendering.known_losses import known_losses
 from lab.assessment.rendering.patches import patch_lines
+from lab.assessment.rendering.risk_change_cost import LABELS, three_lines
 from lab.assessment.rendering.screen_table import events_table
 from lab.assessment.rendering.terminal_text import INDENT, screen_width, table_lines, titled_items, wrapped
-from lab.assessment.rendering.three_lines import LABELS, three_lines
 from lab.assessment.result import AdviceStep, Assessment, Candidate, Change, Row
 
 FILES_NAMED: Final = 6

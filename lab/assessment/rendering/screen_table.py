@@ -11,8 +11,8 @@ from lab.assessment.rendering.downtimes import recovery_texts, samples_legend, s
 from lab.assessment.rendering.folding import Folded, folded_rows, passed_text, worst_first
 from lab.assessment.rendering.terminal_text import INDENT, table_rows, wrapped
 from lab.assessment.result import CONSUMERS, PRODUCERS, Row
+from lab.finished_runs.formatting import NOTHING, cell
 from lab.settings.sentences import ShownSetting
-from lab.stored.formatting import NOTHING, cell
 
 HEAD: Final = ("event", "result", "producers down", "consumers down")
 UNTIL_HEALED: Final = "*"

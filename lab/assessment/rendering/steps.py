@@ -13,7 +13,7 @@ from lab.assessment.rendering.phrases import NAMED, advice_text, named_events, q
 from lab.assessment.result import NOT_TRIED, AdviceStep, Candidate, Change, ExpectedCost, Goal, Row
 from lab.events.added_defects import defects_phrase
 from lab.findings.forecast import Service
-from lab.stored.formatting import cell
+from lab.finished_runs.formatting import cell
 
 LABELS: Final = {Goal.ONE_NODE: "step 1", Goal.POWER_CUT: "step 2", Goal.SERVERS_ALONE: "servers alone"}
 _AIMS: Final = {

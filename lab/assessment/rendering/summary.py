@@ -20,7 +20,7 @@ from lab.assessment.result import (
     Row,
 )
 from lab.events import untried
-from lab.stored.formatting import cell
+from lab.finished_runs.formatting import cell
 
 _WITHOUT_ADVICE: Final = {
     AdviceState.INTERRUPTED: "The assessment was interrupted before it had advice for all losses.",

@@ -9,8 +9,8 @@ from lab.assessment.conclusions.table import Result, Table, result_of
 from lab.assessment.rendering.phrases import NAMED
 from lab.assessment.result import PRODUCERS, Candidate, Row
 from lab.assessment.trials.latency_cost import LIMITS
-from lab.stored.formatting import NOTHING, cell
-from lab.stored.spread import SEND_FIGURES, Spread
+from lab.finished_runs.formatting import NOTHING, cell
+from lab.finished_runs.spread import SEND_FIGURES, Spread
 
 TITLE: Final = "Safety and its cost"
 HEAD: Final = ("candidate", "result", "producers stalled", *(f"send: {label}" for label in SEND_FIGURES.values()))

@@ -12,15 +12,15 @@ from typing import Final
 from checkers.reasons import SentenceKind
 from checkers.remedy import SPREAD, Remedy, combined, is_of_topology
 from checkers.text.formatting import joined, listed
+from lab.assessment.cluster_variant import Changes, Variant
 from lab.assessment.result import INVALID, VALID, Advice, Change
 from lab.assessment.trials.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of, removed_by_limit
-from lab.assessment.variant import Changes, Variant
 from lab.errors import PlanError
 from lab.events import Event
 from lab.events.claimed_advice import advice_for, all_remedies, fewest_promising, stops_sends, with_service
 from lab.events.exposures import unavoidable_loss
 from lab.findings.forecast import Failure, Scope
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 
 LARGE_LOSS: Final = 10
 MOST_TRIALS: Final = 4

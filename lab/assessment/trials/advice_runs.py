@@ -4,18 +4,18 @@ from collections.abc import Iterator, Sequence
 from typing import Final, Protocol
 
 from checkers.remedy import SPREAD, ChangeKind, Remedy
+from lab.assessment.cluster_variant import Changes, Variant
 from lab.assessment.result import Goal, Row
 from lab.assessment.trials.advice import AdviceSearch, Trial
 from lab.assessment.trials.event_cells import EventCell
 from lab.assessment.trials.row_runs import RowRuns
 from lab.assessment.trials.rows import needs_advice
-from lab.assessment.variant import Changes, Variant
 from lab.batch.suite import TableRuns
 from lab.errors import PlanError
 from lab.events import Event
 from lab.events.claimed_advice import claimed_steps, goal_of, stops_all_groups, with_service
 from lab.findings.forecast import Failure, Scope
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 
 COST_OF_COPIES: Final = ("kill-leader", "pause-follower")
 COST_OF_DISK: Final = ("slow-disk",)

@@ -12,6 +12,7 @@ from typing import Any, Final
 from checkers.remedy import MODE, ChangeKind, Remedy, combined, is_of_topology, topology_step
 from checkers.text.formatting import sentence
 from lab.assessment.audited_rows import AuditedRows
+from lab.assessment.cluster_variant import SEED, Changes, Variant, users_variant
 from lab.assessment.result import (
     CONSUMERS,
     NOT_TRIED,
@@ -36,7 +37,6 @@ from lab.assessment.trials.samples import longest_down_s, with_longest_downtimes
 from lab.assessment.trials.shared_clusters import SharedCluster, shared_cluster_named, shared_clusters
 from lab.assessment.trials.skipped_procedure import without_procedure
 from lab.assessment.trials.worsening import expected_cost, worsenings_of
-from lab.assessment.variant import SEED, Changes, Variant, users_variant
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell
 from lab.errors import PlanError, SetupError
@@ -45,15 +45,15 @@ from lab.events.added_defects import added_defects
 from lab.events.claimed_advice import goal_of, stops_sends
 from lab.events.exposures import defects_after_advice, exposures_of
 from lab.events.timers import timer_spread_s
+from lab.finished_runs.outcome import Outcome
+from lab.finished_runs.spread import Spread
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.upgrade import first_version
 from lab.plans.aging_table import ROLLED_FILE
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.settings.assignments import role_and_key
-from lab.stored.outcome import Outcome
-from lab.stored.spread import Spread
-from lab.systems.reading.configuration import Configuration, Location
+from lab.systems.config_parsing.configuration import Configuration, Location
 from lab.systems.registry import product_named, product_of
 
 INTERRUPTED: Final = "The assessment ended before this event."

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from lab.assessment.aged_log import FILL_S
-from lab.assessment.variant import Variant
+from lab.assessment.cluster_variant import Variant
 from lab.batch.admission import USABLE_SHARE, Demand
 from lab.events import Event, Victim
 from lab.events.faults import CONSUMER, ROLL

@@ -11,7 +11,7 @@ from lab.assessment.result import INVALID, VALID, Span
 from lab.assessment.trials.standstills import longest_interval, unexplained_gap_s
 from lab.batch.suite_cells import CellRun
 from lab.events.observed import ObservedFault, observed_in
-from lab.stored.outcome import RECOVERY, Outcome
+from lab.finished_runs.outcome import RECOVERY, Outcome
 
 
 def is_distorted(run: CellRun) -> bool:

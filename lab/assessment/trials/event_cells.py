@@ -7,8 +7,8 @@ from pathlib import Path
 import msgspec
 
 from checkers.safe_files import replace_file
+from lab.assessment.cluster_variant import SEED, Variant
 from lab.assessment.trials.costs import expected_s
-from lab.assessment.variant import SEED, Variant
 from lab.batch.suite_cells import Cell
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.errors import SetupError

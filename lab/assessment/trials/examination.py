@@ -12,11 +12,11 @@ from lab.assessment.trials.rows import with_evidence
 from lab.assessment.trials.sample_cells import REPEATED, with_samples
 from lab.assessment.trials.shared_clusters import with_parts
 from lab.events.evidence import Proof
+from lab.finished_runs.outcome import REFUSAL, Outcome
 from lab.plans.node_values import NO_FAILOVER
 from lab.plans.planfile import read_plan
 from lab.recording.rundir import RunDir
 from lab.run.refusals import refusal_in
-from lab.stored.outcome import REFUSAL, Outcome
 from lab.systems.registry import product_named
 
 

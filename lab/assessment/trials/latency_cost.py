@@ -8,10 +8,18 @@ from typing import Any, Final
 
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import Cell
+from lab.finished_runs.outcome import LATENCY, Outcome
+from lab.finished_runs.spread import (
+    ENOUGH_RUNS,
+    SEND_FIGURES,
+    Difference,
+    Spread,
+    has_latency,
+    milliseconds,
+    send_differences,
+)
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
-from lab.stored.outcome import LATENCY, Outcome
-from lab.stored.spread import ENOUGH_RUNS, SEND_FIGURES, Difference, Spread, has_latency, milliseconds, send_differences
 
 LIMITS: Final = "The servers had just started. Warm servers, your disks and your network give other figures."
 ROUGH: Final = "Parallel runs slow each other down, which may hide a cost; --thorough measures it in runs of its own. "

@@ -7,8 +7,8 @@ from lab.plans.plan import Plan
 from lab.settings.assignments import role_and_key
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.reading.configuration import Configuration
-from lab.systems.reading.editing import Changing
+from lab.systems.config_parsing.configuration import Configuration
+from lab.systems.config_parsing.editing import Changing
 from lab.systems.registry import product_of
 
 _OWNERS: Final = {Scope.SERVER: "the servers", Scope.CLIENT: "the clients"}

@@ -7,7 +7,7 @@ from checkers.claims import Claims
 from checkers.text.formatting import many
 from lab.events.faults import OPERATOR
 from lab.events.observed import ObservedFault
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 

@@ -17,9 +17,9 @@ from lab.events import Event, Victim
 from lab.events.evidence import Gap, NoRisk, missing_proof
 from lab.events.faults import BACKLOG, LEADER
 from lab.events.observed import Observed, ObservedFault, observed_from
+from lab.finished_runs.outcome import decode_outcome
 from lab.programs.fault_names import FURTHER_BACKLOGS, KILLS_AT_WORK, OF_SPARED_NODES
 from lab.programs.trial_result import Trial
-from lab.stored.outcome import decode_outcome
 
 _WAITED: Final = "A program went on only when the lab had ended the fault; a longer fault stops it longer."
 

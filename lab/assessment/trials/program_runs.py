@@ -8,6 +8,7 @@ from typing import Final
 
 from checkers.safe_files import replace_file
 from checkers.text.passwords import masked_command
+from lab.assessment.cluster_variant import SEED
 from lab.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow, Programs
 from lab.assessment.result import VALID, Candidate, Result, Row
 from lab.assessment.trials.candidate_runs import INTERRUPTED, SAMPLE_SEED, CandidateRuns, Gate
@@ -19,10 +20,9 @@ from lab.assessment.trials.program_rows import (
     weak_acknowledgements,
 )
 from lab.assessment.trials.samples import samples_wanted
-from lab.assessment.variant import SEED
-from lab.background.cluster_arguments import with_proxy
-from lab.background.trial import Application, Trial, checked_trial, try_program
 from lab.cluster.privileges.sudo_user import lab_command
+from lab.cluster_server.cluster_arguments import with_proxy
+from lab.cluster_server.trial import Application, Trial, checked_trial, try_program
 from lab.errors import PlanError, SetupError
 from lab.events import Event, NotApplicableError
 from lab.events.event import Victim

@@ -27,7 +27,7 @@ from lab.assessment.trials.shared_clusters import (
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import CellRun, suggests_failure, worst_run
 from lab.events.timers import MOST_SAMPLES
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 
 _REPEATED: Final = (
     "A node waited for a CPU while other runs went on, so the downtime is from a second run, made alone, unless the "

@@ -43,7 +43,7 @@ from lab.events.faults import OPERATOR
 from lab.events.observed import Observed, ObservedFault, observed_from, observed_in
 from lab.events.promises import Promised
 from lab.findings.forecast import Failure
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 from nemesis.restarting import Handover
 
 REASONS: Final = 3

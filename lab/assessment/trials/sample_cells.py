@@ -5,13 +5,13 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from lab.assessment.cluster_variant import Variant
 from lab.assessment.trials.shared_clusters import can_follow_others, part_for, with_parts
-from lab.assessment.variant import Variant
 from lab.events import Event, Step, Target
 from lab.events.evidence import Proof
 from lab.events.observed import observed_in
 from lab.events.timers import delayed_steps, phase_delay_s
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 
 REPEATED: Final = "_repeated"
 """Follows the event in the name of a plan that has its fault several times."""

@@ -13,15 +13,15 @@ import msgspec
 
 from checkers.summary import worst_recovery
 from checkers.text.formatting import many
+from lab.assessment.cluster_variant import Variant
 from lab.assessment.result import INVALID, VALID
 from lab.assessment.trials.rows import lost_in, with_evidence
 from lab.assessment.trials.standstills import unexplained_gap_s
-from lab.assessment.variant import Variant
 from lab.batch.suite_cells import suggests_failure
 from lab.events import Event, Step, Target
 from lab.events.evidence import Proof
 from lab.events.observed import ObservedFault, observed_from, observed_in
-from lab.stored.outcome import RECOVERY, Outcome
+from lab.finished_runs.outcome import RECOVERY, Outcome
 
 MOST_EVENTS: Final = 5
 """A longer run would go on alone at the end of the assessment."""

@@ -10,7 +10,7 @@ from lab.assessment.result import CONSUMERS, PRODUCERS, Row
 from lab.events import Event, Victim
 from lab.events.faults import OPERATOR
 from lab.events.observed import Observed, ObservedFault
-from lab.stored.outcome import RECOVERY, Outcome
+from lab.finished_runs.outcome import RECOVERY, Outcome
 
 SAME_OUTAGE_S: Final = 1.0
 """A time without acknowledgements that exceeds the outage of a fault by less than this may be that outage."""

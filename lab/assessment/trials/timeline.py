@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from checkers.summary import Cause
 from lab.assessment.result import Span, Timeline
 from lab.events.observed import observed_in
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 
 
 def timeline_of(outcome: Outcome) -> Timeline | None:

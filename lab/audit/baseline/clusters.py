@@ -12,12 +12,12 @@ from lab.audit.baseline.regressions import changed_omissions, new_findings
 from lab.audit.baseline.rules import not_compared
 from lab.audit.baseline.topics import topic_differences
 from lab.audit.result import Audit, merged
+from lab.discovery.listing import YAML
 from lab.errors import PlanError
 from lab.findings.finding import Counted, Finding
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.deployment import Deployment
 from lab.settings.formats.text_files import Place, text_file
-from lab.sources.listing import YAML
 
 _YAML_KEY: Final = re.compile(r"[ -]*[\w.-]+:(?: |$)")
 

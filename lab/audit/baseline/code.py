@@ -13,18 +13,18 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from lab.audit.baseline.rules import IN_BASELINE, NOT_COMPARED, PROMISES_LESS, not_compared
-from lab.audit.case import at_places
 from lab.audit.result import Audit
+from lab.audit.rule_input import at_places
+from lab.discovery.applications import deciding_lines
+from lab.discovery.applications.deciding_lines import BUILD_FILE, DATA_FILE, PROGRAM, Code, snake_case
+from lab.discovery.applications.deployed import deployed_names, ignored_by_git
+from lab.discovery.applications.source_files import is_skipped_file, source_with
+from lab.discovery.listing import names_below
 from lab.findings.finding import Finding, Severity
 from lab.settings.formats.dependencies import version_in
 from lab.settings.formats.text_files import Place
 from lab.settings.grouping import grouped
-from lab.sources.applications import deciding_lines
-from lab.sources.applications.deciding_lines import BUILD_FILE, DATA_FILE, PROGRAM, Code, snake_case
-from lab.sources.applications.deployed import deployed_names, ignored_by_git
-from lab.sources.applications.source_files import is_skipped_file, source_with
-from lab.sources.listing import names_below
-from lab.systems.reading.client_values import ClientValue, Evidence
+from lab.systems.config_parsing.client_values import ClientValue, Evidence
 from lab.systems.registry import readers
 
 NEIGHBOURS: Final = 8

@@ -7,11 +7,11 @@ from typing import Final
 from lab.audit.audit import audit_of
 from lab.audit.baseline.rules import not_compared
 from lab.audit.result import Audit
+from lab.discovery.reading import clusters_of
 from lab.errors import PlanError
 from lab.findings.finding import Finding
-from lab.sources.reading import clusters_of
+from lab.systems.config_parsing.inventory import Guess
 from lab.systems.interface.versions import version_numbers
-from lab.systems.reading.inventory import Guess
 
 USUAL_COORDINATORS: Final = 3
 _TO_STATE: Final = {

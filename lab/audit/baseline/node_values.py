@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePath
 
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.settings.assignments import Assignment
 from lab.settings.formats.text_files import Place
-from lab.systems.reading.inventory import Holder
+from lab.systems.config_parsing.inventory import Holder
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,13 +11,13 @@ from lab.audit.baseline.rules import IN_BASELINE, PROMISES_LESS, changed_omissio
 from lab.audit.measures import SENDS_SURVIVE
 from lab.audit.result import Audit, Judged
 from lab.errors import PlanError
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.finding import Counted, Finding, Severity
 from lab.findings.omission import Omission
 from lab.findings.rule import Match
 from lab.settings.assignments import Assignment
 from lab.settings.grouping import grouped
-from lab.systems.reading.inventory import Location
+from lab.systems.config_parsing.inventory import Location
 
 _OF_NODES: Final = (Counted.IF_NEW, Counted.IF_NEW_WITH_REPLICAS, Counted.BY_MEASURE)
 

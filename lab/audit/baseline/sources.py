@@ -16,11 +16,11 @@ from lab.audit.baseline.rules import CLUSTER_REMOVED, IN_BASELINE, changed_omiss
 from lab.audit.baseline.topics import removed_topics
 from lab.audit.result import Audit, Audits, merged
 from lab.audit.sources import Choices
+from lab.discovery.choice import ALL, NoSingleCluster
 from lab.errors import PlanError
 from lab.findings.finding import Finding
 from lab.findings.omission import Omitted, Weight
 from lab.findings.rule import Match
-from lab.sources.choice import ALL, NoSingleCluster
 
 Auditing = Callable[[Path, Choices], Audits]
 """Audits a source. Raises PlanError."""

@@ -22,7 +22,7 @@ from lab.findings.finding import Finding, Severity
 from lab.findings.rule import Match
 from lab.settings.declared import Scope
 from lab.settings.grouping import grouped
-from lab.systems.reading.inventory import Client, Description, Inventory, TopicId
+from lab.systems.config_parsing.inventory import Client, Description, Inventory, TopicId
 
 TOPICS_WITH_LINES: Final = 10
 """Of topics that have changed alike, so many are read again for their own lines."""

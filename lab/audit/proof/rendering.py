@@ -42,7 +42,7 @@ def render_html(
     cluster: Cluster, findings: Sequence[Finding], rows: Sequence[Row], notes: Sequence[str], folder: Path = Path()
 ) -> str:
     """Return the report as one HTML file, which loads nothing from a network. Its links are relative to `folder`."""
-    from lab.stored.html_pages import render_page
+    from lab.finished_runs.html_pages import render_page
 
     links = {
         row.report: os.path.relpath(row.report, folder) for row in rows if row.report and Path(row.report).exists()

@@ -6,7 +6,7 @@ from typing import Any, Final
 from checkers.summary import RecoveryState
 from lab.audit.proof.advice import remedy_for
 from lab.audit.proof.failure_domains import FailureDomain
-from lab.stored.outcome import Outcome
+from lab.finished_runs.outcome import Outcome
 
 FAULT: Final = "gone"
 """The id of the domain's failure in its plan."""

@@ -18,11 +18,11 @@ from lab.batch.suite_cells import Cell, worst_run
 from lab.batch.suite_table import render_outcome
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.errors import InterruptedJudgingError
+from lab.finished_runs.outcome import RECOVERY, Outcome
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan, tables_text
 from lab.recording.rundir import RunDir
 from lab.show import Show
-from lab.stored.outcome import RECOVERY, Outcome
 
 FILE: Final = "proof.jsonl"
 """The file with the finished runs, next to the plans."""

@@ -5,9 +5,9 @@ from dataclasses import replace
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.outlook import DeadLetters, Hazard
-from lab.audit.case import Case, at_setting
+from checkers.loss_bounds import DeadLetters, Hazard
 from lab.audit.hazard_rule import HazardRule
+from lab.audit.rule_input import Case, at_setting
 from lab.findings.finding import Severity
 from lab.findings.forecast import Failure
 from lab.findings.hazards import limit_severity, size_text

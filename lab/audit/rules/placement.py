@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import msgspec
 
-from checkers.outlook import Purpose, Quorum
-from lab.audit.case import Case, at_fact, at_places
+from checkers.loss_bounds import Purpose, Quorum
 from lab.audit.deployment_fixes import to_separate, to_spread
+from lab.audit.rule_input import Case, at_fact, at_places
 from lab.events.placement import (
     HOST,
     USUAL_ZONES,
@@ -24,7 +24,7 @@ from lab.events.placement import (
     placement_by_settings,
     replica_zones,
 )
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.finding import ONE_HOST_CAUSE, SCHEDULER_CAUSE, Counted, Severity
 from lab.findings.forecast import WITH_DISK, Failure
 from lab.findings.rule import Match, Rule

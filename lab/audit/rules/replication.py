@@ -4,17 +4,17 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from checkers.outlook import Purpose
+from checkers.loss_bounds import Purpose
 from checkers.remedy import REPLICAS, Remedy
-from lab.audit.case import Case, as_assumed, at_setting
+from lab.audit.rule_input import Case, as_assumed, at_setting
 from lab.errors import PlanError
-from lab.events.subject import Subject
+from lab.events.user_topic import Subject
 from lab.findings.finding import DEFAULT_FLUSH, Basis, Counted, Severity
 from lab.findings.forecast import WITH_DISK, Failure, Forecast, Loss
 from lab.findings.rule import Match, Rule
 from lab.settings.declared import Scope
 from lab.settings.deployment import BROKER
-from lab.systems.reading.inventory import Guess, TopicId
+from lab.systems.config_parsing.inventory import Guess, TopicId
 
 THREE_NODES: Final = "run at least three nodes, with a replica on each"
 ONE_COPY: Final = "one copy"

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from checkers.outlook import Purpose
+from checkers.loss_bounds import Purpose
 from checkers.text.formatting import many
-from lab.audit.case import Case, at_setting
+from lab.audit.rule_input import Case, at_setting
 from lab.audit.rules.replication import THREE_NODES
 from lab.events.added_defects import with_caveat
 from lab.findings.finding import Basis, Counted, Severity

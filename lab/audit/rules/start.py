@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from lab.audit.case import Case, at_places, at_setting
+from lab.audit.rule_input import Case, at_places, at_setting
 from lab.findings.finding import Severity
 from lab.findings.hazards import size_text
 from lab.findings.rule import Match, Rule

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from lab.audit.case import Case, at_places
+from lab.audit.rule_input import Case, at_places
 from lab.findings.finding import Severity
 from lab.findings.forecast import WITH_DISK, Failure
 from lab.findings.rule import Match, Rule

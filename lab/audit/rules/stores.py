@@ -6,15 +6,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from lab.audit.case import Case, at_fact, at_places
 from lab.audit.deployment_fixes import to_keep_host_name, to_persist
-from lab.events.subject import Subject
+from lab.audit.rule_input import Case, at_fact, at_places
+from lab.events.user_topic import Subject
 from lab.findings.finding import Severity
 from lab.findings.forecast import WITH_CONTAINER, WITH_DISK, Failure
 from lab.findings.rule import Match, Rule
 from lab.findings.setup_mistakes import MistakeKind
 from lab.settings.deployment import BROKER, Claim, Fact, NodeSet, Storage
-from lab.systems.reading.unwrapping import Form
+from lab.systems.config_parsing.unwrapping import Form
 
 _TEMPORARY: Final = re.compile(r"(?:(?:/private)?(?:/var)?/tmp|/dev/shm|(?:/var)?/run(?!/media))(?:/.*)?")
 _ROLES_WITH_DATA: Final = (BROKER, "controller", "zookeeper")

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Final
 
 from lab.audit.screen.quoting import SOURCE_CODE, VALUE_OF_VARIABLE, Quote, quote_of
+from lab.discovery.listing import is_stream, listing_of
 from lab.errors import PlanError
 from lab.settings.formats.text_files import Place, TextFile, text_file
-from lab.sources.listing import is_stream, listing_of
 
 _TEMPLATE: Final = re.compile(r"(?m)^# Source: (\S{1,300})$")
 _KIND: Final = re.compile(r"(?m)^kind: [\"']?(\w{1,100})")

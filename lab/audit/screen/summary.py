@@ -11,7 +11,7 @@ from lab.audit.version_rules import known_defect
 from lab.errors import ExitCode
 from lab.findings.finding import Finding, Severity
 from lab.settings.formats.text_files import places_text
-from lab.systems.reading.inventory import Guess
+from lab.systems.config_parsing.inventory import Guess
 
 _OF_TOPOLOGY: Final = (Guess.MODE, Guess.NODES, Guess.COORDINATORS)
 

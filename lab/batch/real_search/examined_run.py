@@ -24,12 +24,12 @@ from lab.batch.real_search.log_lines import log_kinds
 from lab.batch.repeatable_plans import Injection, injections, repeatable_plan
 from lab.batch.same_failure import HEALTH, STALL_CHECKS
 from lab.errors import PlanError
+from lab.finished_runs.outcome import SURVIVAL, Outcome
+from lab.finished_runs.settings import stored_plan
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.recording.file_operations import OperationCount, read_file_operations
 from lab.recording.rundir import RunDir
-from lab.stored.outcome import SURVIVAL, Outcome
-from lab.stored.settings import stored_plan
 from nemesis.effects import Effect
 
 LOSSES: Final = ("lost", "vanished")

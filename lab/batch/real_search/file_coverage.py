@@ -9,8 +9,8 @@ import msgspec
 
 from lab.batch.real_search.search_runs import SearchRun
 from lab.generator.crash_plans import crash_plan, crashing_kind, has_crash_turn
-from lab.generator.envelope import Envelope
 from lab.generator.search_plans import search_plan
+from lab.generator.tolerated_faults import Envelope
 from lab.plans.aging_table import AgingSigns
 from lab.plans.plan import Plan
 

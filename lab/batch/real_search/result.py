@@ -19,7 +19,7 @@ from lab.batch.real_search.findings import Group
 from lab.batch.real_search.search_runs import SearchRun
 from lab.errors import ExitCode
 from lab.generator.admin_operations import operations_among
-from lab.generator.envelope import Envelope, Reach
+from lab.generator.tolerated_faults import Envelope, Reach
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_short_plan
 from lab.plans.system_names import is_system_file

@@ -13,7 +13,7 @@ from lab.batch.real_search import result_text
 from lab.batch.real_search.result import Finding, RealSearchResult, Subject
 from lab.batch.real_search.shown_result import without_folders, without_secrets
 from lab.errors import SetupError
-from lab.stored.html_pages import render_page
+from lab.finished_runs.html_pages import render_page
 
 
 def write_result(result: RealSearchResult, secrets: Collection[str], system: bytes | None) -> RealSearchResult:

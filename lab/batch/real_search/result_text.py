@@ -12,7 +12,7 @@ from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category, FaultEvent
 from lab.batch.real_search.file_coverage import FileCoverage
 from lab.batch.real_search.result import Doubt, Finding, RealSearchResult, Subject, Tried
 from lab.cluster.privileges.sudo_user import lab_command
-from lab.generator.envelope import Envelope, Reach
+from lab.generator.tolerated_faults import Envelope, Reach
 
 SHOWN_SEEDS: Final = 8
 SHOWN_COMBINATIONS: Final = 8

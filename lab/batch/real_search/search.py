@@ -23,7 +23,7 @@ from lab.batch.shrinking import Shrinking, TimeIsUpError
 from lab.batch.smaller_plans import around, last_crashes, smaller
 from lab.errors import UnprovenError
 from lab.generator.admin_operations import keeps_operations_whole, needs_pauses
-from lab.generator.envelope import Envelope
+from lab.generator.tolerated_faults import Envelope
 from lab.plans.duration import Duration
 from lab.plans.plan import Plan
 from lab.show import Show

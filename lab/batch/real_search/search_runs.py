@@ -15,9 +15,9 @@ from lab.batch.executors import Executor
 from lab.batch.real_search.examined_run import ExaminedRun, not_run
 from lab.batch.result_file import ResultFile
 from lab.errors import LabBugError, LabError
+from lab.finished_runs.outcome import Outcome
 from lab.generator.admin_operations import operations_among
 from lab.plans.plan import Plan
-from lab.stored.outcome import Outcome
 
 PROGRESS_S: Final = 30.0
 KEPT: Final = 5

@@ -10,7 +10,7 @@ from lab.campaigns.brokers.clusters import CLUSTERS, Cluster
 from lab.campaigns.brokers.column import Cell, Column
 from lab.campaigns.brokers.stalls import EVENTS, Stall, Stalls
 from lab.campaigns.forecast_fit import Fit
-from lab.stored.formatting import NOTHING
+from lab.finished_runs.formatting import NOTHING
 
 HEAD: Final = """# What each broker survives
 

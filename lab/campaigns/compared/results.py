@@ -14,9 +14,9 @@ from lab.batch.process import run
 from lab.campaigns.compared.cells import ROOT, Cell
 from lab.commands.run_and_judge import plan_of
 from lab.errors import LabError
+from lab.finished_runs.outcome import NOT_RUN
+from lab.finished_runs.settings import stored_plan
 from lab.recording.rundir import RunDir
-from lab.stored.outcome import NOT_RUN
-from lab.stored.settings import stored_plan
 from lab.version import commit
 
 

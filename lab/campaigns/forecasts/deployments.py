@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from lab.sources.shipped_examples import example_files
+from lab.discovery.shipped_examples import example_files
 
 FOLDER: Final = Path(__file__).with_name("choices")
 NUMBER: Final = "{n}"

@@ -10,10 +10,10 @@ from typing import Final
 
 from lab.audit.audit import audit_of
 from lab.campaigns.forecasts.deployments import Choices, Demand, Deployment, choices_of, drawn_deployment
+from lab.discovery.reading import configuration_of
 from lab.errors import PlanError, report_write_errors
 from lab.findings.forecast import Forecast, Loss, Service
-from lab.sources.reading import configuration_of
-from lab.systems.reading.configuration import Configuration
+from lab.systems.config_parsing.configuration import Configuration
 
 LEADER_EVENTS: Final = ("kill-leader", "isolate-leader", "power-leader")
 MOST_DEPLOYMENTS: Final = 100

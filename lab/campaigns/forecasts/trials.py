@@ -5,18 +5,18 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from lab.assessment.cluster_variant import common_load
 from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.assessment.trials.event_cells import EventCell
 from lab.assessment.trials.examination import Examination
-from lab.assessment.variant import common_load
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
 from lab.campaigns.forecasts.draws import Draw
 from lab.campaigns.forecasts.score import Comparison, progress_line
 from lab.errors import PlanError
+from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.show import Show
-from lab.stored.outcome import Outcome
 
 FILE: Final = "forecasts.jsonl"
 

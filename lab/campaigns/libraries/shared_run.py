@@ -17,10 +17,10 @@ from checkers.programs.faults import FaultTimes, end_of
 from checkers.programs.handling import handled_counts
 from checkers.programs.judge import fault_findings
 from checkers.programs.standstill import LATE_ANSWER_NS, longest_silence_s
-from lab.background.cluster import Cluster
-from lab.background.trial import Application, checked_trial, with_probe_topic
 from lab.campaigns.libraries.catalogue import Case
 from lab.campaigns.libraries.results import Circumstances, Result, counts_of, unmeasured
+from lab.cluster_server.cluster import Cluster
+from lab.cluster_server.trial import Application, checked_trial, with_probe_topic
 from lab.errors import UnprovenError
 from lab.plans.plan import Plan
 from lab.plans.toml_reader import read_source

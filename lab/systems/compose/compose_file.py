@@ -19,8 +19,8 @@ from lab.systems.compose.passwords import masked
 from lab.systems.compose.project import Project, read_project
 from lab.systems.compose.running_services import needing_library
 from lab.systems.compose.survey import surveyed
-from lab.systems.files.api import Node, Program, Promise, Role, Settings
-from lab.systems.files.system_file import ALL_FILES, SystemFile, loaded
+from lab.systems.system_files.api import Node, Program, Promise, Role, Settings
+from lab.systems.system_files.system_file import ALL_FILES, SystemFile, loaded
 
 START_S: Final = 60.0  # at least: start scripts come before the server
 

@@ -15,8 +15,8 @@ from lab.systems.compose.drivers import shipped_drivers
 from lab.systems.compose.drivers.interface import Driver, Member, NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.project import Project
 from lab.systems.compose.services import RunningService, Service
-from lab.systems.files.api import Node, NoSuchTopic, Promise, Settings, Status
-from lab.systems.files.system_file import SystemFile, source_of
+from lab.systems.system_files.api import Node, NoSuchTopic, Promise, Settings, Status
+from lab.systems.system_files.system_file import SystemFile, source_of
 
 PINGS: Final = (b"PING\r\n", b"GET / HTTP/1.0\r\n\r\n", b"\x10\x0c\x00\x04MQTT\x04\x02\x00\x3c\x00\x00")
 """Most servers reply to one of these, if only with an error. The attribute ``ping`` of the system replaces them."""

@@ -13,9 +13,9 @@ from lab.plans.aging_table import AgingSign, AgingSigns
 from lab.plans.plan import BROKER, DIGEST_KEY, PLAN_NAME
 from lab.plans.system_names import ENTRIES
 from lab.systems.compose.plan_checks import IMAGE_KEY, service_mistakes, with_services
-from lab.systems.files.mode_plans import mode_mistakes
-from lab.systems.files.product import FileProduct
 from lab.systems.product import RELEASE_TIME_LIMIT, Choices
+from lab.systems.system_files.mode_plans import mode_mistakes
+from lab.systems.system_files.product import FileProduct
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -17,8 +17,8 @@ from lab.systems.compose.drivers.interface import Driver, NotReadyError, Survey
 from lab.systems.compose.project import Project
 from lab.systems.compose.services import FILE_BYTES_MAX, RunningService
 from lab.systems.downloads.client_libraries import installer
-from lab.systems.files.call_thread import CallThread
 from lab.systems.servers import SERVERS
+from lab.systems.system_files.call_thread import CallThread
 
 Result = TypeVar("Result")
 CALL_S: Final = 60.0

@@ -28,10 +28,10 @@ from lab.systems.compose.needed_services import is_job, is_of_product
 from lab.systems.compose.running_services import RunningServices
 from lab.systems.compose.start_order import StartOrder, exit_text
 from lab.systems.compose.survey import LIMIT_S, POLL_S
-from lab.systems.files.adapter import STATUS_S, SystemOfFile
-from lab.systems.files.api import Node
-from lab.systems.files.system_file import ALL_FILES, system_file_of
 from lab.systems.interface.contract import Startup
+from lab.systems.system_files.adapter import STATUS_S, SystemOfFile
+from lab.systems.system_files.api import Node
+from lab.systems.system_files.system_file import ALL_FILES, system_file_of
 from nemesis.effects import Effect
 from nemesis.world import PortState
 

@@ -4,10 +4,10 @@ import math
 from collections.abc import Iterator
 from typing import Final
 
-from checkers.outlook import Hazard, HazardKind
+from checkers.loss_bounds import Hazard, HazardKind
 from checkers.remedy import Remedy
 from lab.settings.resolved import Resolved
-from lab.systems.reading.client_hazards import library_hazards, whole_number
+from lab.systems.config_parsing.client_hazards import library_hazards, whole_number
 
 POLL_INTERVAL, POLL_RECORDS = "client.max.poll.interval.ms", "client.max.poll.records"
 USUAL_INTERVAL_MS, USUAL_RECORDS = 300_000, 500

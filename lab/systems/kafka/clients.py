@@ -7,13 +7,13 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 from lab.settings.declared import Scope
-from lab.systems.files.api import Delivery, NeverComplete, Node, Settings, Stored
 from lab.systems.kafka.delivery_errors import delivery_exception
 from lab.systems.kafka.java.clients import JavaProducer
 from lab.systems.kafka.java.process import java_command
 from lab.systems.kafka.protocol import PORTS, log_ends
 from lab.systems.kafka.setting_names import jvm
 from lab.systems.kafka.settings import DECLARED, JAVA, is_on
+from lab.systems.system_files.api import Delivery, NeverComplete, Node, Settings, Stored
 
 STANDSTILL_S = 20.0  # so long stored() waits for the high watermark; by default a dead follower holds it for 9 s
 BATCH = 20  # a consumer takes up to so many waiting messages at once
@@ -49,7 +49,7 @@ def java_client(nodes: Sequence[Node]) -> tuple[list[str], list[str], dict[str, 
 
 
 class Client:
-    """A producer and a reader outside of any group; see `lab.systems.files.api.Client`."""
+    """A producer and a reader outside of any group; see `lab.systems.system_files.api.Client`."""
 
     def __init__(self, nodes: Sequence[Node]) -> None:
         self.nodes = nodes

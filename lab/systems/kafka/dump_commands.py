@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.reading.dump_commands import DumpCommand
+from lab.systems.config_parsing.dump_commands import DumpCommand
 
 _SERVER: Final = "--bootstrap-server HOST:9092"
 _ALL: Final = "--describe --all --entity-type brokers"

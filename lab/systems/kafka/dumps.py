@@ -7,12 +7,12 @@ from typing import Final, NamedTuple
 from lab.settings.deployment import Fact, NodeSet, Override
 from lab.settings.formats.command_output import Output
 from lab.settings.formats.text_files import Place, TextFile
+from lab.systems.config_parsing.dump_reading import Dump, Values, text_of, unwrap_dumps, without_minor_defaults
+from lab.systems.config_parsing.unwrapping import Lack, SourceFiles, Unwrapped
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, Kind, kind_of
 from lab.systems.kafka.dump_commands import BROKERS, CONTROLLERS, FEATURE_LEVELS, QUORUM, TOPICS
 from lab.systems.kafka.partition_states import Partition, outages_of, partitions_in, replica_lists
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, FEATURES, MIN_IN_SYNC
-from lab.systems.reading.dump_reading import Dump, Values, text_of, unwrap_dumps, without_minor_defaults
-from lab.systems.reading.unwrapping import Lack, SourceFiles, Unwrapped
 
 HEADING: Final = re.compile(r"(?m)^[ \t]*+(All|Dynamic|Default) configs for ([\w-]+) (in the cluster|\S+) are:")
 SETTING: Final = re.compile(r"(?m)^[ \t]*+([\w.-]++)=(.*?)[ \t]sensitive=(true|false)(?:[ \t]+synonyms=\{(\w*))?")

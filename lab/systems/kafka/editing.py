@@ -4,10 +4,19 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from lab.settings.declared import Scope
+from lab.systems.config_parsing.editing import (
+    RESTART,
+    Changing,
+    Editing,
+    ManualStep,
+    Member,
+    Spelling,
+    StepKind,
+    running,
+)
 from lab.systems.kafka.configuration.kinds import Kind, kind_of
 from lab.systems.kafka.configuration.topics import CONSUMER_OFFSETS, INTERNAL_FACTORS, INTERNAL_MIN_IN_SYNC
 from lab.systems.kafka.settings import FACTOR, FLUSH, MIN_IN_SYNC, OFFSETS_MIN_IN_SYNC, REPLICAS, has_eligible_replicas
-from lab.systems.reading.editing import RESTART, Changing, Editing, ManualStep, Member, Spelling, StepKind, running
 
 _SERVER: Final = ("--bootstrap-server", "HOST:9092")
 _IN_CODE: Final = {

@@ -4,8 +4,8 @@ import struct
 
 from confluent_kafka import KafkaError, KafkaException
 
-from lab.systems.files.api import Node
 from lab.systems.kafka.protocol import API_VERSIONS, Answer, ask, compact, unsigned
+from lab.systems.system_files.api import Node
 
 METADATA_VERSION = "metadata.version"
 SUPPORTED, FINALIZED = 0, 2  # the tags of these lists in the answer to ApiVersions

@@ -3,10 +3,10 @@
 from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
+from lab.systems.config_parsing.libraries import ATTEMPTS, Library, Option, OwnClient, Side, Since
+from lab.systems.config_parsing.mentions import NOTHING
 from lab.systems.kafka import source_rules as rules
 from lab.systems.kafka.settings import JAVA
-from lab.systems.reading.libraries import ATTEMPTS, Library, Option, OwnClient, Side, Since
-from lab.systems.reading.mentions import NOTHING
 
 _ACKS, _IDEMPOTENCE, _RETRIES = "acks", "enable.idempotence", "retries"
 _START, _EARLY_STORE = "auto.offset.reset", "enable.auto.offset.store"

@@ -1,8 +1,8 @@
 """What the settings of Kafka mean for its logs: when messages are deleted, and whether a replica can be read."""
 
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Limit, Settings
 from lab.systems.kafka.settings import DECLARED
+from lab.systems.system_files.api import Limit, Settings
 
 UNIT_S = {"ms": 0.001, "minutes": 60, "hours": 3600}  # by the last word of a setting's name
 UNREADABLE_CODECS = ("snappy", "lz4")

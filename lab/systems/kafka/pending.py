@@ -6,9 +6,9 @@ from typing import Any, Final
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaException
 from confluent_kafka.admin import AdminClient
 
-from lab.systems.files.api import Node, Pending
 from lab.systems.kafka.clients import options
 from lab.systems.kafka.protocol import log_ends
+from lab.systems.system_files.api import Node, Pending
 
 OFFSETS_TOPIC: Final = "__consumer_offsets"
 REQUEST_S: Final = 4

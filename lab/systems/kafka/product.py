@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Load
-from lab.systems.files.product import ShippedProduct
 from lab.systems.interface.refusals import RefusalLines
 from lab.systems.kafka.modes import NOT_IN_KRAFT, USUAL_ENSEMBLE
 from lab.systems.kafka.settings import COMBINED, CONTROLLER, KRAFT, ZOOKEEPER
 from lab.systems.product import ARCHIVED_START
+from lab.systems.system_files.product import ShippedProduct
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence

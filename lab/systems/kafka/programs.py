@@ -8,9 +8,9 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from lab.settings.declared import Scope
-from lab.systems.files.api import Settings
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.kafka.settings import DECLARED
+from lab.systems.system_files.api import Settings
 
 REQUEST_HEAD: Final = struct.Struct(">ihhih")  # size, API, version, correlation id, length of the client's id
 PRODUCE, FETCH, CREATE_TOPICS = 0, 1, 19

@@ -3,7 +3,6 @@
 from checkers.remedy import with_three_nodes
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import REPLICA, Promise, Remedy, Settings
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.log_limits import limits_of, why_unreadable
 from lab.systems.kafka.settings import (
@@ -27,6 +26,7 @@ from lab.systems.kafka.settings import (
     number,
 )
 from lab.systems.kafka.voters import election_ms, fencing_ms, voters_of
+from lab.systems.system_files.api import REPLICA, Promise, Remedy, Settings
 
 NEW_CONTROLLER_S = 15.0
 """For a broker to become the controller, read all metadata from ZooKeeper, and appoint the leaders."""

@@ -14,10 +14,10 @@ from typing import NamedTuple
 import zstandard
 from confluent_kafka import KafkaError, KafkaException
 
-from lab.systems.files.api import Node, NoSuchTopic
 from lab.systems.kafka.settings import PORTS as PORTS
 from lab.systems.kafka.settings import ZOOKEEPER
 from lab.systems.kafka.zookeeper import znode
+from lab.systems.system_files.api import Node, NoSuchTopic
 
 FIRST_IDS = {"broker": 0, "controller": 100}
 API_VERSIONS, DESCRIBE_CONFIGS = 18, 32

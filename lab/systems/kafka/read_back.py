@@ -6,7 +6,6 @@ from typing import Final
 
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Node, NoSuchTopic
 from lab.systems.kafka.features import FINALIZED, feature_levels
 from lab.systems.kafka.protocol import (
     DESCRIBE_CONFIGS,
@@ -23,6 +22,7 @@ from lab.systems.kafka.setting_names import parsed
 from lab.systems.kafka.settings import BROKER, DECLARED, FEATURES, MIN_IN_SYNC, REPLICAS, ZOOKEEPER, number
 from lab.systems.kafka.topics import topic_config
 from lab.systems.kafka.zookeeper import ensemble_settings
+from lab.systems.system_files.api import Node, NoSuchTopic
 
 PATIENCE_S: Final = 15.0  # for a node that has just started, or has not heard of the new topic yet
 Report = dict[str, str | None]

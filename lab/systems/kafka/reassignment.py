@@ -7,8 +7,8 @@ from collections.abc import Callable, Sequence
 
 from confluent_kafka import KafkaError
 
-from lab.systems.files.api import Node
 from lab.systems.kafka.protocol import Partition, ask, compact, metadata, only_topic, unsigned
+from lab.systems.system_files.api import Node
 
 REQUEST_MS = 1500
 SETTLE_S = 15.0

@@ -6,7 +6,6 @@ from typing import Final
 from lab.plans.node_values import first_with_same_id, number_of
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Node, Program
 from lab.systems.kafka.formatted_stores import formatting_command
 from lab.systems.kafka.protocol import API_VERSIONS, FIRST_IDS, PORTS, node_id, request
 from lab.systems.kafka.setting_names import class_archive, java
@@ -22,6 +21,7 @@ from lab.systems.kafka.settings import (
 )
 from lab.systems.kafka.voters import voters_of
 from lab.systems.kafka.zookeeper import connect_string
+from lab.systems.system_files.api import Node, Program
 
 CLUSTER_ID: Final = "YnJva2VybGFiLWthZmthMQ"
 NO_PROPERTIES: Final = (*FEATURES, *ENSEMBLE_SETTINGS, COMBINED)

@@ -6,7 +6,6 @@ import re
 from confluent_kafka import KafkaException, Producer
 
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Settings
 from lab.systems.kafka.clients import client_settings, load_settings
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.java.process import java_command
@@ -23,6 +22,7 @@ from lab.systems.kafka.settings import (
     number,
 )
 from lab.systems.kafka.topics import topic_config
+from lab.systems.system_files.api import Settings
 
 RESERVED = {  # the settings that the lab must set itself
     "broker": "process.roles node.id broker.id listeners advertised.listeners listener.security.protocol.map "

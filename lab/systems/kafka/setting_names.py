@@ -9,11 +9,11 @@ from decimal import Decimal
 
 from lab.settings.declared import Declarations, Scope
 from lab.systems.downloads.class_archives import ClassArchive
-from lab.systems.files.api import Settings
 from lab.systems.interface.versions import version_numbers
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.settings import DECLARED
 from lab.systems.servers import server_folder
+from lab.systems.system_files.api import Settings
 from lab.systems.toolchains.java_releases import UNVERIFIED
 from lab.systems.toolchains.jdk import java_program
 

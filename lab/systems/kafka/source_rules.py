@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Final
 
-from lab.systems.reading.libraries import CHECKS_RESULT, Side, SourceRule
-from lab.systems.reading.source_queries import (
+from lab.systems.config_parsing.libraries import CHECKS_RESULT, Side, SourceRule
+from lab.systems.config_parsing.source_queries import (
     DISCARDED,
     DISCARDED_IN_JAVA,
     GO,

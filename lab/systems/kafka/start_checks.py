@@ -4,9 +4,9 @@ keys."""
 import re
 from typing import Final
 
+from lab.systems.config_parsing.file_reading import Reading
+from lab.systems.config_parsing.refused_lines import POSITIVE, Allowed, one_of, value_problem
 from lab.systems.kafka.settings import FLUSH, MIN_IN_SYNC, PARTITIONS
-from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.refused_lines import POSITIVE, Allowed, one_of, value_problem
 
 _ALLOWED: Final = {
     "log.cleanup.policy": Allowed(r"(delete|compact)( ?, ?(delete|compact))*", "delete, compact or both"),

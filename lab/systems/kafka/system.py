@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
-from lab.systems.files.api import Node, NoSuchTopic, Pending, Program, Promise, Role, Settings, Status, Words
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.kafka import programs, reassignment, topics, zookeeper
 from lab.systems.kafka.clients import Client as Client
@@ -30,6 +29,7 @@ from lab.systems.kafka.tools import tools
 from lab.systems.kafka.topic_changes import LIMIT, alter, offered_changes, reported_value
 from lab.systems.kafka.transactions import Transactor
 from lab.systems.kafka.voters import voters_of
+from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Program, Promise, Role, Settings, Status, Words
 from nemesis.topic_lever import TopicChange
 
 SMALL_SEGMENT_BYTES = 1 << 20  # the least that Kafka 4 accepts

@@ -12,12 +12,12 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined,unused-ignore]
     ResourceType,
 )
 
-from lab.systems.files.api import Node, Settings
 from lab.systems.kafka import reassignment, topics
 from lab.systems.kafka.clients import options
 from lab.systems.kafka.log_limits import limits_of
 from lab.systems.kafka.protocol import TOPIC_RESOURCE, configs, metadata
 from lab.systems.kafka.settings import DECLARED
+from lab.systems.system_files.api import Node, Settings
 from nemesis.topic_lever import TopicChange
 
 LIMIT: Final = "retention.ms"

@@ -9,7 +9,6 @@ from confluent_kafka.admin import AdminClient, NewTopic  # type: ignore[attr-def
 
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Node, NoSuchTopic, Status
 from lab.systems.kafka.clients import options
 from lab.systems.kafka.promise import replica_count
 from lab.systems.kafka.protocol import (
@@ -23,6 +22,7 @@ from lab.systems.kafka.protocol import (
     own_offsets,
 )
 from lab.systems.kafka.settings import DECLARED, REPLICAS
+from lab.systems.system_files.api import Node, NoSuchTopic, Status
 
 
 def topic_config(values: Resolved) -> dict[str, str]:

@@ -5,9 +5,9 @@ import socket
 import struct
 from typing import Final
 
-from lab.systems.files.api import Node, Program
 from lab.systems.kafka.setting_names import class_archive, java
 from lab.systems.kafka.settings import DECLARED, ENSEMBLE_SETTINGS, ZOOKEEPER
+from lab.systems.system_files.api import Node, Program
 
 CLIENT_PORT, QUORUM_PORT, ELECTION_PORT = 2181, 2888, 3888
 PING: Final = b"srvr"  # the one command that is always allowed

@@ -8,9 +8,8 @@ from checkers.text.formatting import many
 from lab.findings.setup_mistakes import MistakeKind, SetupMistake, damage_of_missing
 from lab.plans.node_values import ID
 from lab.settings.formats.entries import Part
-from lab.systems.nats.routes import route_mistakes
-from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.identities import (
+from lab.systems.config_parsing.file_reading import Reading
+from lab.systems.config_parsing.identities import (
     exact_files,
     id_numbers,
     id_text,
@@ -20,8 +19,9 @@ from lab.systems.reading.identities import (
     place_of,
     repeated_ids,
 )
-from lab.systems.reading.inventory import RefusedLine
-from lab.systems.reading.refused_lines import note_refused
+from lab.systems.config_parsing.inventory import RefusedLine
+from lab.systems.config_parsing.refused_lines import note_refused
+from lab.systems.nats.routes import route_mistakes
 
 ROUTE_LOGIN: Final = "route-login"
 """In cluster.node_values: servers admit only the routes of those with the same number."""

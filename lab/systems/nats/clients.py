@@ -11,22 +11,22 @@ import nats
 import nats.js.errors
 from nats.aio.client import Client as Connection
 
-from lab.systems.files.api import (
+from lab.systems.nats.connections import Connector, request
+from lab.systems.nats.options import client_options, connect_arguments
+from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
+from lab.systems.system_files.api import (
     Delivery,
     NeverComplete,
     Node,
     NotStored,
     Stored,
 )
-from lab.systems.nats.connections import Connector, request
-from lab.systems.nats.options import client_options, connect_arguments
-from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
 
 BATCH: Final = 256
 
 
 class Client:
-    """See `lab.systems.files.api.Client`."""
+    """See `lab.systems.system_files.api.Client`."""
 
     def __init__(
         self, connection: Connection, retries: int = 0, message_ids: bool = False, connector: Connector | None = None
@@ -109,7 +109,7 @@ class Client:
 
 
 class Consumer:
-    """See `lab.systems.files.api.Consumer`. ``subscribe`` binds a connection to the durable consumer."""
+    """See `lab.systems.system_files.api.Consumer`. ``subscribe`` binds a connection to the durable consumer."""
 
     has_created_group = False
 

@@ -15,14 +15,7 @@ from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.nats_conf import Block, Parser
 from lab.settings.formats.text_files import TextFile, places_text
 from lab.settings.grouping import grouped
-from lab.systems.nats.admission import LOGIN_ENTRY, admission_mistakes, note_missing_names
-from lab.systems.nats.replica_states import outages_of
-from lab.systems.nats.settings import CONSUMER_COUNT, CONSUMER_FIELDS, DECLARED, FILTER_GAP
-from lab.systems.nats.signs import SIGNS
-from lab.systems.nats.start_checks import DURATIONS, line_problem, quoting_problem
-from lab.systems.nats.subjects import Coverage, Missed, coverage_of, subjects_for_programs
-from lab.systems.nats.units import bare_number, size_in_bytes
-from lab.systems.reading.file_reading import (
+from lab.systems.config_parsing.file_reading import (
     ADDRESSES,
     LOGGING,
     NAMES,
@@ -39,10 +32,17 @@ from lab.systems.reading.file_reading import (
     may_be_json,
     without,
 )
-from lab.systems.reading.includes import included_file
-from lab.systems.reading.inventory import Description, Guess, RefusedLine, TopicId, node_values, signature
-from lab.systems.reading.refused_lines import note_refused
-from lab.systems.reading.too_few_nodes import judge_with_fewer_replicas
+from lab.systems.config_parsing.includes import included_file
+from lab.systems.config_parsing.inventory import Description, Guess, RefusedLine, TopicId, node_values, signature
+from lab.systems.config_parsing.refused_lines import note_refused
+from lab.systems.config_parsing.too_few_nodes import judge_with_fewer_replicas
+from lab.systems.nats.admission import LOGIN_ENTRY, admission_mistakes, note_missing_names
+from lab.systems.nats.detection_patterns import SIGNS
+from lab.systems.nats.replica_states import outages_of
+from lab.systems.nats.settings import CONSUMER_COUNT, CONSUMER_FIELDS, DECLARED, FILTER_GAP
+from lab.systems.nats.start_checks import DURATIONS, line_problem, quoting_problem
+from lab.systems.nats.subjects import Coverage, Missed, coverage_of, subjects_for_programs
+from lab.systems.nats.units import bare_number, size_in_bytes
 
 USUAL_NODES: Final = 3
 STORE_KEYS: Final = ("jetstream.store_dir", "jetstream.storedir", "jetstream.store", "store_dir", "storedir")

@@ -12,7 +12,7 @@ import nats
 import nats.errors
 from nats.aio.client import Client as Connection
 
-from lab.systems.files.api import (
+from lab.systems.system_files.api import (
     Node,
 )
 

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.reading.dump_commands import DumpCommand
+from lab.systems.config_parsing.dump_commands import DumpCommand
 
 VARZ: Final = DumpCommand(
     "curl -sS HOST:8222/varz", "varz-HOST.json", "the version and the settings of the servers", "for each server"

@@ -13,12 +13,12 @@ from typing import Any, Final
 from lab.settings.deployment import Fact, NodeSet, ReplicaList
 from lab.settings.formats.command_output import DECODER, JsonDocument, Output
 from lab.settings.formats.text_files import Place, TextFile
+from lab.systems.config_parsing.dump_reading import Dump, Values, unwrap_dumps
+from lab.systems.config_parsing.unwrapping import Lack, SourceFiles, Unwrapped
 from lab.systems.nats.configuration import READER, ZONE_TAG
 from lab.systems.nats.dump_commands import JSZ, VARZ
 from lab.systems.nats.replica_states import members_of, outages_of
 from lab.systems.nats.units import SECOND, duration_text
-from lab.systems.reading.dump_reading import Dump, Values, unwrap_dumps
-from lab.systems.reading.unwrapping import Lack, SourceFiles, Unwrapped
 
 MARK: Final = re.compile(
     r'"(?:max_payload|jetstream|meta_cluster|account_details|max_storage|reserved_storage|num_routes)"\s*:'

@@ -6,10 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from lab.settings.declared import Scope
-from lab.systems.nats.manifests.nack import DURATIONS, SPELLINGS
-from lab.systems.nats.settings import CONSUMER_FIELDS, JETSTREAM_SETTINGS
-from lab.systems.nats.units import api_value
-from lab.systems.reading.editing import (
+from lab.systems.config_parsing.editing import (
     JSON,
     RESTART,
     Changing,
@@ -20,7 +17,10 @@ from lab.systems.reading.editing import (
     StepKind,
     running,
 )
-from lab.systems.reading.inventory import TopicId
+from lab.systems.config_parsing.inventory import TopicId
+from lab.systems.nats.manifests.nack import DURATIONS, SPELLINGS
+from lab.systems.nats.settings import CONSUMER_FIELDS, JETSTREAM_SETTINGS
+from lab.systems.nats.units import api_value
 
 _OF_CONSUMERS: Final = (*CONSUMER_FIELDS, "inactive_threshold", "num_replicas", "mem_storage")
 _FIXED: Final = ("storage", "persist_mode", "retention", "ack_policy", "deliver_policy", "mem_storage")

@@ -3,8 +3,8 @@
 from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
-from lab.systems.reading.libraries import Library, Option, OwnClient, Side, SourceRule
-from lab.systems.reading.source_queries import DISCARDED, GO, Query, call, node, part
+from lab.systems.config_parsing.libraries import Library, Option, OwnClient, Side, SourceRule
+from lab.systems.config_parsing.source_queries import DISCARDED, GO, Query, call, node, part
 
 AWAITS_ACK: Final = "client.awaits_ack"
 """Whether producers publish through JetStream. Only the audit knows this setting."""

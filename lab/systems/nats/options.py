@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import (
-    Settings,
-)
 from lab.systems.nats.settings import DECLARED
 from lab.systems.nats.units import api_value
+from lab.systems.system_files.api import (
+    Settings,
+)
 
 RESERVED: Final = (  # the settings that the lab must set itself
     "server_name listen host port http http_port jetstream cluster jetstream.store_dir cluster.name cluster.listen "

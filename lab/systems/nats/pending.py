@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Any
 
-from lab.systems.files.api import Node, Pending
 from lab.systems.nats.connections import request
 from lab.systems.nats.units import SECOND
+from lab.systems.system_files.api import Node, Pending
 
 
 async def pending_messages(node: Node, topic: str) -> list[Pending]:

@@ -6,14 +6,14 @@ from typing import Final
 from checkers.remedy import with_three_nodes
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import (
-    Limit,
-    Promise,
-)
 from lab.systems.nats.options import client_options
 from lab.systems.nats.settings import REPLICAS_MAX
 from lab.systems.nats.store import overhead_bytes, why_unreadable
 from lab.systems.nats.units import SECOND, api_value
+from lab.systems.system_files.api import (
+    Limit,
+    Promise,
+)
 
 ON_DISK: Final = {"topic.storage": "file", "topic.persist_mode": "default"}
 ABOUT_SYNC: Final = (

@@ -5,12 +5,12 @@ from typing import Any, Final
 
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import (
-    Node,
-)
 from lab.systems.nats.connections import monitoring, stream_in
 from lab.systems.nats.settings import DECLARED
 from lab.systems.nats.units import SECOND, api_value, duration_text
+from lab.systems.system_files.api import (
+    Node,
+)
 
 OF_THE_SERVER: Final = (
     "max_payload", "max_connections", "max_pending", "max_control_line", "ping_max", "ping_interval", "write_deadline",

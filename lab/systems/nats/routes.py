@@ -8,7 +8,7 @@ from checkers.text.formatting import many
 from lab.findings.setup_mistakes import MistakeKind, SetupMistake, damage_of_missing
 from lab.settings.formats.entries import Part
 from lab.settings.formats.text_files import Place
-from lab.systems.reading.identities import Address, is_literal, place_of
+from lab.systems.config_parsing.identities import Address, is_literal, place_of
 
 ROUTES: Final = "cluster.routes"
 NO_ROUTES: Final = "no-routes"

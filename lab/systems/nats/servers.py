@@ -11,10 +11,6 @@ from typing import Final
 from lab.plans.node_values import first_with_same_id, number_of
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import (
-    Node,
-    Program,
-)
 from lab.systems.interface.versions import version_numbers
 from lab.systems.nats.admission import ROUTE_LOGIN
 from lab.systems.nats.connections import CLIENT_PORT, MONITORING_PORT
@@ -23,6 +19,10 @@ from lab.systems.nats.routes import NO_ROUTES
 from lab.systems.nats.settings import JETSTREAM_SETTINGS
 from lab.systems.nats.units import SECOND, nanoseconds
 from lab.systems.servers import server_folder
+from lab.systems.system_files.api import (
+    Node,
+    Program,
+)
 
 ROUTE_PORT: Final = 6222
 SYSTEM_LOGIN: Final = {"user": "operator", "password": "brokerlab"}  # of the account that alone may remove a server

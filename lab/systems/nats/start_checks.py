@@ -5,10 +5,10 @@ from typing import Final
 
 from lab.settings.declared import Scope
 from lab.settings.formats.nats_conf import Quoted
+from lab.systems.config_parsing.file_reading import Reading
+from lab.systems.config_parsing.refused_lines import Allowed, spelling_problem, value_problem
 from lab.systems.nats.settings import DECLARED, JETSTREAM_SETTINGS
 from lab.systems.nats.units import bare_number
-from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.refused_lines import Allowed, spelling_problem, value_problem
 
 JETSTREAM: Final = "jetstream."
 _DURATION: Final = r"([\d.]+(ns|us|ms|s|m|h))+"

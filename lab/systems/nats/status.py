@@ -5,12 +5,12 @@ import urllib.error
 import urllib.request
 from typing import Any
 
-from lab.systems.files.api import (
+from lab.systems.nats.connections import monitoring, stream_in
+from lab.systems.system_files.api import (
     Node,
     NoSuchTopic,
     Status,
 )
-from lab.systems.nats.connections import monitoring, stream_in
 
 
 def status_of(node: Node, topic: str) -> Status:

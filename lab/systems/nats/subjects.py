@@ -6,7 +6,7 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from lab.settings.formats.entries import Part
-from lab.systems.reading.identities import is_literal
+from lab.systems.config_parsing.identities import is_literal
 
 ANY_TOKEN: Final = "*"
 ANY_REST: Final = ">"

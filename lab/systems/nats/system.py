@@ -13,15 +13,6 @@ from typing import Any
 import nats.errors
 
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
-from lab.systems.files.api import (
-    Node,
-    Pending,
-    Program,
-    Promise,
-    Settings,
-    Status,
-    Words,
-)
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.nats import programs
 from lab.systems.nats.clients import Client, Consumer, join_group, open_client
@@ -35,6 +26,15 @@ from lab.systems.nats.settings import DECLARED
 from lab.systems.nats.status import status_of, stream_and_servers, stream_state
 from lab.systems.nats.store import stored_messages
 from lab.systems.nats.topic_changes import LIMIT, alter, offered_changes, reported_value
+from lab.systems.system_files.api import (
+    Node,
+    Pending,
+    Program,
+    Promise,
+    Settings,
+    Status,
+    Words,
+)
 from nemesis.topic_lever import TopicChange
 
 __all__ = ["Client", "Consumer", "System"]

@@ -4,10 +4,10 @@ the stream's files meta.inf and meta.sum anew."""
 from typing import Final
 
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Node
 from lab.systems.nats.connections import monitoring, request, stream_in
 from lab.systems.nats.settings import DECLARED, REPLICAS_MAX
 from lab.systems.nats.units import api_value
+from lab.systems.system_files.api import Node
 from nemesis.topic_lever import TopicChange
 
 LIMIT: Final = "max_msgs"

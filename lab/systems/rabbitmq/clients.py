@@ -12,11 +12,11 @@ from aio_pika.exceptions import PublishError
 
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Delivery, NeverComplete, Node, NotStored, Settings, Stored
 from lab.systems.rabbitmq import programs, read_back
 from lab.systems.rabbitmq.application_queues import DROPPED, reached_limit
 from lab.systems.rabbitmq.queue_setup import typed
 from lab.systems.rabbitmq.queue_state import CLASSIC_COUNTS, QUORUM_COUNTS
+from lab.systems.system_files.api import Delivery, NeverComplete, Node, NotStored, Settings, Stored
 
 PREFETCH_MAX = 65535
 CONNECTION_OPTIONS = ("heartbeat", "timeout", "name", "auth")

@@ -9,16 +9,7 @@ from checkers.text.formatting import many
 from lab.errors import SetupError
 from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import TextFile
-from lab.systems.interface.versions import release_for
-from lab.systems.rabbitmq.exported_policies import has_mirroring_policy
-from lab.systems.rabbitmq.mirrors import HA_MODE
-from lab.systems.rabbitmq.queues import Definitions, apply_queue, definitions_of, is_definitions
-from lab.systems.rabbitmq.scripted_policies import assumption, scripted_definitions
-from lab.systems.rabbitmq.server import is_in_schema, schema_keys
-from lab.systems.rabbitmq.signs import SIGNS
-from lab.systems.rabbitmq.spring import read_clients
-from lab.systems.rabbitmq.start_checks import line_problem
-from lab.systems.reading.file_reading import (
+from lab.systems.config_parsing.file_reading import (
     ADDRESSES,
     LOGGING,
     NAMES,
@@ -31,9 +22,18 @@ from lab.systems.reading.file_reading import (
     Rules,
     candidates,
 )
-from lab.systems.reading.inventory import NodeValue, node_values
-from lab.systems.reading.libraries import Side
-from lab.systems.reading.refused_lines import without_refused
+from lab.systems.config_parsing.inventory import NodeValue, node_values
+from lab.systems.config_parsing.libraries import Side
+from lab.systems.config_parsing.refused_lines import without_refused
+from lab.systems.interface.versions import release_for
+from lab.systems.rabbitmq.detection_patterns import SIGNS
+from lab.systems.rabbitmq.exported_policies import has_mirroring_policy
+from lab.systems.rabbitmq.mirrors import HA_MODE
+from lab.systems.rabbitmq.queues import Definitions, apply_queue, definitions_of, is_definitions
+from lab.systems.rabbitmq.scripted_policies import assumption, scripted_definitions
+from lab.systems.rabbitmq.server import is_in_schema, schema_keys
+from lab.systems.rabbitmq.spring import read_clients
+from lab.systems.rabbitmq.start_checks import line_problem
 from lab.systems.servers import server_folder
 
 USUAL_NODES: Final = 3

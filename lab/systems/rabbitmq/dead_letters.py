@@ -5,10 +5,10 @@ from typing import Final
 
 from lab.settings.formats.json_files import JsonObject
 from lab.settings.formats.text_files import TextFile
+from lab.systems.config_parsing.file_reading import Entry, Reading
 from lab.systems.rabbitmq.exported_policies import Exported, Objects, QueueOfPolicy, exported_policies
 from lab.systems.rabbitmq.routing import Routing
 from lab.systems.rabbitmq.settings import DEAD_LETTER_EXCHANGE, UNROUTED
-from lab.systems.reading.file_reading import Entry, Reading
 
 EXCHANGE: Final = "dead-letter-exchange"
 ROUTING_KEY: Final = "dead-letter-routing-key"

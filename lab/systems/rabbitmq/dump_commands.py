@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.reading.dump_commands import DumpCommand
+from lab.systems.config_parsing.dump_commands import DumpCommand
 
 ENVIRONMENT: Final = DumpCommand("rabbitmqctl environment", "environment.txt", "the settings of the nodes")
 STATUS: Final = DumpCommand(

@@ -8,13 +8,13 @@ from lab.settings.deployment import Fact, NodeSet, Outage
 from lab.settings.formats.command_output import JsonDocument, Output
 from lab.settings.formats.erlang_terms import Term, term_at
 from lab.settings.formats.text_files import Place, places_text
+from lab.systems.config_parsing.dump_reading import ONLY_RELEVANT, Dump, Values, unwrap_dumps, without_minor_defaults
+from lab.systems.config_parsing.file_reading import may_be_configuration
+from lab.systems.config_parsing.unwrapping import Lack, SourceFiles, Unwrapped
 from lab.systems.rabbitmq.dump_commands import DEFINITIONS, ENVIRONMENT, QUEUE_MEMBERS, STATUS
 from lab.systems.rabbitmq.queue_members import MEMBERS as LISTED_MEMBERS
 from lab.systems.rabbitmq.queues import is_definitions
 from lab.systems.rabbitmq.settings import DECLARED, DEFAULT_GROUP_SIZE, DEFAULT_QUEUE_VERSION, PARTITION_HANDLING
-from lab.systems.reading.dump_reading import ONLY_RELEVANT, Dump, Values, unwrap_dumps, without_minor_defaults
-from lab.systems.reading.file_reading import may_be_configuration
-from lab.systems.reading.unwrapping import Lack, SourceFiles, Unwrapped
 
 _SAME_NAME: Final = (
     PARTITION_HANDLING, "consumer_timeout", "default_queue_type", "heartbeat", "cluster_keepalive_interval",

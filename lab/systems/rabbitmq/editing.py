@@ -6,12 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from lab.settings.declared import Scope
-from lab.systems.rabbitmq.modes import MIRRORING
-from lab.systems.rabbitmq.outlook import DISK_LIMIT
-from lab.systems.rabbitmq.policies import PREFIX, QUEUE_TYPE, is_number
-from lab.systems.rabbitmq.queue_setup import ONLY_CLASSIC
-from lab.systems.rabbitmq.settings import GROUP_SIZE, PARTITION_HANDLING
-from lab.systems.reading.editing import (
+from lab.systems.config_parsing.editing import (
     JSON,
     RESTART,
     Changing,
@@ -23,6 +18,11 @@ from lab.systems.reading.editing import (
     StepKind,
     running,
 )
+from lab.systems.rabbitmq.loss_bounds import DISK_LIMIT
+from lab.systems.rabbitmq.modes import MIRRORING
+from lab.systems.rabbitmq.policies import PREFIX, QUEUE_TYPE, is_number
+from lab.systems.rabbitmq.queue_setup import ONLY_CLASSIC
+from lab.systems.rabbitmq.settings import GROUP_SIZE, PARTITION_HANDLING
 
 _IN_CODE: Final = {
     "confirms": "Let producers wait for publisher confirms, and send again without one",

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.interpreter import python_command
-from lab.systems.files.api import Node
 from lab.systems.rabbitmq import erlang, split_cluster
 from lab.systems.rabbitmq.erlang import DISTRIBUTION_PORT
+from lab.systems.system_files.api import Node
 
 CALL_S: Final = 30.0
 FORGET_S: Final = 30.0

@@ -7,9 +7,9 @@ from typing import Final, NamedTuple
 from lab.settings.assignments import slot_of
 from lab.settings.formats.json_files import JsonObject, objects_in
 from lab.settings.formats.text_files import TextFile
+from lab.systems.config_parsing.file_reading import OTHER_HOSTS, Entry, Part, Reading, Rules
 from lab.systems.rabbitmq import policies
 from lab.systems.rabbitmq.policies import KEYS_SINCE, OPERATOR_POLICY, POLICY, QUEUE_TYPE, setting_key
-from lab.systems.reading.file_reading import OTHER_HOSTS, Entry, Part, Reading, Rules
 
 NO_SECOND_QUEUE: Final = "the lab has no second queue, so a message that yours would move there counts as dropped"
 LEFT_OUT: Final = {NO_SECOND_QUEUE: r"dead-letter-(exchange|routing-key)", OTHER_HOSTS: r"federation-.*"}

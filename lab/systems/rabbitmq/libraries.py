@@ -3,11 +3,11 @@
 from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
+from lab.systems.config_parsing.celery_brokers import OWN_APP, SHARED_SETTINGS, celery_library
+from lab.systems.config_parsing.libraries import ATTEMPTS, CHECKS_RESULT, Library, Option, OwnClient, Side
+from lab.systems.config_parsing.mentions import NOTHING
 from lab.systems.rabbitmq import source_rules as rules
 from lab.systems.rabbitmq.source_rules import AUTO_ACK, CONFIRMS
-from lab.systems.reading.celery_brokers import OWN_APP, SHARED_SETTINGS, celery_library
-from lab.systems.reading.libraries import ATTEMPTS, CHECKS_RESULT, Library, Option, OwnClient, Side
-from lab.systems.reading.mentions import NOTHING
 
 
 def _no_confirms(fix: str, made_by: str, sign: str, shared: str = NOTHING) -> Option:

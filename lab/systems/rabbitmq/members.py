@@ -3,9 +3,9 @@
 from pathlib import Path
 from typing import Final
 
-from lab.systems.files.api import Node
 from lab.systems.rabbitmq import erlang
 from lab.systems.rabbitmq.empty_node import FORGET, GROW
+from lab.systems.system_files.api import Node
 
 CALL_S: Final = 18.0
 FORGOTTEN: Final = "forgotten"

@@ -2,10 +2,10 @@
 
 from typing import Final
 
-from lab.systems.files.api import Node, Pending
 from lab.systems.rabbitmq import erlang
 from lab.systems.rabbitmq.clients import Servers
 from lab.systems.rabbitmq.queue_state import CLASSIC_COUNTS, QUORUM_COUNTS
+from lab.systems.system_files.api import Node, Pending
 
 DEAD_LETTERING_QUEUES: Final = """
 [element(4, amqqueue:get_name(Queue)) || Queue <- rabbit_amqqueue:list(Host),

@@ -5,8 +5,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from lab.plans.plan import Plan
-from lab.systems.files.product import ShippedProduct
 from lab.systems.rabbitmq.modes import MIRRORED, QUEUE_TYPES, QUORUM
+from lab.systems.system_files.product import ShippedProduct
 
 
 class RabbitMQ(ShippedProduct):

@@ -5,7 +5,6 @@ from dataclasses import replace
 
 from checkers.remedy import REPLICAS, Remedy
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Limit, Promise
 from lab.systems.rabbitmq.mirrors import ON_FAILURE, ON_SHUTDOWN, SYNC_MODE, is_mirrored, replica_count
 from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_quorum
 from lab.systems.rabbitmq.queue_setup import typed
@@ -17,6 +16,7 @@ from lab.systems.rabbitmq.settings import (
     PARTITION_HANDLING,
     QUEUE_VERSION,
 )
+from lab.systems.system_files.api import Limit, Promise
 from nemesis.effects import Effect
 from nemesis.vocabulary import kinds_with
 

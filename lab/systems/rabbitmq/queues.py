@@ -10,6 +10,8 @@ from checkers.text.formatting import many
 from lab.findings.omission import digest_of
 from lab.settings.formats.json_files import JsonObject, json_of, objects_in
 from lab.settings.formats.text_files import TextFile
+from lab.systems.config_parsing.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, may_be_json
+from lab.systems.config_parsing.inventory import Description, TopicId
 from lab.systems.rabbitmq.dead_letters import DeadLetterRoutes
 from lab.systems.rabbitmq.delayed_exchanges import delayed_queues
 from lab.systems.rabbitmq.exported_policies import (
@@ -27,8 +29,6 @@ from lab.systems.rabbitmq.policies import MIRRORING_REMOVED, is_number, policy_v
 from lab.systems.rabbitmq.promise import ignores_overflow
 from lab.systems.rabbitmq.queue_members import QueueMembers
 from lab.systems.rabbitmq.queue_setup import ONLY_CLASSIC
-from lab.systems.reading.file_reading import OTHER_HOSTS, SECURITY, Entry, Part, Reading, Rules, may_be_json
-from lab.systems.reading.inventory import Description, TopicId
 
 DEFINITIONS_MARK: Final = re.compile(r'"(?:rabbit(?:mq)?_version"\s*:|(?:vhosts|queues)"\s*:\s*\[)')
 TYPE: Final = "x-queue-type"

@@ -8,8 +8,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 from lab.errors import SetupError
-from lab.systems.files.api import Node
 from lab.systems.servers import server_folder
+from lab.systems.system_files.api import Node
 
 COOKIE = "brokerlab"  # the nodes can be reached only inside the lab's namespaces
 ERLANG_FLAGS = f"-setcookie {COOKIE} -start_epmd false +S 1:1 +SDcpu 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"

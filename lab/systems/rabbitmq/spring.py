@@ -8,12 +8,12 @@ from typing import Final, NamedTuple
 from lab.settings.formats.cloud_stream import Binding, bindings_in
 from lab.settings.formats.spring import FILE_NAME, Properties, filled_value
 from lab.settings.formats.text_files import TextFile
+from lab.systems.config_parsing.file_reading import ADDRESSES, SECURITY, Entry, Part, Reading, Rules, without
+from lab.systems.config_parsing.inventory import Client, signature
+from lab.systems.config_parsing.spring_applications import applications_in, note_read_lines
+from lab.systems.rabbitmq.detection_patterns import SIGNS
 from lab.systems.rabbitmq.libraries import CLOUD_STREAM, SPRING_AMQP
-from lab.systems.rabbitmq.signs import SIGNS
 from lab.systems.rabbitmq.spring_failures import binding_values, listener_values, template_values
-from lab.systems.reading.file_reading import ADDRESSES, SECURITY, Entry, Part, Reading, Rules, without
-from lab.systems.reading.inventory import Client, signature
-from lab.systems.reading.spring_applications import applications_in, note_read_lines
 
 PREFIX: Final = "spring.rabbitmq."
 CONFIRM_TYPE: Final = f"{PREFIX}publisher-confirm-type"

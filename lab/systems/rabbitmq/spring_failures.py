@@ -5,8 +5,8 @@ from typing import Final
 
 from lab.settings.formats.cloud_stream import Binding
 from lab.settings.formats.entries import Entry
-from lab.systems.reading.client_values import ClientValue, stated_value
-from lab.systems.reading.libraries import ATTEMPTS, RESENDS
+from lab.systems.config_parsing.client_values import ClientValue, stated_value
+from lab.systems.config_parsing.libraries import ATTEMPTS, RESENDS
 
 USUAL_ATTEMPTS: Final = "3"
 _TO_KEEP: Final = "an x-dead-letter-exchange for the queue"

@@ -3,10 +3,10 @@
 from typing import Final
 
 from lab.settings.declared import Scope
-from lab.systems.rabbitmq.outlook import DISK_LIMIT, NEW_UNITS
+from lab.systems.config_parsing.file_reading import Reading
+from lab.systems.config_parsing.refused_lines import POSITIVE, Allowed, one_of, spelling_problem, value_problem
+from lab.systems.rabbitmq.loss_bounds import DISK_LIMIT, NEW_UNITS
 from lab.systems.rabbitmq.settings import DECLARED, DEFAULT_GROUP_SIZE, PARTITION_HANDLING
-from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.refused_lines import POSITIVE, Allowed, one_of, spelling_problem, value_problem
 
 _ALLOWED: Final = {
     PARTITION_HANDLING: one_of("ignore", "pause_minority", "autoheal", "pause_if_all_down"),

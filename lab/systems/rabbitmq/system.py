@@ -17,7 +17,6 @@ import aio_pika
 from lab.plans.aging_table import ROLLED_FILE, AgingSign
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import Node, NoSuchTopic, Pending, Program, Promise, Settings, Status, Words
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.rabbitmq import (
     empty_node,
@@ -43,6 +42,7 @@ from lab.systems.rabbitmq.server import COOKIE, PING
 from lab.systems.rabbitmq.settings import DECLARED
 from lab.systems.rabbitmq.topic_changes import LIMIT, limit_expression, offered_changes
 from lab.systems.servers import server_folder
+from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Program, Promise, Settings, Status, Words
 from nemesis.topic_lever import TopicChange
 
 EVALUATE_S = 5.0

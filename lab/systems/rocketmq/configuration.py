@@ -14,7 +14,7 @@ from lab.plans.topology import NAMESRV
 from lab.settings.assignments import Layer, Origin
 from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import Place, TextFile, places_text
-from lab.systems.reading.file_reading import (
+from lab.systems.config_parsing.file_reading import (
     ADDRESSES,
     NAMES,
     OTHER_HOSTS,
@@ -44,6 +44,7 @@ from lab.systems.rocketmq.deployment.inventory import (
 )
 from lab.systems.rocketmq.deployment.lab_clusters import NAME_SERVERS_MAX, LabCluster, lab_clusters, unbuildable_groups
 from lab.systems.rocketmq.deployment.unread_files import is_document
+from lab.systems.rocketmq.detection_patterns import SIGNS
 from lab.systems.rocketmq.migration import (
     NO_SHARED_STORE,
     OF_CONTROLLERS_SAMPLES,
@@ -51,7 +52,6 @@ from lab.systems.rocketmq.migration import (
     controllers_after_move,
 )
 from lab.systems.rocketmq.setting_values import roles_of
-from lab.systems.rocketmq.signs import SIGNS
 from lab.systems.rocketmq.spring import read_clients
 from nodes.config.properties import parse_properties
 from nodes.config.rocketmq_keys import ROCKETMQ_TYPES, value_in_rocketmq

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.reading.dump_commands import DumpCommand
+from lab.systems.config_parsing.dump_commands import DumpCommand
 
 CLUSTER_LIST: Final = DumpCommand("mqadmin clusterList -n HOST:9876", "cluster.txt", "the version")
 BROKERS: Final = DumpCommand(

@@ -8,8 +8,15 @@ from typing import Final, NamedTuple
 from lab.settings.deployment import Fact, Outage
 from lab.settings.formats.command_output import Output
 from lab.settings.formats.text_files import Place, TextFile, places_text
-from lab.systems.reading.dump_reading import ONLY_RELEVANT, Dump, Values, text_of, unwrap_dumps, without_minor_defaults
-from lab.systems.reading.unwrapping import Lack, SourceFiles, Unwrapped
+from lab.systems.config_parsing.dump_reading import (
+    ONLY_RELEVANT,
+    Dump,
+    Values,
+    text_of,
+    unwrap_dumps,
+    without_minor_defaults,
+)
+from lab.systems.config_parsing.unwrapping import Lack, SourceFiles, Unwrapped
 from lab.systems.rocketmq.configuration import NAME_SERVER_KEYS, READER, RULES
 from lab.systems.rocketmq.deployment.broker_file import RELEVANT_KEYS
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from lab.settings.declared import Scope
-from lab.systems.reading.editing import RESTART, Changing, Editing, ManualStep, Spelling, StepKind
+from lab.systems.config_parsing.editing import RESTART, Changing, Editing, ManualStep, Spelling, StepKind
 from lab.systems.rocketmq.settings import ATTEMPT_TIMEOUT, AVOIDS_FAILED, RETRIES_WEAK
 
 _IN_CODE: Final = {

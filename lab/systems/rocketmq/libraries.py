@@ -3,8 +3,17 @@
 from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
-from lab.systems.reading.libraries import ATTEMPTS, CHECKS_RESULT, RESENDS, Library, Option, OwnClient, Side, SourceRule
-from lab.systems.reading.source_queries import DISCARDED_IN_JAVA, GO, JAVA, argument, call, java_call, node
+from lab.systems.config_parsing.libraries import (
+    ATTEMPTS,
+    CHECKS_RESULT,
+    RESENDS,
+    Library,
+    Option,
+    OwnClient,
+    Side,
+    SourceRule,
+)
+from lab.systems.config_parsing.source_queries import DISCARDED_IN_JAVA, GO, JAVA, argument, call, java_call, node
 
 START: Final = "client.consumeFromWhere"
 CONSUME_TIMEOUT: Final = "client.consumeTimeout"  # in minutes

@@ -164,7 +164,7 @@ class RocketMQProduct(Product):
         return {"consume": "push", "handling": "0ms"}
 
     def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
-        from lab.systems.rocketmq.outlook import outlook_of
+        from lab.systems.rocketmq.loss_bounds import outlook_of
 
         claims = self.claims(plan)
         return replace(claims, outlook=outlook_of(plan, values, claims))

@@ -6,15 +6,15 @@ from typing import Final
 
 from lab.settings.formats.cloud_stream import Binding, bindings_in
 from lab.settings.formats.spring import FILE_NAME, Properties, filled_value
-from lab.systems.reading.client_values import ClientValue, stated_value
-from lab.systems.reading.file_reading import ADDRESSES, NAMES, SECURITY, Entry, Part, Reading, Rules
-from lab.systems.reading.inventory import Client, signature
-from lab.systems.reading.libraries import ATTEMPTS, RESENDS, Library
-from lab.systems.reading.mentions import NOTHING
-from lab.systems.reading.spring_applications import applications_in, note_read_lines
+from lab.systems.config_parsing.client_values import ClientValue, stated_value
+from lab.systems.config_parsing.file_reading import ADDRESSES, NAMES, SECURITY, Entry, Part, Reading, Rules
+from lab.systems.config_parsing.inventory import Client, signature
+from lab.systems.config_parsing.libraries import ATTEMPTS, RESENDS, Library
+from lab.systems.config_parsing.mentions import NOTHING
+from lab.systems.config_parsing.spring_applications import applications_in, note_read_lines
 from lab.systems.rocketmq import libraries
+from lab.systems.rocketmq.detection_patterns import SIGNS
 from lab.systems.rocketmq.settings import RETRIES_WEAK
-from lab.systems.rocketmq.signs import SIGNS
 
 PREFIX: Final = "rocketmq."
 RETRIES, NEXT_SERVER = "producer.retrytimeswhensendfailed", "producer.retrynextserver"

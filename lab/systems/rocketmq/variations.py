@@ -9,7 +9,6 @@ from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any, Final
 
-from lab.generator.envelope import Reach
 from lab.generator.fault_combinations import (
     FOR_CONSUMERS,
     FOR_COPIES,
@@ -19,6 +18,7 @@ from lab.generator.fault_combinations import (
     Draw,
     combined_faults,
 )
+from lab.generator.tolerated_faults import Reach
 from lab.plans.plan import DLEDGER, MASTER_SLAVE, POP, SAME, SWITCH, TIMERS, TRANSACTIONS, Judge, Nemesis, Plan
 from lab.recording.randomness import random_stream
 from lab.systems import envelope_of

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from lab.systems.files.api import Node, NoSuchTopic, Program, Promise, Status
+from lab.systems.system_files.api import Node, NoSuchTopic, Program, Promise, Status
 
 PORT = 7000
 

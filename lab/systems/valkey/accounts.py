@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from lab.settings.formats.entries import Part
-from lab.systems.reading.identities import is_literal
+from lab.systems.config_parsing.identities import is_literal
 
 USER: Final = "user"
 USER_RULES: Final = f"{USER} "

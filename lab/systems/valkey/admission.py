@@ -13,8 +13,8 @@ from lab.plans.node_values import ID
 from lab.settings.deployment import BROKER
 from lab.settings.formats.entries import Entry, Part
 from lab.settings.formats.text_files import Place
-from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.identities import (
+from lab.systems.config_parsing.file_reading import Reading
+from lab.systems.config_parsing.identities import (
     exact_files,
     id_numbers,
     id_text,

@@ -6,7 +6,7 @@ from typing import Any
 import redis
 
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import (
+from lab.systems.system_files.api import (
     Delivery,
     NeverComplete,
     NotStored,
@@ -97,7 +97,7 @@ class MasterLink:
 
 
 class Client(MasterLink):
-    """The `lab.systems.files.api.Client` of a stream."""
+    """The `lab.systems.system_files.api.Client` of a stream."""
 
     def __init__(self, master: str, values: Resolved, port: int = PORT, **login: str) -> None:
         super().__init__(master, values, port, **login)
@@ -130,7 +130,7 @@ class Client(MasterLink):
 
 
 class ListClient(MasterLink):
-    """The `lab.systems.files.api.Client` of a list, whose jobs have neither positions nor keys."""
+    """The `lab.systems.system_files.api.Client` of a list, whose jobs have neither positions nor keys."""
 
     _jobs: Sequence[bytes] = ()  # as `ends` has found them
 

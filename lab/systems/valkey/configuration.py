@@ -12,7 +12,7 @@ from checkers.text.formatting import many
 from lab.errors import SetupError
 from lab.settings.deployment import BROKER
 from lab.settings.formats.text_files import TextFile, places_text
-from lab.systems.reading.file_reading import (
+from lab.systems.config_parsing.file_reading import (
     ADDRESSES,
     LOGGING,
     NAMES,
@@ -29,13 +29,14 @@ from lab.systems.reading.file_reading import (
     may_be_configuration,
     without,
 )
-from lab.systems.reading.identities import is_literal
-from lab.systems.reading.includes import included_file
-from lab.systems.reading.inventory import Description, Guess, NodeValue, RefusedLine, TopicId, node_values
-from lab.systems.reading.refused_lines import note_refused
+from lab.systems.config_parsing.identities import is_literal
+from lab.systems.config_parsing.includes import included_file
+from lab.systems.config_parsing.inventory import Description, Guess, NodeValue, RefusedLine, TopicId, node_values
+from lab.systems.config_parsing.refused_lines import note_refused
 from lab.systems.servers import server_folder
 from lab.systems.valkey.accounts import ACL_FILE, READ_ACL_FILE, USER, USER_RULES
 from lab.systems.valkey.admission import OTHER_NAME, admission_mistakes, unjudged_accounts
+from lab.systems.valkey.detection_patterns import SIGNS
 from lab.systems.valkey.loopback import unjudged_loopback
 from lab.systems.valkey.modes import WITH_SENTINELS, WITHOUT_SENTINELS
 from lab.systems.valkey.needed_commands import RENAME, SENTINEL_RENAME, SERVER_RENAME
@@ -50,7 +51,6 @@ from lab.systems.valkey.settings import (
     XREADGROUP,
     usual_key,
 )
-from lab.systems.valkey.signs import SIGNS
 from lab.systems.valkey.start_checks import line_problem
 
 USUAL_NODES: Final = 3

@@ -7,7 +7,7 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from lab.systems.files.api import Node, Status
+from lab.systems.system_files.api import Node, Status
 from lab.systems.valkey.before_redis_7 import entries_added
 from lab.systems.valkey.node_values import LOOPBACK, PROTECTED, login_of, number_at
 from lab.systems.valkey.settings import may_evict

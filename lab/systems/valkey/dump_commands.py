@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.reading.dump_commands import DumpCommand
+from lab.systems.config_parsing.dump_commands import DumpCommand
 
 CONFIG: Final = DumpCommand(
     "redis-cli -h HOST CONFIG GET '*'", "config-HOST.txt", "the settings of the servers", "for each server"

@@ -8,9 +8,16 @@ from typing import Final
 from lab.settings.deployment import BROKER, Fact, NodeSet
 from lab.settings.formats.text_files import Place, TextFile
 from lab.settings.grouping import grouped
-from lab.systems.reading.dump_reading import ONLY_RELEVANT, Dump, Values, text_of, unwrap_dumps, without_minor_defaults
-from lab.systems.reading.file_reading import NODES_MAX
-from lab.systems.reading.unwrapping import Lack, SourceFiles, Unwrapped
+from lab.systems.config_parsing.dump_reading import (
+    ONLY_RELEVANT,
+    Dump,
+    Values,
+    text_of,
+    unwrap_dumps,
+    without_minor_defaults,
+)
+from lab.systems.config_parsing.file_reading import NODES_MAX
+from lab.systems.config_parsing.unwrapping import Lack, SourceFiles, Unwrapped
 from lab.systems.valkey.configuration import READER, is_sentinel
 from lab.systems.valkey.dump_commands import CONFIG, INFO, MASTERS
 from lab.systems.valkey.replica_states import outages_in

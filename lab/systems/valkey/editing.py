@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from lab.settings.declared import Scope
-from lab.systems.reading.editing import Changing, Editing, ManualStep, Member, Shape, Spelling, StepKind, running
+from lab.systems.config_parsing.editing import Changing, Editing, ManualStep, Member, Shape, Spelling, StepKind, running
 from lab.systems.valkey.settings import is_of_sentinel
 
 _IN_CODE: Final = {

@@ -3,9 +3,9 @@
 from typing import Final
 
 from lab.settings.formats.dependencies import Ecosystem
-from lab.systems.reading.celery_brokers import celery_library
-from lab.systems.reading.libraries import RESENDS, Library, Option, OwnClient, Side, SourceRule
-from lab.systems.reading.source_queries import call, in_scripts
+from lab.systems.config_parsing.celery_brokers import celery_library
+from lab.systems.config_parsing.libraries import RESENDS, Library, Option, OwnClient, Side, SourceRule
+from lab.systems.config_parsing.source_queries import call, in_scripts
 from lab.systems.valkey.settings import BRPOP, RECEIVE
 
 _NEW_CLIENT: Final = r"\bnew (?:IO)?(?:Redis|Valkey)\("

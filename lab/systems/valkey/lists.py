@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterable
 from typing import Any, Final
 
-from lab.systems.files.api import Delivery
+from lab.systems.system_files.api import Delivery
 from lab.systems.valkey.connections import evicted_keys, keys_of_type
 from lab.systems.valkey.programs import REMOVALS_FROM_LISTS, REMOVALS_FROM_SORTED_SETS
 

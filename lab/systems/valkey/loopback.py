@@ -10,8 +10,8 @@ from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.settings.deployment import BROKER
 from lab.settings.formats.entries import Part
-from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.identities import exact_files, is_literal, is_loopback, of_each_node
+from lab.systems.config_parsing.file_reading import Reading
+from lab.systems.config_parsing.identities import exact_files, is_literal, is_loopback, of_each_node
 from lab.systems.valkey.modes import WITHOUT_SENTINELS
 from lab.systems.valkey.settings import SENTINEL
 from lab.systems.valkey.stated_nodes import StatedNodes, damage_without_sentinels, places_of

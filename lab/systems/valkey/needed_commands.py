@@ -7,7 +7,7 @@ from checkers.text.formatting import listed, many
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.settings.formats.entries import Part
 from lab.settings.formats.text_files import Place
-from lab.systems.reading.identities import (
+from lab.systems.config_parsing.identities import (
     is_literal,
 )
 from lab.systems.valkey.accounts import DEFAULT_USER, USER_RULES, Account, Login

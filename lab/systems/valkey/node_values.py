@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from lab.plans.node_values import ID, number_of
-from lab.systems.files.api import Node
+from lab.systems.system_files.api import Node
 
 PROTECTED: Final = "protected"  # 1: protected-mode yes
 LOGIN: Final = "login"  # requirepass. It is numbered together with the next two.

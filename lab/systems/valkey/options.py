@@ -10,7 +10,7 @@ from typing import Any, Final
 from lab.settings.assignments import Assignment
 from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import (
+from lab.systems.system_files.api import (
     Node,
     Settings,
 )

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from lab.systems.files.api import Pending
+from lab.systems.system_files.api import Pending
 from lab.systems.valkey.connections import keys_of_type
 from lab.systems.valkey.lists import first_called
 from lab.systems.valkey.programs import MOVES, POPS_OF_LISTS

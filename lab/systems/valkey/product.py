@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from lab.systems.files.product import ShippedProduct
 from lab.systems.interface.refusals import RefusalLines
+from lab.systems.system_files.product import ShippedProduct
 
 
 class Valkey(ShippedProduct):

@@ -4,7 +4,7 @@ from typing import Final
 
 from checkers.remedy import with_three_nodes
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import (
+from lab.systems.system_files.api import (
     REPLICA,
     Limit,
     Promise,

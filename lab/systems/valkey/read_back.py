@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from lab.systems.files.api import (
+from lab.systems.system_files.api import (
     Node,
 )
 from lab.systems.valkey.connections import master_at, server_of

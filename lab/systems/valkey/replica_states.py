@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from lab.settings.deployment import Fact, Outage
-from lab.systems.reading.dump_reading import Values, text_of
+from lab.systems.config_parsing.dump_reading import Values, text_of
 
 DOWN_FLAGS: Final = frozenset({"s_down", "o_down", "disconnected"})
 REPLICA_FIELD: Final = re.compile(r"slave\d+")

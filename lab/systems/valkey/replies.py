@@ -10,7 +10,7 @@ from typing import Final
 
 from lab.settings.deployment import Fact
 from lab.settings.formats.command_output import Output
-from lab.systems.reading.dump_reading import Values
+from lab.systems.config_parsing.dump_reading import Values
 
 OF_A_SERVER: Final = re.compile(
     r"append(only|fsync)|no-appendfsync-on-rewrite|aof-(load-truncated|use-rdb-preamble|rewrite-incremental-fsync)"

@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Final
 
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import (
+from lab.systems.interface.versions import version_numbers
+from lab.systems.servers import server_folder
+from lab.systems.system_files.api import (
     Node,
     Program,
 )
-from lab.systems.interface.versions import version_numbers
-from lab.systems.servers import server_folder
 from lab.systems.valkey import node_values
 from lab.systems.valkey.connections import PING, PORT, SENTINEL_PORT
 from lab.systems.valkey.download import recognize

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from lab.settings.declared import Scope
-from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.refused_lines import NOT_NEGATIVE, Allowed, spelling_problem, value_problem
+from lab.systems.config_parsing.file_reading import Reading
+from lab.systems.config_parsing.refused_lines import NOT_NEGATIVE, Allowed, spelling_problem, value_problem
 from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, SENTINEL, usual_key
 
 _ALLOWED: Final = {

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from lab.findings.setup_mistakes import Damage
 from lab.settings.formats.entries import Entry, Part
 from lab.settings.formats.text_files import Place
-from lab.systems.reading.identities import (
+from lab.systems.config_parsing.identities import (
     place_of,
 )
 from lab.systems.valkey.accounts import Account, Login, account_of

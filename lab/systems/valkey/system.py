@@ -16,7 +16,9 @@ import redis
 
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.settings.resolved import Resolved
-from lab.systems.files.api import (
+from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.interface.versions import version_numbers
+from lab.systems.system_files.api import (
     Node,
     Pending,
     Program,
@@ -26,8 +28,6 @@ from lab.systems.files.api import (
     Status,
     Words,
 )
-from lab.systems.interface.programs import Habit, ProgramGuide
-from lab.systems.interface.versions import version_numbers
 from lab.systems.valkey import programs
 from lab.systems.valkey.before_redis_7 import REDIS_7
 from lab.systems.valkey.clients import Client, Consumer, ListClient, messages

@@ -11,7 +11,7 @@ from checkers.report.terminal import loss_text, render_text
 from checkers.summary import Cause
 from checkers.verdict import Verdict
 from lab.commands.result_screen import Screen, render_screen
-from lab.stored.outcome import decode_outcome
+from lab.finished_runs.outcome import decode_outcome
 from tests.unit.checkers.story import GROUP, NODES, Story
 
 

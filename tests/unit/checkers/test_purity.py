@@ -28,7 +28,7 @@ def test_a_module_imports_nothing_that_acts(path: Path) -> None:
 def test_checks_ask_for_abilities_and_never_for_a_product_or_a_mode() -> None:
     root = Path(checkers.__file__).parent
     files = [root / "judgement.py", root / "run_verdict.py", *root.glob("checks/**/*.py"), *root.glob("facts/*.py")]
-    files += [*root.glob("explanation/*.py"), root.parent / "lab" / "generator" / "envelope.py"]
+    files += [*root.glob("explanation/*.py"), root.parent / "lab" / "generator" / "tolerated_faults.py"]
     question = re.compile(r"""meta\.(mode|system)\b(?!,)|["'](dledger|master-slave|rocketmq)""")
     assert len(files) > 50
     assert [f"{file.name}: {found[0]}" for file in files if (found := question.search(file.read_text()))] == []
@@ -39,7 +39,7 @@ def test_only_the_translation_of_older_recordings_asks_whether_anything_is_decla
     question = re.compile(r"""\b(meta|self)\.(declared|described)\b(?!\()|(get\(|\[)"(declared|described)["]""")
     files = [file for package in ("checkers", "lab", "brokerlab") for file in (root / package).rglob("*.py")]
     texts = {file: file.read_text() for file in files}
-    for name in ("settings/resolved.py", "systems/reading/file_reading.py", "systems/files/system_file.py"):
+    for name in ("settings/resolved.py", "systems/config_parsing/file_reading.py", "systems/system_files/system_file.py"):
         file = root / "lab" / name  # their own attribute holds the declarations of settings
         texts[file] = texts[file].replace("self.declared", "")
     assert [file.name for file in files if question.search(texts[file])] == ["older_claims.py"]

@@ -18,7 +18,7 @@ from checkers.report.html import render_html
 from checkers.report.terminal import render_text
 from checkers.text.formatting import between
 from lab.commands.result_screen import ROWS, Screen, render_screen
-from lab.stored.outcome import decode_outcome
+from lab.finished_runs.outcome import decode_outcome
 from tests.unit.checkers.raft import A, RaftStory
 from tests.unit.checkers.story import NODES, Story
 

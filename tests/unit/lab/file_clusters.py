@@ -152,7 +152,7 @@ def with_cluster(folder, story, changes=(), plan="", **options):
             return await story(cluster)
 
     with (
-        mock.patch("lab.systems.files.adapter.probe_port", mock.AsyncMock(return_value=PortState.ANSWERS)),
-        mock.patch("lab.systems.files.adapter.POLL_S", 0.01),
+        mock.patch("lab.systems.system_files.adapter.probe_port", mock.AsyncMock(return_value=PortState.ANSWERS)),
+        mock.patch("lab.systems.system_files.adapter.POLL_S", 0.01),
     ):
         return asyncio.run(whole())

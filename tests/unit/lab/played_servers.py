@@ -5,7 +5,7 @@ import socketserver
 import threading
 
 from lab.systems.compose.services import RunningService, Service, Volume
-from lab.systems.files.api import Settings
+from lab.systems.system_files.api import Settings
 
 
 class Ports(contextlib.ExitStack):

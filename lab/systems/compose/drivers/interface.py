@@ -65,9 +65,12 @@ class Driver(ABC):
 
     @abstractmethod
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
-        """Return a `lab.systems.files.api.MessageSystem`; its ``program`` is never called. Its ``roles`` include those
-        of all members, and its ``settings`` those of the survey. Its nodes are named after their services, and its
-        calls resolve the names of services; those of ``client`` and ``consumer`` also reach the published ports."""
+        """Return a `lab.systems.system_files.api.MessageSystem`; its ``program`` is never called.
+
+        Its ``roles`` include those of all members, and its ``settings`` those of the survey. Its nodes are named after
+        their services, and its calls resolve the names of services; those of ``client`` and ``consumer`` also reach
+        the published ports.
+        """
 
     @abstractmethod
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:

@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from confluent_kafka import KafkaError, KafkaException
 
-from lab.systems.files.api import Node
 from lab.systems.kafka.protocol import SERVER_RESOURCE, ask, configs
+from lab.systems.system_files.api import Node
 
 PRODUCE, METADATA, CREATE_TOPICS = 0, 3, 19
 CREATE_MS: Final = 1500  # less than `ask` waits; the broker goes on afterwards

@@ -17,7 +17,6 @@ from lab.systems.compose.drivers.definitions import PASSWORD_HINT
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.drivers.probing import first_answer, proxies, require_twins, service_at
 from lab.systems.compose.services import RunningService, Service
-from lab.systems.files.api import Node, Settings
 from lab.systems.interface.versions import version_numbers
 from lab.systems.kafka.compose import requests
 from lab.systems.kafka.compose.first_bytes import API_VERSIONS, TLS_ALERT
@@ -41,6 +40,7 @@ from lab.systems.kafka.settings import (
     caps_min_in_sync,
     is_on,
 )
+from lab.systems.system_files.api import Node, Settings
 
 PROGRAM: Final = r"java|kafka|redpanda"
 SURVEYED: Final = (FACTOR, MIN_IN_SYNC, UNCLEAN, FLUSH, *FAILOVER_TIMERS)  # those from which the promise follows

@@ -9,7 +9,6 @@ from lab.settings.resolved import Resolved
 from lab.systems.compose.drivers.interface import Member, Survey
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import Service
-from lab.systems.files.api import REPLICA, Node, Promise, Role, Settings
 from lab.systems.interface.versions import version_numbers
 from lab.systems.kafka import system as shipped
 from lab.systems.kafka.compose.passwords import logins
@@ -19,6 +18,7 @@ from lab.systems.kafka.protocol import active_controller
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED, ZOOKEEPER_SESSION
 from lab.systems.kafka.topics import placement, topic_config
 from lab.systems.kafka.voters import Voters
+from lab.systems.system_files.api import REPLICA, Node, Promise, Role, Settings
 
 
 class KafkaInContainers(shipped.System):

@@ -5,13 +5,13 @@ from typing import Final
 
 from lab.settings.formats.spring import FILE_NAME
 from lab.settings.formats.text_files import TextFile
+from lab.systems.config_parsing.file_reading import Reader, Reading, candidates
 from lab.systems.kafka.configuration.clients import read_clients
 from lab.systems.kafka.configuration.kinds import Kind, kind_of
 from lab.systems.kafka.configuration.servers import read_servers
 from lab.systems.kafka.configuration.topics import keep_internal_topics, read_topics, topics_in
+from lab.systems.kafka.detection_patterns import SIGNS
 from lab.systems.kafka.libraries import CLOUD_STREAM
-from lab.systems.kafka.signs import SIGNS
-from lab.systems.reading.file_reading import Reader, Reading, candidates
 
 
 def _recognized(files: Sequence[TextFile]) -> list[TextFile]:

@@ -9,11 +9,19 @@ from checkers.text.formatting import many
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake, damage_of_missing
 from lab.settings.formats.entries import Entry, Part
 from lab.settings.formats.text_files import TextFile
+from lab.systems.config_parsing.file_reading import Reading
+from lab.systems.config_parsing.identities import (
+    Address,
+    exact_files,
+    ids_of,
+    is_literal,
+    is_loopback,
+    of_each_node,
+    place_of,
+)
 from lab.systems.kafka.configuration.ids import KEYS, VOTERS
 from lab.systems.kafka.configuration.nodes import CONNECT, QUORUM_KEYS, roles_of, uses_zookeeper
 from lab.systems.kafka.settings import BROKER, CONTROLLER, CONTROLLERS_ON_LOOPBACK
-from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.identities import Address, exact_files, ids_of, is_literal, is_loopback, of_each_node, place_of
 
 OPTIONS: Final = r"(?i)advertised[._]listeners|inter[._]broker|zookeeper[._]connect|--override"
 _ADDRESS: Final = r"(?!0\.0\.0\.0|\[::\])(?P<host>[a-z\d][\w.-]*|\[[\da-f:]+\]):(?P<port>[1-9]\d*)"

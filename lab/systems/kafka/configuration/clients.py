@@ -7,12 +7,12 @@ from functools import partial
 from typing import Final
 
 from lab.settings.formats.text_files import TextFile
+from lab.systems.config_parsing.file_reading import ADDRESSES, NAMES, RUNS_CODE, SECURITY, Part, Reading, Rules
+from lab.systems.config_parsing.inventory import Client, signature
 from lab.systems.kafka.client_keys import OWN_KEYS, SHARED_KEYS
 from lab.systems.kafka.configuration.kinds import properties_of
 from lab.systems.kafka.configuration.spring import Side, spring_clients
 from lab.systems.kafka.settings import DECLARED, is_on
-from lab.systems.reading.file_reading import ADDRESSES, NAMES, RUNS_CODE, SECURITY, Part, Reading, Rules
-from lab.systems.reading.inventory import Client, signature
 
 RULES: Final = Rules(
     replaced={

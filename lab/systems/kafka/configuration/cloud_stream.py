@@ -6,9 +6,9 @@ from typing import Final
 from lab.settings.formats.cloud_stream import PREFIX, Binding
 from lab.settings.formats.entries import Entry
 from lab.settings.formats.spring import Properties, filled_value
+from lab.systems.config_parsing.client_values import ClientValue, stated_value
+from lab.systems.config_parsing.libraries import ATTEMPTS
 from lab.systems.kafka.configuration.kinds import plain_value
-from lab.systems.reading.client_values import ClientValue, stated_value
-from lab.systems.reading.libraries import ATTEMPTS
 
 BINDER: Final = f"{PREFIX}kafka.binder."
 REQUIRED_ACKS: Final = f"{BINDER}requiredacks"

@@ -6,13 +6,7 @@ from typing import Final
 
 from checkers.text.formatting import many
 from lab.settings.formats.text_files import TextFile, unwrapped_file
-from lab.systems.interface.versions import version_numbers
-from lab.systems.kafka.configuration.kinds import properties_of
-from lab.systems.kafka.configuration.nodes import CONNECT, uses_kraft, uses_zookeeper
-from lab.systems.kafka.modes import USUAL_ENSEMBLE
-from lab.systems.kafka.settings import CONTROLLER, ENSEMBLE_SETTINGS, KRAFT, ZOOKEEPER, ZOOKEEPER_SERVERS
-from lab.systems.kafka.signs import SIGNS
-from lab.systems.reading.file_reading import (
+from lab.systems.config_parsing.file_reading import (
     ADDRESSES,
     NOT_TOLD,
     PATHS,
@@ -23,7 +17,13 @@ from lab.systems.reading.file_reading import (
     candidates,
     without,
 )
-from lab.systems.reading.inventory import Guess, NodeValue, node_values
+from lab.systems.config_parsing.inventory import Guess, NodeValue, node_values
+from lab.systems.interface.versions import version_numbers
+from lab.systems.kafka.configuration.kinds import properties_of
+from lab.systems.kafka.configuration.nodes import CONNECT, uses_kraft, uses_zookeeper
+from lab.systems.kafka.detection_patterns import SIGNS
+from lab.systems.kafka.modes import USUAL_ENSEMBLE
+from lab.systems.kafka.settings import CONTROLLER, ENSEMBLE_SETTINGS, KRAFT, ZOOKEEPER, ZOOKEEPER_SERVERS
 
 MARK: Final = re.compile(r"(?m)^[ \t]*(?:(?:tickTime|clientPort|syncLimit)[ \t]*=|server\.\d+[ \t]*=.*:\d+:\d+)")
 MEMBER: Final = re.compile(r"server\.\d+")

@@ -7,10 +7,8 @@ from typing import Final
 from checkers.text.formatting import many
 from lab.findings.setup_mistakes import MistakeKind, SetupMistake, damage_of_missing
 from lab.plans.node_values import ID
-from lab.systems.kafka.configuration.nodes import roles_of, uses_zookeeper
-from lab.systems.kafka.settings import BROKER, CONTROLLER
-from lab.systems.reading.file_reading import Part, Reading
-from lab.systems.reading.identities import (
+from lab.systems.config_parsing.file_reading import Part, Reading
+from lab.systems.config_parsing.identities import (
     exact_files,
     id_numbers,
     id_text,
@@ -20,8 +18,10 @@ from lab.systems.reading.identities import (
     place_of,
     repeated_ids,
 )
-from lab.systems.reading.inventory import RefusedLine
-from lab.systems.reading.refused_lines import note_refused
+from lab.systems.config_parsing.inventory import RefusedLine
+from lab.systems.config_parsing.refused_lines import note_refused
+from lab.systems.kafka.configuration.nodes import roles_of, uses_zookeeper
+from lab.systems.kafka.settings import BROKER, CONTROLLER
 
 KEYS: Final = ("node.id", "broker.id")
 VOTERS: Final = "controller.quorum.voters"

@@ -10,8 +10,8 @@ from typing import Final
 from lab.errors import SetupError
 from lab.settings.formats.properties import parse_properties
 from lab.settings.formats.text_files import TextFile
+from lab.systems.config_parsing.file_reading import Entry, Part, Reading
 from lab.systems.kafka.settings import UNCLEAN_INTERVAL
-from lab.systems.reading.file_reading import Entry, Part, Reading
 from lab.systems.servers import has_client_library
 
 SERVER_KEYS: Final = re.compile(

@@ -6,8 +6,8 @@ from typing import Final
 
 from checkers.text.formatting import many
 from lab.settings.formats.text_files import places_text
+from lab.systems.config_parsing.file_reading import NOT_TOLD, Part, Reading
 from lab.systems.kafka.settings import BROKER, COMBINED, CONTROLLER, DECLARED, ZOOKEEPER
-from lab.systems.reading.file_reading import NOT_TOLD, Part, Reading
 
 USUAL_BROKERS: Final = 3
 CONNECT: Final = "zookeeper.connect"

@@ -8,6 +8,23 @@ from typing import Final
 from checkers.text.formatting import many
 from lab.settings.formats.text_files import TextFile, unwrapped_file
 from lab.settings.resolved import Resolved
+from lab.systems.config_parsing.file_reading import (
+    ADDRESSES,
+    NAMES,
+    OTHER_HOSTS,
+    PATHS,
+    RUNS_CODE,
+    SECURITY,
+    Entry,
+    Part,
+    Reading,
+    Rules,
+    without,
+)
+from lab.systems.config_parsing.inventory import NodeValue, node_values
+from lab.systems.config_parsing.mentions import LOOPBACK
+from lab.systems.config_parsing.refused_lines import without_refused
+from lab.systems.config_parsing.too_few_nodes import judge_with_fewer_replicas
 from lab.systems.kafka.configuration.addresses import address_mistakes
 from lab.systems.kafka.configuration.ensemble import read_mode
 from lab.systems.kafka.configuration.ids import controllers_without_vote, note_ids_without_number, repeated_node_ids
@@ -32,23 +49,6 @@ from lab.systems.kafka.settings import (
     ZOOKEEPER,
 )
 from lab.systems.kafka.start_checks import line_problem
-from lab.systems.reading.file_reading import (
-    ADDRESSES,
-    NAMES,
-    OTHER_HOSTS,
-    PATHS,
-    RUNS_CODE,
-    SECURITY,
-    Entry,
-    Part,
-    Reading,
-    Rules,
-    without,
-)
-from lab.systems.reading.inventory import NodeValue, node_values
-from lab.systems.reading.mentions import LOOPBACK
-from lab.systems.reading.refused_lines import without_refused
-from lab.systems.reading.too_few_nodes import judge_with_fewer_replicas
 
 TIERED: Final = "remote.log.storage.system.enable"
 DEFAULT_STORE: Final = "/tmp/kafka-logs"

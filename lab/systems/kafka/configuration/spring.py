@@ -12,15 +12,15 @@ from lab.settings.formats.spring import (
     uniform_key,
 )
 from lab.settings.formats.text_files import TextFile
+from lab.systems.config_parsing.client_values import ClientValue
+from lab.systems.config_parsing.file_reading import NAMES, Entry, Part, Reading
+from lab.systems.config_parsing.libraries import Library
+from lab.systems.config_parsing.spring_applications import applications_in
 from lab.systems.kafka.client_keys import OWN_KEYS
 from lab.systems.kafka.configuration.cloud_stream import BINDER, REQUIRED_ACKS, binding_settings, binding_values
 from lab.systems.kafka.configuration.kinds import plain_value
+from lab.systems.kafka.detection_patterns import SIGNS
 from lab.systems.kafka.libraries import CLOUD_STREAM, KAFKA_CLIENTS, SPRING_KAFKA
-from lab.systems.kafka.signs import SIGNS
-from lab.systems.reading.client_values import ClientValue
-from lab.systems.reading.file_reading import NAMES, Entry, Part, Reading
-from lab.systems.reading.libraries import Library
-from lab.systems.reading.spring_applications import applications_in
 
 PREFIX: Final = "spring.kafka."
 AUTO_COMMIT: Final = "enable.auto.commit"

@@ -10,6 +10,9 @@ from checkers.text.formatting import many
 from lab.settings.declared import Scope
 from lab.settings.formats.text_files import TextFile
 from lab.settings.grouping import grouped
+from lab.systems.config_parsing.file_reading import Entry, Part, Reading, Rules, without
+from lab.systems.config_parsing.inventory import Description, TopicId, signature
+from lab.systems.config_parsing.too_few_nodes import judge_with_fewer_replicas
 from lab.systems.kafka.configuration.kinds import DESCRIPTION, known_by, plain_value, properties_of
 from lab.systems.kafka.settings import (
     BROKER,
@@ -21,9 +24,6 @@ from lab.systems.kafka.settings import (
     REPLICAS,
     caps_min_in_sync,
 )
-from lab.systems.reading.file_reading import Entry, Part, Reading, Rules, without
-from lab.systems.reading.inventory import Description, TopicId, signature
-from lab.systems.reading.too_few_nodes import judge_with_fewer_replicas
 
 OWN_REPLICAS: Final = REPLICAS.removeprefix("topic.")
 SPELLINGS: Final = {

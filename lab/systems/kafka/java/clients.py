@@ -4,9 +4,9 @@ import itertools
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from lab.systems.files.api import Delivery
 from lab.systems.kafka.java.process import shared_process
 from lab.systems.kafka.java.settings import settings_of
+from lab.systems.system_files.api import Delivery
 
 START_S: Final = 60.0
 _HANDLES: Final = itertools.count()  # a transactor may be closed after its successor was made
@@ -48,17 +48,17 @@ class JavaMember:
         self._java.ask("join", name, topic, *_fields(settings, servers), timeout_s=START_S)
 
     def receive(self, timeout_s: float) -> list[Delivery]:
-        """See `lab.systems.files.api.Consumer`."""
+        """See `lab.systems.system_files.api.Consumer`."""
         fields = self._java.ask("receive", self._name, round(timeout_s * 1000))
         records = zip(fields[::3], fields[1::3], fields[2::3], strict=True)
         return [Delivery(body, int(partition), int(offset)) for partition, offset, body in records]
 
     def acknowledge(self, delivery: Delivery) -> None:
-        """See `lab.systems.files.api.Consumer`."""
+        """See `lab.systems.system_files.api.Consumer`."""
         self._java.ask("acknowledge", self._name, delivery.partition, delivery.position)
 
     def close(self) -> None:
-        """See `lab.systems.files.api.Consumer`."""
+        """See `lab.systems.system_files.api.Consumer`."""
         self._java.ask("leave", self._name, timeout_s=START_S)
 
 
@@ -74,31 +74,31 @@ class JavaTransactor:
         self._ask("open", *_fields({**timeout, **settings_of(client, "producer"), "transactional.id": name}, servers))
 
     def begin(self) -> None:
-        """See `lab.systems.files.api.Transactor`."""
+        """See `lab.systems.system_files.api.Transactor`."""
         self._ask("begin")
 
     def send(self, topic: str, body: bytes, partition: int) -> int:
-        """See `lab.systems.files.api.Transactor`."""
+        """See `lab.systems.system_files.api.Transactor`."""
         return int(self._ask("send", topic, partition, body)[0])
 
     def consumed(self, topic: str, position: int) -> None:
-        """See `lab.systems.files.api.Transactor`."""
+        """See `lab.systems.system_files.api.Transactor`."""
         self._ask("consumed", topic, position, *self._consumer_fields)
 
     def progress(self, topic: str) -> int:
-        """See `lab.systems.files.api.Transactor`."""
+        """See `lab.systems.system_files.api.Transactor`."""
         return int(self._ask("progress", topic, *self._consumer_fields)[0])
 
     def commit(self) -> None:
-        """See `lab.systems.files.api.Transactor`."""
+        """See `lab.systems.system_files.api.Transactor`."""
         self._ask("commit")
 
     def abort(self) -> None:
-        """See `lab.systems.files.api.Transactor`."""
+        """See `lab.systems.system_files.api.Transactor`."""
         self._ask("abort")
 
     def close(self) -> None:
-        """See `lab.systems.files.api.Transactor`."""
+        """See `lab.systems.system_files.api.Transactor`."""
         self._ask("close")
 
     def _ask(self, verb: str, *fields: object) -> list[bytes]:

@@ -18,12 +18,12 @@ from lab.settings.formats.kubernetes_files import workloads_in
 from lab.settings.formats.kubernetes_resources import Resources
 from lab.settings.formats.placed_texts import Placed, defaults, whole_text
 from lab.settings.grouping import grouped
+from lab.systems.config_parsing.container_clusters import with_sources
+from lab.systems.config_parsing.container_mistakes import container_mistakes
+from lab.systems.config_parsing.container_servers import Server, property_of
+from lab.systems.config_parsing.unwrapping import Form, SourceFiles, Unwrapped
 from lab.systems.kafka.configuration.nodes import CONNECT
 from lab.systems.kafka.settings import CONTROLLER, ENSEMBLE_SETTINGS, ZOOKEEPER
-from lab.systems.reading.container_clusters import with_sources
-from lab.systems.reading.container_mistakes import container_mistakes
-from lab.systems.reading.container_servers import Server, property_of
-from lab.systems.reading.unwrapping import Form, SourceFiles, Unwrapped
 
 IMAGE: Final = re.compile(r"(.*[-_])?zookeeper|k8szk")
 PROGRAM: Final = re.compile(r"zookeeper-server-start(\.sh)?|zkServer\.sh")

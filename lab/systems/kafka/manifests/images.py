@@ -10,12 +10,12 @@ from lab.settings.deployment import Ready
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, defaults, native_file
 from lab.settings.formats.text_files import TextFile
+from lab.systems.config_parsing.container_servers import Images, Server, property_of, version_in
+from lab.systems.config_parsing.mentions import LOOPBACK
 from lab.systems.kafka.configuration.nodes import CONNECT, QUORUM_KEYS
 from lab.systems.kafka.configuration.servers import DEFAULT_STORE
 from lab.systems.kafka.manifests.isolation import mark_own_loopbacks
 from lab.systems.kafka.settings import BROKER, CONTROLLER, DECLARED
-from lab.systems.reading.container_servers import Images, Server, property_of, version_in
-from lab.systems.reading.mentions import LOOPBACK
 
 MAJORS: Final = range(2, 6)
 KAFKA_OF_PLATFORM: Final = {4: (1, 0), 5: (2, 0), 6: (2, 6), 7: (3, 0), 8: (4, 0)}

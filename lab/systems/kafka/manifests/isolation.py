@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from lab.systems.reading.container_servers import Server
+from lab.systems.config_parsing.container_servers import Server
 
 SHARED_LOOPBACK: Final = re.compile(
     r"network_mode[\"']?:\s*[\"']?(service:|container:|\$)|hostNetwork\W+true|localhost[:=]\s?(host-gateway|\d+\.|\$)"

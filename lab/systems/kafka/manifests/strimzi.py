@@ -16,12 +16,12 @@ from lab.settings.formats.pod_facts import with_pins_compared
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_tables import Table
 from lab.settings.grouping import grouped
+from lab.systems.config_parsing.container_clusters import operator_clusters, topics_alone, with_strays
+from lab.systems.config_parsing.container_servers import version_in
+from lab.systems.config_parsing.unwrapping import Form, Unwrapped
 from lab.systems.kafka.manifests.images import MAJORS
 from lab.systems.kafka.manifests.strimzi_pods import STRIMZI, Pods
 from lab.systems.kafka.settings import BROKER, CONTROLLER, ZOOKEEPER
-from lab.systems.reading.container_clusters import operator_clusters, topics_alone, with_strays
-from lab.systems.reading.container_servers import version_in
-from lab.systems.reading.unwrapping import Form, Unwrapped
 
 GROUP: Final = "kafka.strimzi.io"
 CLUSTER_LABEL: Final = "strimzi.io/cluster"

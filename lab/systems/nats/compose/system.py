@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
-from lab.systems.files.api import POSITION_LIMIT, Node, NoSuchTopic, Promise, Settings, Status
 from lab.systems.nats import system as shipped
 from lab.systems.nats.compose.client_port import greeting, login_arguments, request
 from lab.systems.nats.compose.configuration import logins
 from lab.systems.nats.status import has_write_error
+from lab.systems.system_files.api import POSITION_LIMIT, Node, NoSuchTopic, Promise, Settings, Status
 
 STREAM_NOT_FOUND: Final = 10059
 HEARD_NS: Final = 3 * 10**9

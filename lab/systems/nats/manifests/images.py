@@ -11,9 +11,9 @@ from urllib.parse import unquote
 from lab.settings.deployment import Ready
 from lab.settings.formats.docker_run import SCRIPTS
 from lab.settings.formats.placed_texts import Placed, text_of
+from lab.systems.config_parsing.container_servers import Images, Server, option_of
 from lab.systems.nats.compose.configuration import configuration, jetstream_block
 from lab.systems.nats.configuration import DEFAULT_STORE
-from lab.systems.reading.container_servers import Images, Server, option_of
 
 IMAGE_FILES: Final = (
     "/etc/nats/nats-server.conf", "/nats-server.conf", "/opt/bitnami/nats/conf/nats-server.conf",

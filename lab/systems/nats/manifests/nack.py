@@ -10,9 +10,9 @@ from typing import Any, Final
 from lab.settings.formats.kubernetes_resources import Resource, Resources
 from lab.settings.formats.placed_texts import Placed, defaults, json_file
 from lab.settings.formats.yaml_tables import Table, Text, json_of_value
+from lab.systems.config_parsing.container_clusters import with_sources
+from lab.systems.config_parsing.unwrapping import Form, Unwrapped
 from lab.systems.nats.units import nanoseconds
-from lab.systems.reading.container_clusters import with_sources
-from lab.systems.reading.unwrapping import Form, Unwrapped
 
 GROUP: Final = "jetstream.nats.io"
 STREAM_DEFAULTS: Final = {"storage": "memory", "replicas": 1}

@@ -9,11 +9,11 @@ from lab.settings.resolved import Resolved
 from lab.systems.compose.drivers.definitions import Login
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
-from lab.systems.files.api import Node, Promise, Settings
 from lab.systems.rabbitmq import erlang
 from lab.systems.rabbitmq import system as shipped
 from lab.systems.rabbitmq.compose.definitions import accounts, cookies, stored_cookies
 from lab.systems.rabbitmq.policies import Policy
+from lab.systems.system_files.api import Node, Promise, Settings
 
 
 def url_of(account: Login, address: str, port: int, virtual_host: str) -> str:
@@ -23,7 +23,7 @@ def url_of(account: Login, address: str, port: int, virtual_host: str) -> str:
 
 
 class System(shipped.System):
-    """See `lab.systems.files.api.MessageSystem`."""
+    """See `lab.systems.system_files.api.MessageSystem`."""
 
     message_files = "**/mnesia/**/*"
 

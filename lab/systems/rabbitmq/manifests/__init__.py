@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from lab.settings.formats.kubernetes_resources import Resources
+from lab.systems.config_parsing.container_clusters import container_clusters
+from lab.systems.config_parsing.unwrapping import SourceFiles, Unwrapped
 from lab.systems.rabbitmq.manifests.images import IMAGES
 from lab.systems.rabbitmq.manifests.operators import operated_clusters
-from lab.systems.reading.container_clusters import container_clusters
-from lab.systems.reading.unwrapping import SourceFiles, Unwrapped
 
 
 def unwrap(files: SourceFiles) -> Iterator[Unwrapped]:

@@ -13,8 +13,8 @@ from lab.settings.formats.container_start import REFERENCE, Start
 from lab.settings.formats.containers import HOST_NAME
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, defaults, native_file, text_of
+from lab.systems.config_parsing.container_servers import Images, Server, by_link, property_of
 from lab.systems.rabbitmq.scripted_policies import assumption, scripted_definitions
-from lab.systems.reading.container_servers import Images, Server, by_link, property_of
 
 MAJORS: Final = (3, 4, 5)
 FOLDERS: Final = ("/etc/rabbitmq", "/bitnami/rabbitmq/conf", "/opt/bitnami/rabbitmq/etc/rabbitmq")

@@ -15,10 +15,10 @@ from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.volume_sizes import claimed_size, size_of
 from lab.settings.formats.yaml_tables import Table, json_of_value
 from lab.settings.grouping import grouped
+from lab.systems.config_parsing.container_clusters import operator_clusters, topics_alone, with_strays
+from lab.systems.config_parsing.container_servers import image_version
+from lab.systems.config_parsing.unwrapping import Form, Unwrapped
 from lab.systems.rabbitmq.manifests.images import MAJORS, erlang_options
-from lab.systems.reading.container_clusters import operator_clusters, topics_alone, with_strays
-from lab.systems.reading.container_servers import image_version
-from lab.systems.reading.unwrapping import Form, Unwrapped
 
 GROUP: Final = "rabbitmq.com"
 OPERATOR: Final = "RabbitMQ's operator"

@@ -29,10 +29,10 @@ from lab.systems.rocketmq.settings import DECLARED
 if TYPE_CHECKING:
     from lab.findings.rule import Rule
     from lab.systems.compose.drivers.interface import Driver
-    from lab.systems.reading.dump_commands import DumpCommand
-    from lab.systems.reading.editing import Editing
-    from lab.systems.reading.file_reading import Reader
-    from lab.systems.reading.unwrapping import Unwrapper
+    from lab.systems.config_parsing.dump_commands import DumpCommand
+    from lab.systems.config_parsing.editing import Editing
+    from lab.systems.config_parsing.file_reading import Reader
+    from lab.systems.config_parsing.unwrapping import Unwrapper
     from nemesis.restarting import Change
 
 DEPRECATED: Final = "Apache has deprecated DLedger for brokers in 5.5.1, and recommends controllers instead."
@@ -107,7 +107,7 @@ class ApacheRocketMQ(RocketMQProduct):
         return EDITING
 
     def unwrappers(self) -> Sequence[Unwrapper]:
-        from lab.systems.reading.unwrapping import unwrappers_in
+        from lab.systems.config_parsing.unwrapping import unwrappers_in
 
         return unwrappers_in("lab.systems.rocketmq")
 

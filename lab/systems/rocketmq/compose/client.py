@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Sequence
 from typing import Final
 
-from lab.systems.files.api import NeverComplete, NotStored, Pending, Stored
 from lab.systems.rocketmq.apache.system import HALF_READER, HALF_TOPIC, SCHEDULE_TOPIC, delayed_of, waiting_timers
 from lab.systems.rocketmq.clients.process import PRODUCER_GROUP
 from lab.systems.rocketmq.pending import pending_messages
+from lab.systems.system_files.api import NeverComplete, NotStored, Pending, Stored
 from nodes.client.client import Client as LibraryClient
 from nodes.client.config import ClientConfig
 from nodes.client.node_admin import NodeAdmin
@@ -33,7 +33,7 @@ def queue_of(topic: str, groups: Sequence[str], partition: int) -> MessageQueue:
 
 
 class Client:
-    """See `lab.systems.files.api.Client`. Only SEND_OK is an acknowledgement, and only masters are read."""
+    """See `lab.systems.system_files.api.Client`. Only SEND_OK is an acknowledgement, and only masters are read."""
 
     def __init__(self, name_servers: tuple[str, ...], groups: Sequence[str], access_key: AccessKey | None) -> None:
         config = ClientConfig(

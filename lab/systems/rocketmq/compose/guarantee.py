@@ -5,7 +5,6 @@ from typing import Final
 
 from checkers.remedy import Remedy
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Cluster, Plan
-from lab.systems.files.api import REPLICA, Promise
 from lab.systems.rocketmq.description import (
     CONTROLLER_TIMERS,
     GUARANTEE_KEYS,
@@ -17,6 +16,7 @@ from lab.systems.rocketmq.description import (
 from lab.systems.rocketmq.promise import POOL_KEY, UNCLEAN_KEY, send_ok_promise
 from lab.systems.rocketmq.send_ok import send_ok_guarantee
 from lab.systems.rocketmq.setting_values import seconds_of, with_defaults
+from lab.systems.system_files.api import REPLICA, Promise
 
 REGISTER_KEY: Final = "registerNameServerPeriod"
 SCAN_KEY: Final = "scanNotActiveBrokerInterval"

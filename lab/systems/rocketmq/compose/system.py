@@ -13,7 +13,6 @@ from lab.plans.plan import DLEDGER, MASTER_SLAVE
 from lab.plans.topology import majority
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
-from lab.systems.files.api import Node, NoSuchTopic, Pending, Promise, Role, Status
 from lab.systems.interface.programs import ProgramGuide
 from lab.systems.rocketmq.apache import controller_port, raft_port
 from lab.systems.rocketmq.cluster import DLEDGER_WORDS, WORDS
@@ -21,6 +20,7 @@ from lab.systems.rocketmq.compose.calls import Calls, calls_with
 from lab.systems.rocketmq.compose.client import READ_BATCH, Client, queue_of
 from lab.systems.rocketmq.compose.definitions import BROKER, CONTROLLER, NAME_SERVER, first_access_key
 from lab.systems.rocketmq.compose.guarantee import election_s, promise_of
+from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Promise, Role, Status
 from nodes.client.results import CommandFailed
 from nodes.remoting.codes import RequestCode
 
@@ -30,7 +30,10 @@ PROBE_TOPIC: Final = "brokerlab-probe"
 
 
 class System:
-    """See `lab.systems.files.api.MessageSystem`. The lab never promotes a slave, since that needs an edited file."""
+    """See `lab.systems.system_files.api.MessageSystem`.
+
+    The lab never promotes a slave, since that needs an edited file.
+    """
 
     name = "RocketMQ"
     start_s = START_S

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from lab.settings.formats.text_files import TextFile
-from lab.systems.reading.unwrapping import Surroundings
+from lab.systems.config_parsing.unwrapping import Surroundings
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, keys_in
 from lab.systems.rocketmq.deployment.cluster import Client, host_of, stored_place
 from lab.systems.rocketmq.deployment.source_files import clients_in_programs

@@ -1,4 +1,4 @@
-"""Builds a cluster from the files of its brokers, which `lab.sources` has unwrapped from manifests and dumps.
+"""Builds a cluster from the files of its brokers, which `lab.discovery` has unwrapped from manifests and dumps.
 
 No node is contacted, and no name is looked up.
 """
@@ -13,7 +13,7 @@ from lab.plans.plan import CONTROLLER
 from lab.plans.topology import NAMESRV
 from lab.settings.formats.embedded_files import embedded_files
 from lab.settings.formats.text_files import TextFile, unwrapped_file
-from lab.systems.reading.file_reading import Reading, candidates
+from lab.systems.config_parsing.file_reading import Reading, candidates
 from lab.systems.rocketmq.deployment.application_files import clients_around
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, keys_in, with_dledger_groups, with_ids
 from lab.systems.rocketmq.deployment.cluster import Client, Cluster, Remark, loopback, name_servers, release_numbers

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from lab.settings.deployment import Deployment, Fact
 from lab.settings.formats.text_files import Place, TextFile, unwrapped_file
-from lab.systems.reading.unwrapping import Form, Unwrapped
+from lab.systems.config_parsing.unwrapping import Form, Unwrapped
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
 
 ONLY_SOME_SETTINGS = (

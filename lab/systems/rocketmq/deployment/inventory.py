@@ -8,8 +8,8 @@ from lab.plans.topology import NAMESRV
 from lab.settings.deployment import BROKER
 from lab.settings.formats.entries import Entry, Part
 from lab.settings.formats.text_files import Place
-from lab.systems.reading.file_reading import Reading
-from lab.systems.reading.inventory import node_values
+from lab.systems.config_parsing.file_reading import Reading
+from lab.systems.config_parsing.inventory import node_values
 from lab.systems.rocketmq.deployment.brokers import STORE_KEYS
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, stored_place
 from lab.systems.rocketmq.deployment.lab_clusters import LabCluster

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from lab.settings.deployment import NodeSet
 from lab.settings.formats.text_files import TextFile
-from lab.systems.reading.file_reading import may_be_configuration
-from lab.systems.reading.unwrapping import Form, Unwrapped
+from lab.systems.config_parsing.file_reading import may_be_configuration
+from lab.systems.config_parsing.unwrapping import Form, Unwrapped
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, ELECTS, broker_fields, is_on, keys_in
 from lab.systems.rocketmq.deployment.cluster import APPOINTED, loopback
 from lab.systems.rocketmq.deployment.started_brokers import settings_in

@@ -11,7 +11,7 @@ from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, text_of
 from lab.settings.formats.yaml_documents import REPLICAS_MAX
 from lab.settings.formats.yaml_tables import LimitError
-from lab.systems.reading.container_servers import Images, Server, option_of, property_of
+from lab.systems.config_parsing.container_servers import Images, Server, option_of, property_of
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, CONTROLLED, ELECTS, dledger_members
 from lab.systems.rocketmq.deployment.containers import Container
 

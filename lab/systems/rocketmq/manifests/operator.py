@@ -18,9 +18,9 @@ from lab.settings.formats.kubernetes_resources import CONFIG_MAP, Resource, Reso
 from lab.settings.formats.placed_texts import Placed, defaults, native_file, text_of
 from lab.settings.formats.pod_facts import host_storage, with_pod_facts
 from lab.settings.formats.yaml_tables import Table
-from lab.systems.reading.container_clusters import operator_clusters
-from lab.systems.reading.container_servers import image_version, property_of
-from lab.systems.reading.unwrapping import Form, Unwrapped
+from lab.systems.config_parsing.container_clusters import operator_clusters
+from lab.systems.config_parsing.container_servers import image_version, property_of
+from lab.systems.config_parsing.unwrapping import Form, Unwrapped
 from lab.systems.rocketmq.deployment.brokers import STORE_KEYS
 from lab.systems.rocketmq.manifests.images import CONTROLLER, MAJORS, NAMESRV
 

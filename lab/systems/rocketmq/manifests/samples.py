@@ -5,7 +5,7 @@ from dataclasses import replace
 from pathlib import PurePosixPath
 
 from lab.settings.formats.text_files import TextFile, places_text
-from lab.systems.reading.unwrapping import Unwrapped
+from lab.systems.config_parsing.unwrapping import Unwrapped
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, keys_in
 
 

@@ -11,9 +11,9 @@ from lab.settings.assignments import assignments_in
 from lab.settings.resolved import Resolved
 from lab.systems.compose.drivers.interface import Survey
 from lab.systems.compose.services import Service
-from lab.systems.files.api import REPLICA, Node, Promise, Settings, Status
 from lab.systems.interface.programs import ProgramGuide
 from lab.systems.interface.versions import version_numbers
+from lab.systems.system_files.api import REPLICA, Node, Promise, Settings, Status
 from lab.systems.valkey import programs
 from lab.systems.valkey import system as shipped
 from lab.systems.valkey.clients import ListClient

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from lab.settings.formats.kubernetes_resources import Resources
-from lab.systems.reading.container_clusters import container_clusters
-from lab.systems.reading.unwrapping import SourceFiles, Unwrapped
+from lab.systems.config_parsing.container_clusters import container_clusters
+from lab.systems.config_parsing.unwrapping import SourceFiles, Unwrapped
 from lab.systems.valkey.manifests.images import IMAGES
 from lab.systems.valkey.manifests.spotahome import failover_clusters
 

@@ -10,8 +10,8 @@ from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.settings.deployment import BROKER
 from lab.settings.formats.placed_texts import Placed, defaults, text_of
-from lab.systems.reading.container_servers import Server
-from lab.systems.reading.identities import is_literal
+from lab.systems.config_parsing.container_servers import Server
+from lab.systems.config_parsing.identities import is_literal
 from lab.systems.valkey.settings import SENTINEL
 
 BITNAMI: Final = "Bitnami's image"

@@ -11,8 +11,8 @@ from lab.settings.deployment import BROKER, Ready
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.placed_texts import Placed, common_length, defaults, text_of
 from lab.settings.formats.shell_commands import split_words
+from lab.systems.config_parsing.container_servers import Images, Server
 from lab.systems.interface.versions import version_numbers
-from lab.systems.reading.container_servers import Images, Server
 from lab.systems.valkey.addresses import HOST_NAME
 from lab.systems.valkey.manifests import bitnami
 from lab.systems.valkey.manifests.bitnami import variable

@@ -10,9 +10,9 @@ from lab.settings.formats.kubernetes_resources import Resource, Resources, count
 from lab.settings.formats.placed_texts import Placed, defaults, native_file
 from lab.settings.formats.pod_facts import with_pod_facts
 from lab.settings.formats.yaml_tables import Table
-from lab.systems.reading.container_clusters import operator_clusters
-from lab.systems.reading.container_servers import image_version
-from lab.systems.reading.unwrapping import Form, Unwrapped
+from lab.systems.config_parsing.container_clusters import operator_clusters
+from lab.systems.config_parsing.container_servers import image_version
+from lab.systems.config_parsing.unwrapping import Form, Unwrapped
 from lab.systems.valkey.manifests.images import IMAGES, MAJORS, SENTINEL, of_arguments
 
 OPERATOR: Final = "Spotahome's operator"

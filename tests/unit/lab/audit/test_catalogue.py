@@ -18,18 +18,18 @@ from lab.commands.cli import main
 from lab.reference.pages import FOLDER, render_page
 from lab.systems.rocketmq.deployment.cluster import read_cluster
 from tests.unit.lab.audit.clusters import EXAMPLES, audit_of_running, audited, edited
+from tests.unit.lab.audit.test_audit import AUDITED
+from tests.unit.lab.audit.test_changes import GROUP, PAIR, written_after
+from tests.unit.lab.audit.test_containers import MASTER, SLAVE, written
 from tests.unit.lab.audit.test_deployed_cluster import on_two_hosts
 from tests.unit.lab.audit.test_facts_in_dumps import TRIGGERS as OF_DUMPS
 from tests.unit.lab.audit.test_facts_in_manifests import TRIGGERS as OF_MANIFESTS
 from tests.unit.lab.audit.test_rules import WEAKER
 from tests.unit.lab.audit.test_screen import OPERATED_RABBIT, POOL
 from tests.unit.lab.audit.test_setup_mistakes import CASES as MISTAKES
-from tests.unit.lab.test_audit import AUDITED
-from tests.unit.lab.test_audit_changes import GROUP, PAIR, written_after
-from tests.unit.lab.test_audit_containers import MASTER, SLAVE, written
 
 NEW_RULE = """
-from lab.audit.case import at_setting
+from lab.audit.rule_input import at_setting
 from lab.findings.finding import Severity
 from lab.findings.rule import Rule
 

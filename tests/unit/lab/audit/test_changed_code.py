@@ -4,10 +4,10 @@ import subprocess
 
 import pytest
 
+from lab.discovery.applications.deployed import deployed_names
 from lab.errors import ExitCode
 from lab.settings.formats.dependencies import version_in
-from lab.sources.applications.deployed import deployed_names
-from lab.systems.reading.client_values import Evidence
+from lab.systems.config_parsing.client_values import Evidence
 from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, pom, written
 from tests.unit.lab.audit.clusters import audited, forecast_in
 from tests.unit.lab.audit.test_libraries import IGNORED, PROPERTIES, WEAK

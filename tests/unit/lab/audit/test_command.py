@@ -13,10 +13,10 @@ from lab.assessment.rendering.first_screen import cautions, split_cautions
 from lab.assessment.rendering.opening import opening_text
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.commands.cli import main
+from lab.discovery.reading import configuration_of
 from lab.events import EVENTS
 from lab.plans.plan_from_tables import plan_from_tables
-from lab.sources.reading import configuration_of
-from lab.systems.reading.configuration import Configuration
+from lab.systems.config_parsing.configuration import Configuration
 from tests.unit.lab.audit.clusters import EXAMPLES, SYSTEMS, audited, consumer, edited
 
 ALWAYS = ("*.conf", "store_dir", "sync_interval: always\nstore_dir")

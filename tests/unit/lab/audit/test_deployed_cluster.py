@@ -8,11 +8,11 @@ from click.testing import CliRunner
 
 from lab.audit.sources import Choices, audits_of
 from lab.commands.cli import main
-from lab.sources.choice import NoSingleCluster
+from lab.discovery.choice import NoSingleCluster
 from tests.unit.lab.audit.clusters import edited
+from tests.unit.lab.audit.test_containers import written
 from tests.unit.lab.audit.test_screen import POOL, entries_in, screen
 from tests.unit.lab.audit.test_setup_mistakes import audit_of_text, kafka_pods, mistakes_in, pods, services, valkey
-from tests.unit.lab.test_audit_containers import written
 
 LONE_KAFKA = "services:\n  kafka: {image: 'apache/kafka:4.1.0'}\n"
 CHART = "--- chart/Chart.yaml\napiVersion: v2\nname: bus\ndependencies:\n- name: kafka\n  repository: oci://r/kafka\n"

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.unit.lab.audit.clusters import EXAMPLES, audited, edited
-from tests.unit.lab.test_audit_changes import PAIR, written_after
-from tests.unit.lab.test_audit_containers import MASTER, SLAVE, written
+from tests.unit.lab.audit.test_changes import PAIR, written_after
+from tests.unit.lab.audit.test_containers import MASTER, SLAVE, written
 
 TEMPORARY = ("*.conf", "/var/lib", "/tmp")
 SYNC_FLUSH = ("*.conf", "ASYNC_FLUSH", "SYNC_FLUSH")

@@ -8,7 +8,7 @@ import yaml
 from tests.stateful_sets import stateful_set
 from tests.unit.lab.audit.clusters import added_by, audit_of_folder, edited, forecast_in
 from tests.unit.lab.audit.test_false_passes import kinds_in, written
-from tests.unit.lab.test_manifests import KRAFT, apart, container, operated, resource, strimzi, workload
+from tests.unit.lab.discovery.test_manifests import KRAFT, apart, container, operated, resource, strimzi, workload
 
 E, W = "error", "warning"
 ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"

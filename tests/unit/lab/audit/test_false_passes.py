@@ -7,8 +7,8 @@ import pytest
 from lab.audit.audit import audit_of
 from lab.audit.result import Audit
 from lab.audit.sources import Choices, audits_of
+from lab.discovery.reading import configuration_of
 from lab.findings.finding import Finding, Severity
-from lab.sources.reading import configuration_of
 from tests.unit.lab.audit.clusters import audited, edited, regressions
 
 

@@ -3,9 +3,9 @@
 import pytest
 
 from lab.audit.audit import audit_of
+from lab.discovery.reading import configuration_of
+from lab.discovery.shipped_examples import FOLDER
 from lab.findings.forecast import Loss, Service
-from lab.sources.reading import configuration_of
-from lab.sources.shipped_examples import FOLDER
 
 
 def forecasts_of(system, *settings):

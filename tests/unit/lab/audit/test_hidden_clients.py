@@ -2,9 +2,9 @@
 
 import pytest
 
+from lab.discovery.applications import finder
 from lab.errors import ExitCode
 from lab.findings.omission import Omitted
-from lab.sources.applications import finder
 from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, pom, written
 from tests.unit.lab.audit.test_libraries import DUPLICATES, EARLY, IGNORED, NONE, PROPERTIES, SKIPS, SPRING_KAFKA, WEAK
 from tests.unit.lab.audit.test_source_rules import AMQP_GO, FRAMES, KAFKA, KAFKA_GO, ROCKETMQ, SARAMA

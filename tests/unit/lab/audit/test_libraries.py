@@ -6,13 +6,13 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
+from lab.discovery.applications.source_files import required_words
+from lab.discovery.reading import configuration_of
 from lab.errors import ExitCode
 from lab.findings.finding import Basis
 from lab.findings.omission import Omitted
-from lab.sources.applications.source_files import required_words
-from lab.sources.reading import configuration_of
-from lab.systems.reading.client_values import Evidence
-from lab.systems.reading.libraries import Side
+from lab.systems.config_parsing.client_values import Evidence
+from lab.systems.config_parsing.libraries import Side
 from lab.systems.registry import libraries_of, readers
 from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, pom, written
 from tests.unit.lab.audit.clusters import audited, forecast_in

@@ -2,8 +2,8 @@
 
 import pytest
 
+from lab.discovery.reading import configuration_of
 from lab.errors import PlanError
-from lab.sources.reading import configuration_of
 from tests.unit.lab.audit.clusters import audit_of_folder, edited
 
 STORE = "store_dir: /var/lib/nats"

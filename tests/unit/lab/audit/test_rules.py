@@ -6,9 +6,9 @@ import pytest
 
 from lab.audit.audit import audit_of
 from lab.audit.catalogue import rules_by_id
+from lab.discovery.reading import configuration_of
 from lab.settings.deployment import Deployment, Fact, NodeSet, Spread, Storage
 from lab.settings.formats.text_files import Place
-from lab.sources.reading import configuration_of
 from tests.unit.lab.audit.clusters import EXAMPLES, audited, consumer, edited, queue, regressions, stream
 
 E, W, N = "error", "warning", "note"

@@ -3,11 +3,11 @@
 import pytest
 
 from lab.audit.sources import Choices, audits_of
+from lab.discovery.reading import configuration_of
 from lab.errors import PlanError
 from lab.findings.forecast import Loss, Service
 from lab.findings.setup_mistakes import MistakeKind
-from lab.sources.reading import configuration_of
-from tests.unit.lab.test_audit_containers import written
+from tests.unit.lab.audit.test_containers import written
 
 MONITOR = "sentinel monitor jobs 192.0.2.1 6379 2\n"
 MYID = f"sentinel myid {'a' * 40}\n"

@@ -2,12 +2,12 @@
 
 import pytest
 
+from lab.discovery.applications import calls, finder
+from lab.discovery.listing import listing_of
 from lab.errors import ExitCode
 from lab.findings.finding import Basis
 from lab.findings.omission import Omitted
-from lab.sources.applications import calls, finder
-from lab.sources.listing import listing_of
-from lab.systems.reading.libraries import Side
+from lab.systems.config_parsing.libraries import Side
 from lab.systems.registry import libraries_of, readers
 from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, written
 from tests.unit.lab.audit.clusters import audited, forecast_in

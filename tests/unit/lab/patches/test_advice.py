@@ -18,10 +18,10 @@ from lab.assessment.trials.native_lines import native_hunks
 from lab.audit.audit import audit_of
 from lab.audit.sources import Choices, audits_of
 from lab.commands.cli import main
+from lab.discovery.reading import configuration_of
 from lab.events.claimed_advice import without_mode_for_other_clients
 from lab.patches.hunks import Hunk
-from lab.sources.reading import configuration_of
-from lab.systems.reading.editing import StepKind
+from lab.systems.config_parsing.editing import StepKind
 from lab.systems.valkey.modes import MODES
 from lab.systems.valkey.settings import DECLARED
 from tests.assessments import LOSING, candidate

@@ -12,13 +12,13 @@ from checkers.remedy import ChangeKind
 from lab.assessment.patching import patch_of_audit, with_patches
 from lab.assessment.result import AdviceStep, Candidate, Change, Goal
 from lab.audit.sources import Choices, audits_of
+from lab.discovery.reading import configuration_of
 from lab.errors import PlanError
 from lab.patches.diffs import text_diff
 from lab.patches.documents import Document, Revision
 from lab.patches.draft import Draft, Wanted
-from lab.sources.reading import configuration_of
-from lab.systems.reading.configuration import Named
-from lab.systems.reading.editing import StepKind
+from lab.systems.config_parsing.configuration import Named
+from lab.systems.config_parsing.editing import StepKind
 from tests.stateful_sets import stateful_set
 from tests.unit.lab.audit.clusters import audited, edited
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.sources.applications.modules import applications_in
+from lab.discovery.applications.modules import applications_in
 from tests.unit.lab.audit.applications import pom, written
 
 PARENT = """<project><artifactId>top</artifactId><properties><v>2.8.2</v></properties><dependencyManagement>

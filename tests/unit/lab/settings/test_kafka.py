@@ -8,16 +8,13 @@ import pytest
 
 from checkers.remedy import Remedy
 from lab.commands.run_and_judge import tables_to_run
+from lab.discovery.reading import configuration_of
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.settings.assignments import Layer
 from lab.settings.declared import Scope
 from lab.settings.read_back import differences
-from lab.sources.reading import configuration_of
 from lab.systems.downloads.class_archives import ClassArchive
-from lab.systems.files.api import NoSuchTopic
-from lab.systems.files.programs import node_of
-from lab.systems.files.system_file import system_file_of
 from lab.systems.interface.plan_settings import origins_in
 from lab.systems.kafka import clients, features, read_back, servers, topics, zookeeper
 from lab.systems.kafka.client_keys import OWN_KEYS
@@ -33,6 +30,9 @@ from lab.systems.kafka.settings import (
     REPLICAS,
     UNCLEAN,
 )
+from lab.systems.system_files.api import NoSuchTopic
+from lab.systems.system_files.programs import node_of
+from lab.systems.system_files.system_file import system_file_of
 from tests.unit.lab.settings.each_setting import plans_with
 
 SEPARATE = Path(__file__).parents[3] / "inputs/settings/kafka-separate-controllers"

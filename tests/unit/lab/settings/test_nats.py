@@ -10,11 +10,11 @@ import pytest
 
 from lab.settings.declared import Scope
 from lab.settings.read_back import differences
-from lab.systems.files.programs import node_spec
 from lab.systems.nats import clients, read_back, servers, system
 from lab.systems.nats.compose.configuration import configuration
 from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED, JETSTREAM_SETTINGS
 from lab.systems.nats.units import api_value
+from lab.systems.system_files.programs import node_spec
 from tests.unit.lab.settings.each_setting import plans_with
 from tests.unit.lab.settings.without_servers import configured_node, plan_of, promised
 

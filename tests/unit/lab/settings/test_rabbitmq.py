@@ -9,10 +9,10 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 from msgspec.structs import replace
 
-from lab.sources.reading import configuration_of
-from lab.systems.files.programs import node_of
-from lab.systems.files.system_file import system_file_of
+from lab.discovery.reading import configuration_of
 from lab.systems.rabbitmq.settings import DECLARED
+from lab.systems.system_files.programs import node_of
+from lab.systems.system_files.system_file import system_file_of
 from tests.unit.lab.settings.each_setting import plans_with
 
 VALUES = {  # a value, another one, and what the first promises

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from lab.assessment.assess import read_candidates
 from lab.commands.run_and_judge import tables_of
+from lab.discovery.reading import configuration_of
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from lab.plan_checks.options import RunOptions
@@ -18,7 +19,6 @@ from lab.settings.assignments import Layer, Origin, assignments_in
 from lab.settings.declared import Declarations, Scope, Setting
 from lab.settings.read_back import differences
 from lab.settings.sentences import shadowed_sentences, shown_settings
-from lab.sources.reading import configuration_of
 from lab.systems.registry import product_of
 from nemesis.restarting import Change
 from tests.unit.lab.file_clusters import checked, with_cluster

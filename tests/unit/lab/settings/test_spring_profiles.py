@@ -2,9 +2,9 @@
 
 import pytest
 
+from lab.discovery.reading import configuration_of
 from lab.errors import PlanError
 from lab.settings.formats.spring_profiles import holds
-from lab.sources.reading import configuration_of
 
 SAFE = "spring.kafka.producer.acks: all\n"
 FAST = "spring.kafka.producer.acks: 1\n"

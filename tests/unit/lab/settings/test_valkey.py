@@ -7,12 +7,12 @@ from unittest.mock import Mock
 
 import pytest
 
+from lab.discovery.reading import configuration_of
 from lab.errors import PlanError
 from lab.plans.topology import topology_of
 from lab.settings.declared import Scope
-from lab.sources.reading import configuration_of
-from lab.systems.files.changes import FileChanges
-from lab.systems.files.system_file import system_file_of
+from lab.systems.system_files.changes import FileChanges
+from lab.systems.system_files.system_file import system_file_of
 from lab.systems.valkey import clients, read_back, servers
 from lab.systems.valkey.lists import MovingWorker, PoppingWorker
 from lab.systems.valkey.settings import DECLARED, is_of_sentinel

@@ -4,9 +4,9 @@ from dataclasses import asdict
 
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plans.topology import topology_of
-from lab.systems.files.programs import node_of
-from lab.systems.files.system_file import system_file_of
 from lab.systems.registry import product_of
+from lab.systems.system_files.programs import node_of
+from lab.systems.system_files.system_file import system_file_of
 
 
 def plan_of(tables):

@@ -1,0 +1,130 @@
+"""Renders the result of an audit as sentences and a table, and suggests a command for each interpretation of the
+logs."""
+
+from __future__ import annotations
+
+import datetime
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from checkers.log_comparison.comparison import Comparison, Partition
+from checkers.log_comparison.log_tables import KEY_SEPARATOR, LogTable
+from checkers.text.escaping import clipped, visible
+from checkers.text.tables import render_columns
+
+PARTITIONS_SHOWN: Final = 40
+
+UNDECIDED: Final[Mapping[str, tuple[str, Mapping[str, str]]]] = {
+    "strangers": (
+        "not seen, and the logs have no id in common: is {key} the same id in both, and do both cover the same day?",
+        {},
+    ),
+    "damaged": ("with an id that a spreadsheet cut short, as {some}: export that column as text", {}),
+    "alike": (
+        "seen only if ids that are spelled differently are the same: {some}",
+        {"they are the same id": "--ids alike", "they are different ids": "--ids exact"},
+    ),
+    "resent": (
+        "logged as sent more often than seen, as {some}: sent again, or is {key} not the id of one message?",
+        {"the same message, sent again": "--resends", "another column belongs to the id": "--key COLUMN"},
+    ),
+    "in-flight": (
+        "not seen, and nothing shows that the consumer had read that far: {some}",
+        {"it had read everything, so these messages are lost": "--drained"},
+    ),
+    "unclear": (
+        "not seen, with a status that says neither that they were acknowledged nor that they failed: {some}",
+        {"only these words mean acknowledged": "--acked COLUMN=WORD,WORD"},
+    ),
+    "nameless": ("which may be among the lines of {seen} that have no id", {}),
+    "without-id": ("without an id in {sent}", {}),
+    "swapped": (
+        "not in {sent}, and no other message was seen after it was sent: are --sent and --seen swapped?",
+        {"they are right, and the clocks differ": "--tolerance {apart}"},
+    ),
+}
+"""For each reason why messages are undecided: the text that explains it, and the option for each interpretation."""
+
+
+def time_text(micros: int | None, *, zoned: bool) -> str:
+    """Return a time (microseconds since 1970) as a date and a time of day, with a Z if the log gave a time zone."""
+    if micros is None:
+        return ""
+    at = datetime.datetime(1970, 1, 1) + datetime.timedelta(microseconds=micros)  # noqa: DTZ001 — zones are the log's
+    text = at.isoformat(sep=" ", timespec="milliseconds" if micros % 1_000_000 else "seconds")
+    return text + ("Z" if zoned else "")
+
+
+def duration_text(micros: int) -> str:
+    """Return a duration in the form that options take, rounded up to a millisecond."""
+    return f"{-(-micros // 1000) / 1000:.3f}".rstrip("0").rstrip(".") + "s"
+
+
+def id_text(text: str) -> str:
+    """Return an id or a column name so that it fits into a line: printable, and at most 80 characters long."""
+    return visible(clipped(re.sub("\0+", "\0", text.replace(KEY_SEPARATOR, " ")), 80))
+
+
+def examples_text(examples: Sequence[Any], count: int) -> str:
+    """Return some ids as a list, and how many of the `count` ids are not shown."""
+    shown = [" and ".join(map(id_text, ids)) if isinstance(ids, tuple) else id_text(ids) for ids in examples]
+    more = count - len(shown)
+    return ", ".join(shown) + (f" and {more} more" if more > 0 else "")
+
+
+def render_reasons(comparison: Comparison, sent: LogTable, seen: LogTable) -> Iterator[str]:
+    """Yield a sentence for the lost messages, and one for each reason why others are undecided."""
+    if comparison.lost:
+        times = [
+            time
+            for partition in comparison.partitions
+            for time in (partition.first_lost, partition.last_lost)
+            if time is not None
+        ]
+        since = ""
+        if times:
+            first, last = (time_text(time, zoned=sent.time_format.zoned) for time in (min(times), max(times)))
+            since = f", sent from {first} to {last}" if first != last else f", sent at {first}"
+        examples = examples_text(comparison.examples["lost"], comparison.lost)
+        verb = "is" if comparison.lost == 1 else "are"
+        yield f"{comparison.lost} of {comparison.acknowledged} messages {verb} lost{since}: {examples}"
+    names = {"key": " and ".join(sent.columns.keys), "sent": sent.log.name, "seen": seen.log.name}
+    for reason, count in comparison.undecided.items():
+        examples = examples_text(comparison.examples.get(reason, ()), count)
+        yield f"{count} undecided: {UNDECIDED[reason][0].format(some=examples, **names)}"
+    if not sent.rows:
+        yield f"{sent.log.name} holds no message: nothing was sent, or nothing was logged"
+    elif not comparison.acknowledged and not comparison.undecided:
+        yield f"no message of {sent.log.name} was acknowledged"
+    if not seen.rows:
+        yield f"{seen.log.name} holds no message"
+
+
+def render_interpretations(comparison: Comparison, command: str) -> Iterator[str]:
+    """Yield the typed command with one more option for each interpretation that would decide undecided messages."""
+    for reason in comparison.undecided:
+        for interpretation, option in UNDECIDED[reason][1].items():
+            yield f"{command} {option.format(apart=duration_text(comparison.clocks_apart_us))}   # {interpretation}"
+
+
+def render_partitions(comparison: Comparison, *, zoned: bool) -> Iterator[str]:
+    """Yield the lines of a table with a row for each partition. If there are too many, those with losses are shown."""
+    partitions: Sequence[Partition] = comparison.partitions
+    if len(partitions) > PARTITIONS_SHOWN:
+        partitions = sorted(
+            partitions, key=lambda partition: (-partition.lost, -partition.undecided, -partition.out_of_order)
+        )[:PARTITIONS_SHOWN]
+    unnamed = "(none)" if len(partitions) > 1 else "all"
+    rows = [("partition", "sent", "lost", "undecided", "repeated", "out of order", "lost since")]
+    rows += [
+        (
+            unnamed if partition.name is None else id_text(partition.name), str(partition.sent), str(partition.lost),
+            str(partition.undecided), str(partition.repeated), str(partition.out_of_order),
+            time_text(partition.first_lost, zoned=zoned),
+        )
+        for partition in partitions
+    ]  # fmt: skip
+    yield from render_columns(rows, right=range(1, len(rows[0]) - 1))
+    if len(comparison.partitions) > len(partitions):
+        yield f"and {len(comparison.partitions) - len(partitions)} partitions more (--json has all)"

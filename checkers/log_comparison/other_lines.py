@@ -1,0 +1,108 @@
+"""Tells messages from the other lines of a log: the remarks of tools in a list of bare ids, and text among JSON lines.
+
+The database can scan neither kind of log as it is, so a copy with only the messages is written.
+"""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from checkers.log_comparison.log_text import LogError, LogText, wrong_encoding_text
+
+NOT_JSON: Final = "not JSON; one object a line is needed (grep '^{' leaves other lines out)"
+BLANKS: Final = " \t\r\n\xa0\ufeff"
+BARE_ID: Final = re.compile(r'"?(?P<id>[\w.:/@#+-]+=*|[^\W\d]+ \d+)"?')
+"""A line that is an id and nothing else: one word, or a word and a number, as in `order 17`."""
+TOOL_REMARK: Final = re.compile(
+    r"""%[ \d] | \#\s | [-=_]+$ | Processed\ a\ total\ of\  | \[[^\]]*\]\ (?:TRACE|DEBUG|INFO|WARN|ERROR)\b
+    | (?:Caused\ by:\ )?(?:\w+\.)+\w*(?:Exception|Error)\b | at\ [\w.$/<>]+\( | \.\.\.\ \d+\ more | SLF4J
+    | The\ consumer\ rebalance\ protocol""",
+    re.VERBOSE,
+)
+"""What kcat and Kafka's console consumer print beside messages, and comments."""
+PIECE_OF_JSON: Final = re.compile(rb'^\{|":|^[^{]*\}$')
+
+
+def is_id_list(lines: Sequence[str], key: str) -> bool:
+    """Tell whether these first lines of a log are ids without a header. `key` is what the user calls the id.
+
+    A first line without a digit, or a word above numbers, may be a header, so it does not begin such a list.
+    """
+    stripped = [line for line in (line.strip(BLANKS) for line in lines) if line]
+    content = [line for line in stripped if not TOOL_REMARK.match(line)]
+    ids = [match["id"] for line in content if (match := BARE_ID.fullmatch(line))]
+    if not content:
+        return any(line.startswith(("% Reached end", "Processed a total of 0")) for line in stripped)
+    if 2 * len(ids) <= len(content):
+        return False
+    headers = [number for number, text in enumerate(ids) if normalized(text) == normalized(key)]
+    if headers:
+        return _resembles_ids(ids[headers[0]], ids[headers[0] + 1 :])
+    first, *rest = ids
+    is_above_numbers = bool(rest) and all(map(str.isdecimal, rest))
+    return _resembles_ids(first, rest) or (re.search(r"\d", first) is not None and not is_above_numbers)
+
+
+def _resembles_ids(text: str, others: Sequence[str]) -> bool:
+    """Tell whether a text is a number, is hexadecimal, or differs from one of the `others` in its numbers only."""
+    if re.match(r"\d|[0-9a-fA-F-]{8,}$", text):
+        return True
+    shape, numbers = re.subn(r"\d+", "0", text)
+    return numbers > 0 and any(re.sub(r"\d+", "0", other) == shape for other in others)
+
+
+def normalized(name: str) -> str:
+    """Return the name of a column in lower case, without blanks, `_` and `-`."""
+    return re.sub(r"[\s_-]", "", name.casefold())
+
+
+def write_id_list(text: LogText, copy: Path) -> int:
+    """Write a list of bare ids as CSV, and return the number of the remarks of tools, which are left out.
+
+    The first column has the id. A line that is neither an id nor a known remark may be a message, so it is kept as a
+    row without an id. Raises LogError.
+    """
+    remarks, has_blanks = 0, None
+    try:
+        with text.path.open(encoding="utf-8") as file, copy.open("w", encoding="utf-8", newline="") as out:
+            writer = csv.writer(out, lineterminator="\n")
+            for line in filter(None, (line.strip(BLANKS) for line in file)):
+                if TOOL_REMARK.match(line):
+                    remarks += 1
+                elif line != "null" and (match := BARE_ID.fullmatch(line)):
+                    has_blanks = " " in line if has_blanks is None else has_blanks
+                    is_id = has_blanks or " " not in line  # `total 9` is none below ids of one word
+                    writer.writerow((match["id"], "") if is_id else ("", "text"))
+                else:
+                    writer.writerow(("", "text"))
+    except UnicodeDecodeError:
+        raise LogError(f"{text.name}: {wrong_encoding_text('utf-8')}") from None
+    return remarks
+
+
+def write_json_lines(text: LogText, keys: Sequence[str], copy: Path) -> int:
+    """Write the JSON objects of a log, and return the number of its lines of text, which are left out.
+
+    Raises LogError for a line that may be a message: a damaged object, or text that gives a value to one of `keys`.
+    """
+    names = b"|".join(re.escape(key.rpartition(".")[2].encode()) for key in keys)
+    names_an_id = re.compile(rb"(?<![\w.(-])(?:" + names + rb") ?[=:] ?[\w'\"]", re.IGNORECASE)
+    decoder, texts = msgspec.json.Decoder(msgspec.Raw), 0
+    with text.path.open("rb") as file, copy.open("wb") as out:
+        for number, line in enumerate(file, 1):
+            try:
+                decoder.decode(line)
+            except (msgspec.DecodeError, RecursionError):
+                if PIECE_OF_JSON.search(line.strip()) or names_an_id.search(line):
+                    raise LogError(f"{text.name}, line {number}: {NOT_JSON}") from None
+                texts += bool(line.strip())
+                out.write(b"\n")  # the other lines keep their numbers
+            else:
+                out.write(line)
+    return texts

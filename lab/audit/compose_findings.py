@@ -1,0 +1,41 @@
+"""Marks the findings that follow from running a cluster with one compose file, so that the screen says that once."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Final
+
+from checkers.loss_bounds import Purpose
+from lab.audit.rules.replication import single_copy
+from lab.audit.rules.service import QUORUM_RULES
+from lab.findings.finding import ONE_HOST_CAUSE, Finding, Footprint
+from lab.settings.deployment import BROKER, Spread
+from lab.systems.config_parsing.configuration import Configuration
+from lab.systems.config_parsing.unwrapping import Form
+
+_FRAGILE_FAILOVER: Final = QUORUM_RULES[Purpose.FAILOVER].id
+
+
+def with_footprints(findings: Iterable[Finding], configuration: Configuration) -> list[Finding]:
+    """Return the findings, with those as general that only more machines would cure."""
+    if not _is_on_one_machine(configuration):
+        return [*findings]
+    counts = [nodes.count and nodes.count.value for nodes in configuration.deployment.with_role()]
+    footprint = Footprint.ONE_NODE if counts == [1] else Footprint.ONE_HOST
+
+    def marked(finding: Finding) -> Finding:
+        if _FRAGILE_FAILOVER in finding.ids and not finding.fixes:  # no setting cures it
+            brief = "a fragile failover"
+            return replace(finding, is_general=True, footprint=footprint, cause=ONE_HOST_CAUSE, brief=brief)
+        if finding.cause == ONE_HOST_CAUSE or (footprint is Footprint.ONE_NODE and single_copy.id in finding.ids):
+            return replace(finding, is_general=True, footprint=footprint)
+        return finding
+
+    return [*map(marked, findings)]
+
+
+def _is_on_one_machine(configuration: Configuration) -> bool:
+    """Return whether all nodes share a host only because Compose has no other. A pinned host is the owner's choice."""
+    sets = configuration.deployment.nodes
+    are_together = all(nodes.hosts and nodes.hosts.value is Spread.TOGETHER and not nodes.pinned_to for nodes in sets)
+    hosts = {host for group in configuration.inventory.hosts.get(BROKER, ()) for host in group if host}
+    return configuration.form is Form.COMPOSE and bool(sets) and are_together and len(hosts) <= 1

@@ -1,0 +1,145 @@
+"""Records operators' commands as steps of a background cluster's run, as a plan's step `command` is recorded.
+
+Their processes belong to others: `spawn` starts a program whose output a test reads, and `lab exec` runs one on the
+user's terminal.
+"""
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+from checkers.text.passwords import command_secrets, masked_program_arguments, masked_text, secrets_in
+from lab.cluster_server.driven_faults import Answer, DrivenFaults
+from lab.plans.planfile import plan_tables
+from lab.run.host_commands import OUTPUT_BYTES
+from lab.run.program_variables import invocation
+from lab.run.testcluster import TestCluster
+from nemesis.command import TARGET_HOST, literal_arguments
+from nemesis.command_lever import Command, CommandResult, Removal
+
+Handler = Callable[[Mapping[str, Any]], Awaitable[Answer]]
+POLL_S: Final = 0.02
+SHELLS: Final = ("sh", "bash", "dash", "zsh", "fish")
+
+
+class DrivenCommands:
+    """The commands of one cluster. ``start`` and ``state`` are the handlers that start and observe hosted programs."""
+
+    def __init__(
+        self, cluster: TestCluster, faults: Callable[[], DrivenFaults], start: Handler, state: Handler
+    ) -> None:
+        self._cluster = cluster
+        self._faults = faults
+        self._start = start
+        self._state = state
+        self._exit_codes: dict[str, asyncio.Future[int]] = {}  # of `lab exec`, by the id of the step
+        self._recordings: dict[str, asyncio.Task[Answer]] = {}  # of `spawn`, by the name of the program
+
+    async def spawn(self, request: Mapping[str, Any]) -> Answer:
+        """Start a program as the command ``start`` does, and record it as a step until it ends. Its ``step`` has the
+        words for a plan: ``run``, ``target``, ``exit_code`` and ``may_remove``."""
+        step = request["step"]
+        command = Command(
+            argv=tuple(step["run"]),
+            host=str(request["host"]),
+            exit_code=step["exit_code"],
+            may_remove=Removal(step["may_remove"]),
+        )
+        started: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
+
+        async def run(step_id: str, target_node: str) -> CommandResult:
+            call = invocation(self._cluster, command.argv, target_node)
+            host = target_node if command.host == TARGET_HOST else command.host
+            argv = [request["argv"][0], *call.argv[1:]]  # the test has looked the program up
+            process = {"argv": argv, "host": host, "env": {**call.variables, **request["env"]}, "is_command": True}
+            started.set_result(answer := await self._start({**request, **process}))
+            state = await self._await_exit(request)
+            return self._result(call.argv, host, state.get("code"), state.get("signal") or "", Path(answer["output"]))
+
+        invocation(self._cluster, command.argv, self._cluster.topology.brokers[0] if step["target"] else "")
+        _, recording = await self._faults().begin_command(command, step["target"], run)
+        await asyncio.wait({started, recording}, return_when=asyncio.FIRST_COMPLETED)
+        if not started.done():
+            raise ValueError(f"the command was not started: {recording.result()['said']}")
+        self._recordings[str(request["name"])] = recording
+        return started.result()
+
+    async def state(self, request: Mapping[str, Any]) -> Answer:
+        """Return the state of a hosted program. The end of a command is told only when it is recorded, so that what
+        the test does next comes after it in the history and in the plan."""
+        state = await self._state(request)
+        if not state["running"] and (recording := self._recordings.get(str(request["name"]))):
+            await asyncio.wait({recording})
+        return state
+
+    async def begin_exec(self, request: Mapping[str, Any]) -> Answer:
+        """Record that `lab exec` is about to run ``argv`` on a ``host``; return the ``id`` for `end_exec`. The person
+        sees how it ends, so every exit code is accepted."""
+        argv, host = [str(word) for word in request["argv"]], str(request["host"])
+        exit_code: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+
+        async def run(step_id: str, target_node: str) -> CommandResult:
+            return self._result(argv, host, await self._faults().unless_load_ends(exit_code), "", None)
+
+        command = Command(literal_arguments(argv), host, exit_code=None)
+        step_id, _ = await self._faults().begin_command(command, "", run)
+        self._exit_codes[step_id] = exit_code
+        if os.path.basename(argv[0]) in SHELLS and all(word.startswith("-") for word in argv[1:]):
+            self._faults().unplanned.append(f"the lab does not know what was typed into `lab exec {host} {argv[0]}`")
+        return {"id": step_id}
+
+    async def end_exec(self, request: Mapping[str, Any]) -> Answer:
+        """Record the exit ``code`` of the command with this ``id``, or the negative number of its signal, and whether
+        it ``has_read_input``."""
+        faults, step_id, code = self._faults(), str(request["id"]), int(request["code"])
+        exit_code = self._exit_codes.pop(step_id, None)
+        if exit_code is None or exit_code.done():
+            return {}
+        exit_code.set_result(code)
+        if request.get("has_read_input"):
+            faults.unplanned.append(f"the command {step_id} has read its standard input, and that of a plan has none")
+        if code < 0:
+            faults.unplanned.append(f"the command {step_id} was ended by a signal")
+        else:
+            faults.schedule.note_exit_code(step_id, code)
+        await faults.await_injection(step_id)
+        return {}
+
+    async def find_tools(self, request: Mapping[str, Any]) -> Answer:
+        """Return the ``folder`` with the vendor's tools of the release under test, for the beginning of PATH."""
+        commands = self._cluster.commands
+        return {"folder": "" if commands is None else commands.search_path().partition(os.pathsep)[0]}
+
+    async def _await_exit(self, request: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return the last state of a program; nothing if it still runs when the drain begins."""
+
+        async def last_state() -> Answer:
+            while (state := await self._state(request))["running"]:  # noqa: ASYNC110 - it has no event here
+                await asyncio.sleep(POLL_S)
+            return state
+
+        return await self._faults().unless_load_ends(last_state()) or {}
+
+    def _result(
+        self, argv: Sequence[str], host: str, exit_code: int | None, signal: str, output: Path | None
+    ) -> CommandResult:
+        secrets = command_secrets(argv) | secrets_in(invocation(self._cluster, (), "").variables)
+        secrets |= secrets_in(plan_tables(self._cluster.plan))
+        text, omitted_bytes = ("", 0) if output is None else _end_of_file(output)
+        return CommandResult(
+            argv=tuple(masked_program_arguments(argv, secrets)),
+            host=host,
+            exit_code=exit_code,
+            signal=signal or ("no exit before the drain" if exit_code is None else ""),
+            output=masked_text(text, secrets),
+            omitted_bytes=omitted_bytes,
+        )
+
+
+def _end_of_file(path: Path) -> tuple[str, int]:
+    """Return as much of a file's end as a history keeps of an output, and the number of bytes before it."""
+    with path.open("rb") as file:
+        omitted_bytes = file.seek(max(0, path.stat().st_size - OUTPUT_BYTES))
+        return file.read(OUTPUT_BYTES).decode(errors="replace"), omitted_bytes

@@ -1,0 +1,316 @@
+"""Injects and heals the faults that a person or a program asks a background cluster for, one at a time."""
+
+import asyncio
+import dataclasses
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any, Final, TypeVar
+
+from checkers.text.passwords import masked_text
+from lab.cluster_server.fault_reach import FaultReach, proof_text
+from lab.errors import SetupError
+from lab.generator.driven_schedule import DrivenSchedule
+from lab.generator.faults import FaultPlan
+from lab.plan_checks.driven_promise import refuse_weakening_rolls
+from lab.plan_checks.rolls import checked_change
+from lab.plans.command_keys import command_keys
+from lab.plans.duration import Duration
+from lab.plans.fault_tables import FaultStep
+from lab.recording.journal import Journal
+from lab.run.fault_scheduler import FaultRecorder, FaultScheduler, make_fault
+from lab.run.load_phase import LoadPhase
+from lab.run.store_evidence import STORE_EFFECTS
+from lab.run.testcluster import TestCluster
+from nemesis.catalogue import kind_of, parse
+from nemesis.command_lever import Command, CommandResult
+from nemesis.effects import Effect
+from nemesis.fault import Fault, Record, Verified
+from nemesis.world import World
+
+Answer = dict[str, Any]
+Result = TypeVar("Result")
+RunCommand = Callable[[str, str], Awaitable[CommandResult]]
+"""Takes the id of a step and its target node, and returns when the command has ended."""
+IDLE: Final = "idle"
+BEFORE_LOAD: Final = f"{IDLE}-0"
+SHORTEST_FAULT_MARGIN: Final = 1.5
+"""Sends are due at slightly irregular times, so a fault lasts this much longer than its attempts need on average."""
+
+
+class _GivenCommands:
+    """Implements `nemesis.command_lever.Commands` with a function for each step, by its id."""
+
+    def __init__(self) -> None:
+        self.runners: dict[str, RunCommand] = {}
+
+    async def run(self, step_id: str, command: Command, target_node: str) -> CommandResult:
+        return await self.runners.pop(step_id)(step_id, target_node)
+
+
+class DrivenFaults:
+    """The faults of a cluster that has started. ``look`` is awaited before each injection and each healing."""
+
+    def __init__(self, cluster: TestCluster, journal: Journal, look: Callable[[], Awaitable[None]]) -> None:
+        self._cluster = cluster
+        self._journal = journal
+        self._look = look
+        self.reach = FaultReach(cluster)
+        self.schedule = DrivenSchedule()
+        self.has_hit_stores = False
+        self.unplanned: list[str] = []  # a clause for each step that the schedule does not repeat
+        self._commands = _GivenCommands()
+        self._load: LoadPhase | None = None
+        self._shortest_ns = 0  # how long a fault lasts at least
+        self._count = 0
+        self._made_faults: dict[str, Fault] = {}  # by id, until they are injected
+        self._injected_ns: dict[str, int] = {}  # of the faults that can be healed now
+        self._injections: dict[str, asyncio.Task[Answer]] = {}
+        self._idle_count = 0
+        self._idle_id = ""  # of the step that keeps the load idle now; only `resume_load` heals it
+        self._world = self._with_commands(cluster.world(journal.now))
+        self.scheduler = FaultScheduler(
+            (),
+            self._world,
+            FaultRecorder(journal, cluster.folder.faults),
+            make=lambda fault: self._made_faults.pop(fault.id, None) or make_fault(fault),
+            after_permanent=self._replace_destroyed,
+            after_healing=self._note_healing,
+        )
+
+    def begin_recording(self) -> None:
+        """Forget all earlier faults, since a test takes over the cluster in the state of its start."""
+        self.reach.store_faults.clear()
+        self.schedule = DrivenSchedule()
+        self.has_hit_stores = False
+        self.unplanned.clear()
+        self._injections.clear()
+        self._cluster.folder.faults.unlink(missing_ok=True)
+
+    def join_load(self, load: LoadPhase, attempts_per_fault: float) -> None:
+        """Let later faults act on the lab's clients too, and last until these have tried so many sends."""
+        self._load = load
+        self._world = self._with_commands(load.world())
+        self._world.ledger.skips_missed = False  # the plan allows that only for its own faults
+        self._shortest_ns = int(SHORTEST_FAULT_MARGIN * attempts_per_fault / self._cluster.plan.load.rate * 1e9)
+        self.scheduler.use_world(self._world)
+
+    def note_load_begin(self) -> None:
+        """Take note that the first messages are being sent, or that the stores have aged."""
+        now_ns = self._journal.now()
+        self._count_attempts_anew()
+        if self.schedule.steps():
+            self.schedule.note_healing(BEFORE_LOAD, now_ns, now_ns)
+        self.schedule.note_zero(now_ns)
+
+    # --- commands
+
+    async def inject(self, spec: str) -> Answer:
+        """Inject a fault in the notation of `lab faults`, and return when it is proven or has failed."""
+        return await self._begin_injection(await self._checked_fault(_without_command(spec)))
+
+    async def arm(self, spec: str) -> Answer:
+        """Begin to inject a fault, and return its id as soon as it waits for its moment. If it has struck or failed
+        before that, the answer is that of `inject`."""
+        fault = await self._checked_fault(_without_command(spec))
+        waiting: asyncio.Future[Any] = self._world.ledger.next_wait()
+        injection = self._begin_injection(fault)
+        try:
+            await asyncio.wait({waiting, injection}, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            waiting.cancel()
+        if injection.done():
+            return injection.result()
+        return {"id": fault.id, "said": f"{fault.id} {masked_text(spec)}: armed"}
+
+    async def begin_command(self, command: Command, target: str, run: RunCommand) -> tuple[str, asyncio.Task[Answer]]:
+        """Begin the step of an operator's command that ``run`` carries out. Returns its id, and the task that records
+        it. ``target`` is a word for one node, or empty."""
+        fault = await self._checked_fault(f"command:{target}" if target else "command")
+        self._commands.runners[fault.id] = run
+        return fault.id, self._begin_injection(dataclasses.replace(fault, command=command))
+
+    async def unless_load_ends(self, command_end: Awaitable[Result]) -> Result | None:
+        """Return the result with which a command ends; None if the drain begins first."""
+        ending = asyncio.ensure_future(command_end)
+        draining = asyncio.ensure_future(self._world.ledger.waiting_ended.wait())
+        try:
+            await asyncio.wait({ending, draining}, return_when=asyncio.FIRST_COMPLETED)
+            if ending.done():
+                return ending.result()
+            self.unplanned.append("a command was still running at the end of the load")
+            return None
+        finally:
+            ending.cancel()
+            draining.cancel()
+
+    async def await_injection(self, fault_id: str) -> Answer:
+        """Return what `inject` would have returned for a step that has begun, and whether it ``is_open`` still. Raises
+        ValueError for another id."""
+        if fault_id not in self._injections:
+            raise ValueError(f"no armed fault is called {fault_id}")
+        return {**await self._injections[fault_id], "is_open": fault_id in self.scheduler.open}
+
+    async def inject_made(self, fault: Fault) -> Answer:
+        """Inject a fault of users' programs, which the catalogue cannot make."""
+        planned = FaultPlan(self._next_id(), f"{fault.kind}:{fault.asked}", 0, None)
+        self._made_faults[planned.id] = fault
+        return self._injection_answer(planned.spec, await self._record_injection(planned))
+
+    async def heal(self, fault_id: str | None) -> Answer:
+        """Heal one fault, or all that have struck, the newest first."""
+        open_faults = [one for one in self.scheduler.open if one in self._injected_ns and one != self._idle_id]
+        if fault_id is not None and fault_id not in open_faults:
+            return {"error": f"no open fault is called {fault_id}; open: {', '.join(open_faults) or 'none'}"}
+        await self._look()
+        healed = [await self._heal_now(one) for one in (reversed(open_faults) if fault_id is None else [fault_id])]
+        return self.healing_answer([record for record in healed if record is not None])
+
+    async def stop_load(self) -> None:
+        """Let the clients send nothing until `resume_load`. Raises SetupError if that is not proven."""
+        if not self._idle_id:
+            self._idle_id = self._next_idle_id()
+            _require_proof(await self._record_injection(FaultPlan(self._idle_id, IDLE, 0, None)))
+
+    async def resume_load(self) -> None:
+        """Let the clients send again. Raises SetupError if that is not proven."""
+        idle_id, self._idle_id = self._idle_id, ""
+        if idle_id and (record := await self._heal_now(idle_id)) is not None:
+            _require_proof(record)
+            self._count_attempts_anew()
+
+    async def await_attempts(self, *fault_ids: str) -> None:
+        """Wait until the clients have had the time for the sends that a verdict needs during these open faults, or
+        during all. Idle clients would not use it."""
+        begins_ns = [self._injected_ns[one] for one in fault_ids or self._injected_ns]
+        if begins_ns and self._load is not None and not self._load.pool.is_idle():
+            await self._load.clock.rest((max(begins_ns) + self._shortest_ns - self._journal.now()) / 1e9)
+
+    # --- the end
+
+    async def end_waiting(self) -> None:
+        """Let the armed faults miss their moments, and wait for those that are striking."""
+        self._world.ledger.end_waiting()
+        await asyncio.gather(*self._injections.values(), return_exceptions=True)
+
+    async def close(self) -> None:
+        """Cancel the injections that are under way, which must not start a node after the cluster was stopped."""
+        for task in self._injections.values():
+            task.cancel()
+        await asyncio.gather(*self._injections.values(), return_exceptions=True)
+
+    # --- inside
+
+    def _count_attempts_anew(self) -> None:
+        """Let the shortest time of the open faults begin now, when the clients begin to send."""
+        self._injected_ns = dict.fromkeys(self._injected_ns, self._journal.now())
+
+    async def _checked_fault(self, spec: str) -> FaultPlan:
+        """Return the fault with a new id. Raises CatalogueError, PlanError or ValueError if it cannot be done."""
+        cluster, parsed = self._cluster, parse(spec)
+        if refusal := cluster.system.declaration.fault_refusal(spec):
+            raise ValueError(refusal)
+        parsed.check_names(cluster.topology.hosts, cluster.topology.target_names)
+        if parsed.change:
+            checked_change(cluster.restarts.newest_plan, parsed.change)
+            if self._load is not None:
+                refuse_weakening_rolls(cluster.plan, [*self.schedule.steps(), FaultStep(kind=spec, at=Duration(0))])
+        await self._look()
+        return FaultPlan(self._next_id(), spec, 0, None)
+
+    def _with_commands(self, world: World) -> World:
+        return dataclasses.replace(world, commands=self._commands)
+
+    def _next_id(self) -> str:
+        self._count += 1
+        return f"f{self._count}"
+
+    def _next_idle_id(self) -> str:
+        self._idle_count += 1
+        return f"{IDLE}-{self._idle_count}"
+
+    def _begin_injection(self, fault: FaultPlan) -> asyncio.Task[Answer]:
+        task = self._injections[fault.id] = asyncio.ensure_future(self._inject(fault))
+        return task
+
+    async def _inject(self, fault: FaultPlan) -> Answer:
+        record = await self._record_injection(fault)
+        if record.kind == "promote" and self._load is None:  # under load, that follows the plan's replace_after
+            await self._cluster.operator.replace_destroyed(self.scheduler.open)
+        answer = self._injection_answer(masked_text(fault.spec), record)
+        return {**answer, **self.reach.of_injection(fault.spec, record)}
+
+    async def _record_injection(self, fault: FaultPlan) -> Record:
+        """Inject a fault, and add it to the schedule."""
+        is_emptying = self._cluster.plan.cluster.has_ephemeral_stores and fault.effects.has(Effect.RESTARTS_PROCESS)
+        self.has_hit_stores |= is_emptying or fault.effects.has(*STORE_EFFECTS)
+        if self._load is None and not self.schedule.steps():  # a plan says this as a load that begins idle
+            self.schedule.note_request(FaultStep(id=BEFORE_LOAD, kind=IDLE, at=Duration(0)), self._journal.now())
+            self.schedule.note_injection(BEFORE_LOAD, self._journal.now())
+        step = FaultStep(id=fault.id, kind=fault.spec, at=Duration(0), **command_keys(fault.command))
+        self.schedule.note_request(step, self._journal.now())
+        record = await self.scheduler.inject_now(fault)
+        if fault.id in self.scheduler.open:
+            self._injected_ns[fault.id] = self._journal.now()
+            self.schedule.note_injection(fault.id, record.t_done_ns)
+        else:
+            self.schedule.note_completion(fault.id, self._journal.now())
+        return record
+
+    async def _heal_now(self, fault_id: str) -> Record | None:
+        """Heal a fault, and return the record of that; None if it is not open."""
+        if fault_id in self._injected_ns:
+            await self.await_attempts(fault_id)
+        injected_ns = self._injected_ns.pop(fault_id, None)
+        asked_ns = self._journal.now()
+        record = await self.scheduler.heal_now(fault_id)
+        if record is not None and injected_ns is not None:
+            self.schedule.note_healing(fault_id, asked_ns, self._journal.now())
+        return record
+
+    async def _replace_destroyed(self, record: Record) -> None:
+        if self._load is not None:
+            await self._load.replace_destroyed(record)
+
+    def _note_healing(self, record: Record) -> None:
+        if self._load is not None:
+            self._load.note_healing(record)
+
+    def _injection_answer(self, spec: str, record: Record) -> Answer:
+        return {
+            "said": f"{record.id} {spec}: {record.done} ({proof_text(record)})",
+            "proven": record.verified is Verified.TRUE,
+            "spec": spec,
+            **self._fault_values(record),
+        }
+
+    def healing_answer(self, records: list[Record]) -> Answer:
+        """Return the answer to a command that has ended with these records of healings."""
+        lines = [f"{record.id}: {record.done} ({proof_text(record)})" for record in records]
+        no_effects = [f"{one.kind}:{one.asked} has tested nothing: {one.no_effect}" for one in records if one.no_effect]
+        return {
+            "said": "\n".join(lines + no_effects) or "nothing to heal",
+            "proven": all(record.verified is Verified.TRUE for record in records) and not no_effects,
+            **({"no_effect": "; ".join(no_effects)} if no_effects else {}),
+            "healed": [self._fault_values(record) for record in records],
+        }
+
+    def _fault_values(self, record: Record) -> Mapping[str, Any]:
+        """Return what a test needs to know of an injection or a healing. The time is of the monotonic clock."""
+        return {
+            "id": record.id,
+            "done": record.done,
+            "targets": list(record.targets),
+            "lasts": record.permanent,
+            "t_ns": self._journal.start_ns + record.t_done_ns,
+        }
+
+
+def _without_command(spec: str) -> str:
+    """Return the spec. Raises ValueError for the step command, whose program has no place in that notation."""
+    if kind_of(spec) == "command":
+        raise ValueError("run an operator's command with `lab exec`, or in Python with spawn()")
+    return spec
+
+
+def _require_proof(record: Record) -> None:
+    if record.verified is not Verified.TRUE:
+        raise SetupError(f"the lab's clients did not obey: {record.done} ({proof_text(record)})")

@@ -1,0 +1,318 @@
+"""Takes a background cluster through the phases of a run as a person or a program directs, with the phases of
+`lab run`. A cluster that gets no load only records its faults, and the exits of its nodes."""
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from checkers.history.meta import Gates
+from checkers.safe_files import replace_file
+from lab.cluster_server.driven_faults import Answer, DrivenFaults
+from lab.errors import LabError, PlanError, SetupError
+from lab.finished_runs.unplanned import write_unplanned
+from lab.generator.threads import threads_of
+from lab.plan_checks.checked_plan import check_plan
+from lab.plan_checks.driven_promise import refuse_weakening_rolls
+from lab.plans.duration import NS_PER_S
+from lab.plans.fault_tables import Nemesis
+from lab.plans.planfile import write_plan
+from lab.recording.event import LAB, encode_line, event
+from lab.recording.rundir import META
+from lab.run.drain_phase import drain_run
+from lab.run.lab_journal import with_start
+from lab.run.load_phase import LoadPhase, worker_specs
+from lab.run.log_file import log_workers
+from lab.run.meta_event import meta_value
+from lab.run.overtime import LONGEST_S, POLL_S, needed_sends
+from lab.run.run_recording import RunRecording
+from lab.run.service_watch import ServiceWatch
+from lab.run.start_phase import record_late_groups, record_missing_kernel_settings, record_odd_settings, start_nodes
+from lab.run.system_copy import with_copied_system_file
+from lab.run.testcluster import TestCluster
+from lab.show import Collected
+from lab.workers.pool import WorkerPool
+from lab.workloads.clients import ClientsFactory
+
+LONGEST_LOAD_S: Final = 3600
+"""After so long the run is drained unasked, so that a forgotten load does not fill the disk."""
+DRAIN_POLL_S: Final = 0.25
+NOT_DRAINED: Final = "its faults were not written as a plan, since it has had no verdict from `lab down` or judge()"
+
+
+class DrivenRun:
+    """The run of one background cluster. ``look`` is awaited before each injection and each healing."""
+
+    def __init__(self, cluster: TestCluster, pool: WorkerPool, look: Callable[[], Awaitable[None]]) -> None:
+        self._cluster = cluster
+        self._pool = pool
+        self._look = look
+        self.recording = RunRecording(cluster, awaits_meta=False)
+        self._show = Collected()
+        self._faults: DrivenFaults | None = None
+        self._load: LoadPhase | None = None
+        self._meta: dict[str, Any] = {}
+        self._first_leader = ""
+        self._failure: SetupError | None = None
+        self._unplanned: list[str] = []  # as the callers of `drain` have reported it
+        self._time_limit: asyncio.TimerHandle | None = None
+        self._drain: asyncio.Task[int] | None = None
+
+    def prepare_workers(self) -> None:
+        """Fork the process that will fork the client workers. Call this before there is an event loop or a thread."""
+        cluster = self._cluster
+        log_workers(cluster.folder.log, forked=not cluster.plan.simulated)
+        late_clients = ClientsFactory(lambda host: cluster.system.clients(lambda _: None).make(host))
+        self._pool.prepare(worker_specs(cluster, self.recording, late_clients, 2 * LONGEST_LOAD_S * NS_PER_S))
+
+    async def start(self) -> None:
+        """Start the nodes, and return when the cluster serves. Raises SetupError."""
+        await start_nodes(self._cluster, self.recording)
+        self._faults = DrivenFaults(self._cluster, self.recording.journal, self._look)
+
+    @property
+    def faults(self) -> DrivenFaults:
+        """The faults of the cluster. Raises ValueError before its start."""
+        if self._faults is None:
+            raise ValueError("the cluster has not started yet")
+        return self._faults
+
+    @property
+    def has_load(self) -> bool:
+        """Whether the lab's clients have been started."""
+        return self._load is not None
+
+    @property
+    def has_drained(self) -> bool:
+        """Whether the drain has begun, so that the history can record no further change."""
+        return self._drain is not None
+
+    @property
+    def progress(self) -> str:
+        """The status line of the load; empty without one."""
+        return self._show.state
+
+    def begin_recording(self) -> dict[str, Any]:
+        """Forget all events, and return the value of a meta event that describes the cluster as it is now."""
+        cluster = self._cluster
+        if self.has_load:
+            raise ValueError("a cluster that has had load cannot begin another recording")
+        self.recording.journal.restart()
+        self.faults.begin_recording()
+        views = cluster.last_views(cluster.topology.groups[0]) if cluster.topology.groups else {}
+        self._first_leader = next((node for node, view in views.items() if view.leads), "")
+        self._meta = meta_value(cluster, "", cluster.plan.seed or 0, 0)
+        return self._meta
+
+    def refuse_after_drain(self) -> None:
+        """Raise ValueError if the drain has begun."""
+        if self.has_drained:
+            raise ValueError("the run is over: its load has ended, and its messages were read back")
+
+    # --- the load
+
+    async def begin_load(self, command: Mapping[str, Any]) -> Answer:
+        """Start the load, or resume it. Returns when enough sends for a first fault are acknowledged, or at once if the
+        load begins ``idle``. ``rate`` replaces that of the plan, and ``command`` is what the user has typed."""
+        self.refuse_after_drain()
+        self._refuse_after_failure()
+        rate = command.get("rate")
+        if self._load is None:
+            refuse_weakening_rolls(self._cluster.plan, self.faults.schedule.steps())
+            with self._noting_failed_start():
+                await self._start_load(rate, str(command.get("command", "")), is_idle=bool(command.get("idle")))
+        elif rate not in (None, self._cluster.plan.load.rate):
+            raise PlanError(f"the load has begun with rate={self._cluster.plan.load.rate}, and a run has one rate")
+        if command.get("idle"):
+            await self.faults.stop_load()
+        else:
+            await self.faults.resume_load()
+            await self._await_first_sends()
+        return {"lines": self._show.take_lines()}
+
+    async def stop_load(self, command: Mapping[str, Any]) -> Answer:
+        """Let the load be idle, after it has shown whether the cluster recovers from the last healing."""
+        if not self.has_drained:
+            await self._await_gates()
+            await self.faults.stop_load()
+        return {}
+
+    async def await_recovery(self, command: Mapping[str, Any]) -> Answer:
+        """Wait until all clients are served and all replicas are level, and return whether that came in time. The next
+        step of the plan waits for the same."""
+        self.refuse_after_drain()
+        load = self._required_load()
+        service = ServiceWatch(self._cluster, self._pool.progress.values, load.report_operator, self._pool.is_idle)
+        has_recovered = await service.recovery(load.clock)
+        self.faults.schedule.note_recovery(self.recording.journal.now())
+        return {"has_recovered": has_recovered}
+
+    async def count_sends(self, command: Mapping[str, Any]) -> Answer:
+        """Return how many sends were acknowledged so far."""
+        return {"acknowledged": self._required_load().acknowledged()}
+
+    async def _start_load(self, rate: int | None, typed_command: str, *, is_idle: bool) -> None:
+        cluster, recording = self._cluster, self.recording
+        if rate is not None:
+            cluster.change_rate(rate)
+        if not self._meta:  # `lab up` has not asked for a recording
+            self.begin_recording()
+        clients = cluster.system.clients(self._show.line)
+        load = self._load = LoadPhase(
+            cluster,
+            recording,
+            self._pool,
+            self._show,
+            time_limit_ns=None,
+            is_open_ended=True,
+            on_refusal=self._note_failure,
+        )
+        self._meta = self._meta_of_load(typed_command)
+        load.gates = self._meta["gates"]
+        self._write_meta()
+        write_unplanned(cluster.folder, [NOT_DRAINED])
+        record_missing_kernel_settings(cluster, recording.record, self._show)
+        record_late_groups(cluster, recording.record)
+        if not self.faults.schedule.steps():  # a node that a fault has hit may not answer
+            await record_odd_settings(cluster, recording.record, self._show)
+        await self._pool.fork_prepared(cluster.plan, recording.journal.start_ns)
+        await load.await_clients(clients)
+        load.record_client_threads()
+        await load.observers.start_monitoring()
+        self.faults.join_load(load, load.gates.get("attempts_per_fault", Gates().attempts_per_fault))
+        load.begin(self.faults.scheduler, is_idle=is_idle)
+        self._time_limit = asyncio.get_running_loop().call_later(LONGEST_LOAD_S, self._begin_drain)
+        await load.age_stores()
+        self.faults.note_load_begin()
+
+    @contextlib.contextmanager
+    def _noting_failed_start(self) -> Iterator[None]:
+        """Let all later commands about the load fail if the block does, since clients may be missing."""
+        try:
+            yield
+        except Exception as error:
+            self._failure = SetupError(f"the load has not begun: {error}")
+            raise
+
+    def _meta_of_load(self, typed_command: str) -> dict[str, Any]:
+        """Return the meta event of the recording's beginning, completed by what is known only now. The faults of the
+        cluster's plan are not played, so none is expected, and none may be skipped."""
+        cluster = self._cluster
+        return {key: value for key, value in self._meta.items() if key != "skip_missed"} | {
+            "run": self.recording.run_id,
+            "threads": len(threads_of(cluster.plan, cluster.topology)),
+            "rate": float(cluster.plan.load.rate),
+            "time_limit_ns": 0,
+            "expected_faults": {},
+            "started": {**self._meta["started"], "command": typed_command},
+        }
+
+    def _write_meta(self) -> None:
+        meta_event = event(0, LAB, "info", "meta", with_start(self._meta, self.recording.journal))
+        replace_file(self._cluster.folder.journal(META), encode_line(meta_event) + b"\n")
+
+    async def _await_first_sends(self) -> None:
+        """Wait until the sends meet the gates that a first fault could otherwise spoil. Raises SetupError if the
+        cluster refuses all of them. If they are only late, the verdict will tell."""
+        load = self._required_load()
+        warm_sends = needed_sends(load.gates, "warm_send_ok", len(self._cluster.topology.groups))
+        goal = max(warm_sends, load.gates.get("send_ok", Gates().send_ok))
+        longest_s = min(self._cluster.system.declaration.recover_s, LONGEST_S) + goal / self._cluster.plan.load.rate
+        deadline_ns = load.clock.now() + int(longest_s * NS_PER_S)
+        while load.acknowledged() < goal and not self.faults.scheduler.open and load.clock.now() < deadline_ns:
+            if not await load.clock.rest(POLL_S):
+                break
+        self._refuse_after_failure()
+
+    async def _await_gates(self) -> None:
+        """Wait until the open faults have met enough sends, or without any, until the last healing has."""
+        load = self._required_load()
+        if self.faults.scheduler.open:
+            await self.faults.await_attempts()
+        else:
+            await load.await_gates()
+
+    def _note_failure(self, error: SetupError) -> None:
+        self._failure = error
+
+    def _refuse_after_failure(self) -> None:
+        if self._failure is not None:
+            raise self._failure
+
+    def _required_load(self) -> LoadPhase:
+        self._refuse_after_failure()
+        if self._load is None:
+            raise ValueError("the cluster has no load")
+        return self._load
+
+    # --- the drain
+
+    async def drain(self, command: Mapping[str, Any]) -> Answer:
+        """Begin the drain unless it has begun, and return its new lines of progress, and whether it ``is_over``. Raises
+        the error that has ended it. ``unplanned`` says what the caller has done that no plan can say."""
+        drain = self._begin_drain()
+        self._unplanned = list(dict.fromkeys([*self._unplanned, *command.get("unplanned", ())]))
+        await asyncio.wait({drain}, timeout=DRAIN_POLL_S)
+        if drain.done():
+            self._write_plan(drain.result())
+        return {
+            "lines": self._show.take_lines(),
+            "progress": self._show.state,
+            "is_over": drain.done(),
+            "sizes": self.recording.sizes,
+        }
+
+    def _begin_drain(self) -> asyncio.Task[int]:
+        load = self._required_load()
+        if self._drain is None:
+            self._drain = asyncio.ensure_future(self._run_drain(load))
+        return self._drain
+
+    async def _run_drain(self, load: LoadPhase) -> int:
+        """End the load and complete the recording; return when the load has ended."""
+        await self.faults.end_waiting()
+        await self._await_gates()
+        load.stop()
+        now_ns = self.recording.journal.now()
+        load_begin_ns = load.clock.begin - self.recording.journal.start_ns
+        self._meta["time_limit_ns"] = max(1, self.faults.schedule.load_end_ns(now_ns) - load_begin_ns)
+        self._write_meta()
+        await drain_run(load, has_hit_stores=self.faults.has_hit_stores)
+        self.recording.ignore_exits()
+        self._cluster.stop_supervising()
+        self._pool.close()
+        self.recording.close()
+        return now_ns
+
+    def _write_plan(self, drain_begin_ns: int) -> None:
+        """Replace the cluster's plan by one that repeats the run. If none does, store the reasons, and the plan without
+        the faults that it has never injected."""
+        folder, unplanned = self._cluster.folder, [*self._unplanned, *self.faults.unplanned]
+        plan = self.faults.schedule.repeating_plan(self._cluster.plan, self._first_leader, drain_begin_ns)
+        if not unplanned:
+            try:
+                check_plan(plan)
+            except LabError as error:
+                unplanned = [f"a plan with its faults is refused: {error}"]
+        if unplanned:
+            plan = replace(plan, fault=(), nemesis=Nemesis(), time_limit=self._cluster.plan.time_limit)
+        folder.write_plan(write_plan(with_copied_system_file(plan, folder)))
+        write_unplanned(folder, unplanned)
+
+    # --- the end
+
+    async def close(self) -> None:
+        """End the faults, the drain and the workers, before the nodes are stopped."""
+        if self._time_limit is not None:
+            self._time_limit.cancel()
+        if self._faults is not None:
+            await self._faults.close()
+        if self._drain is not None:
+            self._drain.cancel()
+            await asyncio.gather(self._drain, return_exceptions=True)
+        if self._load is not None:
+            await asyncio.gather(self._load.observers.stop(), return_exceptions=True)
+        self.recording.ignore_exits()
+        self._pool.close()

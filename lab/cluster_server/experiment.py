@@ -1,0 +1,187 @@
+"""An experiment in Python: the lab's own load, the nodes' logs, and the verdict about load and programs."""
+
+import contextlib
+import re
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from checkers.programs.observations import Obstacle
+from checkers.programs.standstill import RESUME_MIN_S
+from lab.cluster_server.driven_load import Ask, Load, drain_cluster
+from lab.cluster_server.node_logs import ExpectedLine, Node, NodeLog, expected_line
+from lab.cluster_server.single_fault import ArmedFault
+from lab.errors import PlanError, ProgramError, UnprovenError
+from lab.finished_runs.unplanned import write_unplanned
+from lab.programs.application_report import test_and_command
+from lab.programs.finishing import record_stores
+from lab.programs.flows_of_test import finish_programs_of_test
+from lab.programs.program_cluster import ProgramCluster
+from lab.programs.program_output import compiled
+from lab.programs.reporter import Reporter
+from lab.recording.rundir import RunDir
+from lab.run.judging_phase import judge_recording
+from lab.show import Silent
+from nemesis.command import literal_arguments
+from nemesis.command_lever import Removal
+
+if TYPE_CHECKING:
+    from checkers.verdict import Verdict
+
+RATES: Final = range(1, 100_001)
+
+
+class Experiment:
+    """One recording of a background cluster. ``location`` is the cluster's answer to the command ``where``."""
+
+    def __init__(self, folder: RunDir, ask: Ask, location: Mapping[str, Any], reporter: Reporter) -> None:
+        self._reporter = reporter
+        self._folder = folder
+        self._ask = ask
+        self._logs = {node: NodeLog(node, folder.node(node), location["log_files"]) for node in location["nodes"]}
+        self._nodes_from_logs: set[str] = set()
+        self._unplanned: list[str] = []
+        self._sizes: Mapping[str, int] | None = None  # of the journals, after the drain
+        self._are_programs_finished = False
+        self.has_load = False
+        self.armed: list[ArmedFault] = []  # they may still be waiting for their moments
+        self._has_commands = False
+        self.verdict: Verdict | None = None
+
+    @property
+    def is_under_load(self) -> bool:
+        """Whether the load has begun, and the run is not over."""
+        return self.has_load and self._sizes is None
+
+    @property
+    def has_used_up_cluster(self) -> bool:
+        """Whether it has done anything that healing and emptying the topics may not undo."""
+        return self.has_load or self.verdict is not None or bool(self.armed) or self._has_commands
+
+    def load(self, rate: int | None, *, idle: bool) -> Load:
+        """See `Cluster.load`."""
+        if rate is not None and (not isinstance(rate, int) or isinstance(rate, bool) or rate not in RATES):
+            raise PlanError(f"rate={rate!r}: write the sends a second, from {RATES[0]} to {RATES[-1]:,}")
+        self.refuse_after_verdict()
+        self.has_load = self._reporter.has_load = True
+        self._ask({"do": "load", "rate": rate, "idle": idle, "command": test_and_command()[1]})
+        return Load(self._ask)
+
+    def node(self, word: str) -> Node:
+        """See `Cluster.node`."""
+        row = self._ask({"do": "node", "word": word})
+        role = row["role"] if row["state"] == "running" else row["state"]
+        return Node(name=row["node"], role=role, address=row["address"], log=self._logs[row["node"]])
+
+    def expect_log(
+        self, text: str, nodes: Sequence[str | Node], timeout: float
+    ) -> contextlib.AbstractContextManager[ExpectedLine]:
+        """See `Cluster.expect_log`."""
+        names = [self.node(str(node)).name for node in nodes] or self._logs
+        return expected_line(text, {name: self._logs[name] for name in names}, timeout, self._nodes_from_logs.add)
+
+    def command_step(
+        self, run: Sequence[object], target: str | Node | None, exit_code: int | None, may_remove: str
+    ) -> dict[str, Any]:
+        """Return the words in which a plan has an operator's command. Without a ``target``, its arguments have no
+        variables. Raises PlanError."""
+        if may_remove not in tuple(Removal):
+            raise PlanError(f"may_remove={may_remove!r}: write one of {', '.join(Removal)}")
+        words, self._has_commands = tuple(map(str, run)), True
+        if target is not None:
+            self.note_fault(f"command:{target}")
+        return {
+            "run": literal_arguments(words) if target is None else words,
+            "target": str(target or ""),
+            "exit_code": exit_code,
+            "may_remove": may_remove,
+        }
+
+    def note_fault(self, spec: str) -> None:
+        """Take note of a fault. If it names the node of a log line, that may be another one in the next run."""
+        if not self._nodes_from_logs.isdisjoint(re.findall(r"[\w.-]+", spec)):
+            self.note_unplanned(
+                f"its code took the target of {spec} from a log line; a plan can name a role such as leader, or "
+                "that-node with when=log:PATTERN"
+            )
+
+    def note_unplanned(self, reason: str) -> None:
+        """Take note of something that the experiment has done and that no plan can say."""
+        self._unplanned.append(reason)
+
+    def drain(self) -> None:
+        """End the load, heal all faults and read all messages back, unless that is done. Raises SetupError."""
+        if self._sizes is None:
+            self._sizes = drain_cluster(self._ask, Silent(), self._unplanned)
+
+    def refuse_after_verdict(self) -> None:
+        """Raise PlanError if the run is judged, since its history could not record another change."""
+        if self.verdict is not None:
+            raise PlanError("the run is over: judge() has read its messages back")
+
+    def finish_programs(
+        self, cluster: ProgramCluster, topics: Sequence[str], keys: Mapping[str, str | None], resume_s: float | None
+    ) -> None:
+        """Heal the faults, end the programs that have a pattern, and write the journals about all programs. See
+        `finish_programs_of_test` for the arguments. Raises PlanError if there is nothing to judge."""
+        recording = cluster.recording
+        if not (self.has_load or any(program.is_producer for program in recording.programs)):
+            raise PlanError("nothing was sent that could be judged: call load(), or spawn() with acknowledged=PATTERN")
+        if resume_s is not None and not resume_s > 0:
+            raise PlanError(f"resume_within={resume_s!r}: write a number of seconds above 0")
+        compiled("key", keys.get(""))
+        self._collect_armed()
+        if not self._are_programs_finished and any(one.is_producer or one.is_consumer for one in recording.programs):
+            self._are_programs_finished = True
+            topics = [topic for topic in topics if not self.has_load or topic != cluster.plan.load.topic]
+            try:
+                cluster.heal()
+            except UnprovenError as error:
+                cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=str(error)))
+            try:
+                finish_programs_of_test(
+                    cluster, topics, keys, resume_s or max(RESUME_MIN_S, recording.recovery_s), resume_s
+                )
+            except (ProgramError, UnprovenError) as error:
+                cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=str(error)))
+            cluster.note(recording.habits_observation(cluster.habits()))
+            if not self.has_load:  # the drain of a load examines the stores itself
+                record_stores(cluster)
+        if self.has_load:
+            recording.write_beside_load(self._folder)
+
+    def _collect_armed(self) -> None:
+        """Let the armed faults miss their moments, and add those that have struck to the faults after which the
+        programs must go on, even if the test has not asked for them. The history has those that are not proven."""
+        if self.armed:
+            self._ask({"do": "disarm"})
+        for armed in self.armed:
+            with contextlib.suppress(UnprovenError):
+                armed.wait()
+
+    def judge(self, without: Sequence[str], out: Path) -> "Verdict":
+        """Return the verdict, and list the run in the index of the folder ``out``. The load is drained first, and is
+        judged ``without`` these checks."""
+        from lab.finished_runs.index_page import (
+            write_index,  # imported late, since tests without a verdict need no templates
+        )
+
+        if self.verdict is not None:
+            return self.verdict
+        if self.has_load:
+            self.drain()
+            verdict = judge_recording(self._folder, self._sizes or {}, without, Silent())
+        else:
+            write_unplanned(self._folder, self._unplanned)
+            verdict = self._reporter.judge_programs()
+        write_index(out)
+        self._reporter.take_verdict(verdict)
+        self.verdict = replace(verdict, folder=str(self._folder.path))
+        return self.verdict
+
+    def close(self) -> None:
+        """Close the nodes' logs."""
+        for log in self._logs.values():
+            log.close()

@@ -1,0 +1,210 @@
+"""`lab try`: runs a producer and its consumers on a cluster with the faults of a plan, and checks that every message
+which the producer regards as stored is there or was handled."""
+
+import os
+import time
+from collections.abc import Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from checkers.check_names import CheckCode
+from checkers.programs.observations import Flow, Obstacle
+from checkers.programs.result import Finding, FlowFigures, result_in
+from checkers.verdict import Severity
+from lab.cluster_server.cluster import Cluster
+from lab.cluster_server.startup import with_spare_hosts
+from lab.errors import PlanError, ProgramError, UnprovenError
+from lab.plan_checks.checked_plan import CheckedPlan, check_tables
+from lab.plans.mistakes import Source
+from lab.plans.plan import Plan
+from lab.plans.plan_from_tables import plan_from_tables
+from lab.plans.topology import has_effect
+from lab.programs.consumer_start import await_connections
+from lab.programs.finishing import RunningFlow, finish_programs, record_stores, usual_return_s
+from lab.programs.program import Supervision
+from lab.programs.program_command import command_of
+from lab.programs.program_output import compiled
+from lab.programs.program_targets import aimed_at_hosts
+from lab.programs.trial_faults import FaultedPrograms
+from lab.programs.trial_result import Application as Application
+from lab.programs.trial_result import Trial as Trial
+from lab.programs.trial_start import TopicRefusedError, await_first_keys
+from lab.run.foreign_programs import render_foreign_programs
+from lab.show import Live, Plain, Show
+from lab.systems.registry import product_of
+from nemesis.effects import Effect
+from nodes.terminal import visible
+
+PROBE_TOPIC: Final = "brokerlab-probe"
+"""The lab's own topic if the program creates its own. It shows when the cluster serves."""
+OF_OTHER_CHECKS: Final = "other-checks"
+"""The kind of the finding that has the verdict's reasons, if no finding about the programs explains it."""
+
+
+def with_topic(plan: Plan, topic: str) -> Plan:
+    """Return the plan with the program's topic as its own: each topic may have its own leader, and faults must hit that
+    of the program's topic."""
+    return replace(plan, load=replace(plan.load, topic=topic))
+
+
+def with_probe_topic(plan: Plan) -> Plan:
+    """Return the plan for programs that create their topic. The lab's own must not take their messages."""
+    routing = product_of(plan).routing_settings
+    of_topic = {key: value for key, value in plan.topic.items() if key not in routing}
+    of_options = {key: value for key, value in plan.broker.items() if key.removeprefix("topic.") not in routing}
+    return replace(with_topic(plan, PROBE_TOPIC), topic=of_topic, broker=of_options)
+
+
+def checked_trial(tables: Mapping[str, Any], source: Source, application: Application) -> tuple[CheckedPlan, Plan]:
+    """Return the plan of the cluster, whose faults name hosts, and the same plan with its faults as the user has
+    written them, which may name programs. Raises PlanError, SetupError."""
+
+    def prepared(plan: Plan) -> Plan:
+        plan = aimed_at_hosts(plan, has_consumers=bool(application.consumers))
+        return with_spare_hosts(with_topic(plan, application.topic))
+
+    checked, (written, _) = check_tables(tables, source, prepared), plan_from_tables(tables)
+    if written.aging.is_wanted:
+        raise PlanError("[aging] needs the lab's own load, and here your program sends the messages; leave it out")
+    if has_effect(written, Effect.STOPS_LOAD):
+        raise PlanError("idle needs the lab's own load, and here your program sends the messages; leave it out")
+    nemesis = replace(checked.plan.nemesis, faults=written.nemesis.faults or checked.plan.nemesis.faults)
+    return checked, replace(checked.plan, fault=written.fault, nemesis=nemesis)
+
+
+def refuse_mistakes(application: Application) -> None:
+    """Raise PlanError for a program that does not exist or a pattern that is none, before any cluster starts."""
+    for command in (application.command, *application.consumers):
+        command_of(command[0], command[1:], Path.cwd(), os.environ.get("PATH"))
+    for option in ("acknowledged", "handled", "key"):
+        compiled(option, getattr(application, option))
+
+
+def try_program(
+    checked: CheckedPlan, application: Application, out: Path, show: Show, written: Plan | None = None
+) -> Trial:
+    """Start the plan's cluster and the programs, let the scheduler play the plan's faults, and judge the result.
+
+    Times are counted from the first acknowledged key, or the first handled one. If the lab's topic keeps a program from
+    creating its own, everything starts again without it. ``written`` is the second result of `checked_trial`. Raises
+    PlanError, SetupError.
+    """
+    refuse_mistakes(application)
+    for sentence in render_foreign_programs(checked.plan, watched=False):
+        show.line(sentence)
+    if not application.creates_topic:
+        with Cluster(checked, [application.topic], out) as cluster:
+            try:
+                return _trial(cluster, written or checked.plan, application, show)
+            except TopicRefusedError as refusal:
+                show.line(f"the program creates {application.topic} itself, and the lab had done so ({refusal})")
+                show.line("starting again as with --no-create-topic")
+    with Cluster(with_probe_topic(checked.plan), [], out) as cluster:
+        return _trial(cluster, written or checked.plan, application, show)
+
+
+def _trial(cluster: Cluster, plan: Plan, application: Application, show: Show) -> Trial:
+    if isinstance(show, Plain | Live):
+        show.count_from(cluster.began_ns / 1e9)  # times on the screen then match those of the cluster's report
+    roles = ", ".join(f"{node} {role}" for node, role in cluster.nodes(own_words=True).items())
+    show.line(f"cluster up, seed {cluster.plan.seed}: {roles}")
+    try:
+        _record_programs(cluster, plan, application, show)
+    finally:
+        for text in cluster.new_differences():
+            show.line(f"warning: {text}")
+    cluster.note(cluster.recording.habits_observation(cluster.habits()))
+    cluster.keeps_folder = True
+    return _judged_trial(cluster)
+
+
+def _record_programs(cluster: Cluster, plan: Plan, application: Application, show: Show) -> None:
+    """Start the programs, play the faults, and end the programs."""
+    return_s = application.resume_s or usual_return_s(cluster.redelivery_s)
+    programs = _started_programs(cluster, application, return_s, show)
+    flow = Flow(
+        t_ns=time.monotonic_ns(),
+        topic=application.topic,
+        producers=(programs.producer.name,),
+        consumers=tuple(consumer.name for consumer in programs.consumers),
+        handle_s=programs.handle_s,
+        once=tuple(application.once),
+        restarts=application.restarts,
+    )
+    cluster.note(flow)
+    try:
+        await_first_keys(programs, application.topic)
+        programs.play(plan)
+        running = RunningFlow(
+            flow=flow,
+            producers=[programs.producer],
+            consumers=programs.consumers,
+            key=application.key,
+            return_s=return_s,
+            have_consumers_hung=programs.have_consumers_hung,
+        )
+        finish_programs(cluster, [running], show)
+        record_stores(cluster)
+    except (ProgramError, UnprovenError) as error:
+        cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=str(error)))
+
+
+def _started_programs(cluster: Cluster, application: Application, return_s: float, show: Show) -> FaultedPrograms:
+    spawn = partial(cluster.spawn, supervision=Supervision.EXITS if application.restarts else Supervision.FAULTS)
+    host, handled = cluster.clients[-1], application.handled
+    consumers = [spawn(*command, handled=handled, host=host) for command in application.consumers]
+    await_connections(consumers)
+    producer = spawn(
+        *application.command, acknowledged=application.acknowledged, handled=None if consumers else handled
+    )
+    resume_s = application.resume_s or cluster.resume_s
+    consumers = consumers or [producer] * bool(handled)
+    return FaultedPrograms(cluster, producer, consumers, resume_s, max(resume_s, return_s), show, application.topic)
+
+
+def _judged_trial(cluster: Cluster) -> Trial:
+    """Let the checkers judge the recording, and return what their verdict.json says."""
+    verdict_json = cluster.reporter.judge_programs().encode()
+    stored = msgspec.json.decode(verdict_json)
+    details = (record["details"] for record in stored["records"] if record["checker"] == CheckCode.PROGRAMS_GO_ON)
+    result = result_in(next(details, {}))
+    figures = next(iter(result.flows), FlowFigures())
+    findings = list(result.findings)
+    if stored["verdict"] != "valid" and not figures.lost and all(one.severity is Severity.NOTE for one in findings):
+        severity = Severity.VIOLATION if stored["verdict"] == "invalid" else Severity.UNDECIDED
+        findings.insert(0, Finding(OF_OTHER_CHECKS, severity, "\n".join(stored["why"])))
+    cluster.failed = stored["verdict"] != "valid"
+    return Trial(
+        verdict=stored["verdict"],
+        explanation="\n".join(_explanation(cluster, stored["verdict"], figures, findings)),
+        figures=figures,
+        findings=findings,
+        verdict_json=verdict_json,
+        faults=cluster.recording.faults,
+        has_created_topic=not cluster.topics,
+        report=cluster.report,
+    )
+
+
+def _explanation(cluster: Cluster, verdict: str, figures: FlowFigures, findings: Sequence[Finding]) -> list[str]:
+    """Return the lines of a result: the loss with its cause, the findings, and the rest of the cluster's story."""
+    reporter = cluster.reporter
+    if figures.lost:
+        reporter.loss_text = visible(reporter.explain_loss(figures.topic, figures.lost, figures.acknowledged or 0))
+    texts = [_valid_text(figures) if verdict == "valid" else reporter.loss_text, *(one.text for one in findings)]
+    if figures.stall_s is not None:
+        texts.append(f"The consumers handled nothing for up to {figures.stall_s:.1f} s.")
+    lines = dict.fromkeys(line for text in texts for line in text.splitlines())
+    story = cluster.story(brief=verdict == "valid").splitlines()
+    repeat = [f"to repeat it: --seed {cluster.plan.seed}"] if verdict == "invalid" else []
+    return [*lines, *(line for line in story if line not in lines), *repeat]
+
+
+def _valid_text(figures: FlowFigures) -> str:
+    state = "were handled" if figures.has_consumers else f"are in {figures.topic}"
+    later = f"; {figures.unchecked:,} more came after the end, and were not checked" if figures.unchecked else ""
+    return f"all {figures.acknowledged:,} acknowledged keys {state}{later}"

@@ -1,0 +1,32 @@
+"""Gives the lab's cluster the mistakes of the user's, and refuses to assess a cluster whose mistake it would repair."""
+
+from typing import Final
+
+from lab.findings.setup_mistakes import Damage
+from lab.plans.node_values import NO_FAILOVER
+from lab.settings.formats.text_files import places_text
+from lab.systems.config_parsing.file_reading import Reading
+from lab.systems.config_parsing.inventory import Guess
+
+ADMISSION_ASSUMED: Final = (
+    "Where the files do not show otherwise, the nodes have ids of their own and admit each other."
+)
+
+
+def apply_mistakes(reading: Reading) -> None:
+    """Fill ``cluster.node_values`` from the mistakes that a reader has found, after it has set the numbers of nodes."""
+    cluster, unbuilt = reading.tables["cluster"], reading.inventory.unbuilt
+    if cluster.get("replicas", 1) > 1:
+        reading.assumed.append(ADMISSION_ASSUMED)
+        reading.guess(Guess.ADMISSION, "nodes admit each other")
+    for mistake in unbuilt.mistakes:
+        if mistake.node_values:
+            node_values = cluster.setdefault("node_values", {})
+            node_values |= {kind: [*numbers] for kind, numbers in mistake.node_values.items()}
+            node_values |= {NO_FAILOVER: [1]} if mistake.damage is Damage.NO_FAILOVER else {}
+        elif mistake.assumption:
+            if mistake.assumption not in reading.assumed:
+                reading.assumed.append(mistake.assumption)
+        elif mistake.damage.breaks_cluster and reading.replicas != 1:
+            words = f"{mistake.problem}. The lab's own cluster would not have this mistake; `lab audit` judges it"
+            reading.cannot_build(places_text(map(str, mistake.places)), words)

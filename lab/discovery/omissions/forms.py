@@ -1,0 +1,47 @@
+"""Describes charts, templates, Terraform and the other unread forms beside a cluster that is read."""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.discovery.choice import Choice, system_title
+from lab.discovery.unread import Unread, UnreadForm, quoted
+from lab.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.settings.formats.text_files import TextFile
+from lab.systems.registry import product_named
+
+
+def form_omission(form: Unread, files: Sequence[TextFile], source: Path, weight: Weight) -> Omission:
+    """Return the omission of a form. ``files`` are all that it consists of, the main one first."""
+    step, command = next_step_for(form, source, "lab audit")
+    what = f"{form_clause(form)} is not read"
+    return Omission(Omitted.FILE, files[0].place(), what, weight, step, command, files_digest(files))
+
+
+def files_digest(files: Sequence[TextFile]) -> str:
+    """Return a checksum of files that depends neither on their names nor on their order."""
+    return digest_of(*sorted(digest_of(file.text) for file in files))
+
+
+def form_clause(form: Unread) -> str:
+    """Return what a form is, as in "a Helm chart for Kafka"."""
+    if form.form is UnreadForm.OPERATOR:
+        return f"a resource of {form.service}"
+    if form.service:
+        return f"the definition of {form.service}"
+    return f"{form.form} for {system_title(form.system)}"
+
+
+def next_step_for(form: Unread, source: Path, program: str) -> tuple[str, str]:
+    """Return how to get a form judged, and the command for that."""
+    if form.commands:
+        pipe = f"{form.commands[0]} | {Choice(form.system).command(program, Path('-'))}"
+        return "render it", " && ".join(filter(None, (form.preparation, pipe)))
+    if form.form is UnreadForm.COMPOSE:
+        return "run its containers", f"lab assess {quoted(source / form.names[0] if source.is_dir() else source)}"
+    return dump_step(form.system, program)
+
+
+def dump_step(system: str, program: str = "lab audit") -> tuple[str, str]:
+    """Return the step of dumping a running cluster, and the commands for that in one line."""
+    lines = map(str, product_named(system).dump_commands())
+    return "dump the running cluster into an empty folder", "; ".join([*lines, f"{program} ."])

@@ -1,0 +1,48 @@
+"""What a dry run prints about one cluster."""
+
+from pathlib import Path
+from typing import Any
+
+from checkers.text.escaping import printable
+from checkers.text.passwords import masked_tables
+from lab.plans.plan import Cluster
+from lab.plans.planfile import tables_text
+from lab.systems.config_parsing.configuration import Configuration
+
+
+def configuration_text(configuration: Configuration) -> str:
+    """Return what was read, assumed, replaced and left out, and the tables that every event gets."""
+    lists = {
+        "Files that were read": configuration.files,
+        "Settings that decide": [*map(str, configuration.deciding_settings)],
+        "Settings without effect": configuration.without_effect,
+        "Assumed": configuration.assumed,
+        "Replaced by the lab's values": configuration.replaced,
+        "Left out": configuration.left_out,
+        "Missing on this machine": [*filter(None, [configuration.missing])],
+    }
+    first_lines = map(printable, (*configuration.topic_lines, *configuration.conditions))
+    parts = ["\n".join([f"{configuration.name}: {_system(configuration)}", *first_lines])]
+    parts += [
+        "\n".join([f"{title}:", *(f"  - {printable(line)}" for line in lines)])
+        for title, lines in lists.items()
+        if lines
+    ]
+    tables = tables_text(masked_tables(configuration.tables))
+    return "\n\n".join([*parts, f"The cluster in the lab:\n\n{tables}"]).rstrip()
+
+
+def configuration_json(configuration: Configuration) -> dict[str, Any]:
+    """Return the same as plain JSON values."""
+    return {
+        "name": configuration.name,
+        "system": _system(configuration),
+        "version": configuration.tables["cluster"].get("version"),
+        **configuration.to_json(),
+        "missing": configuration.missing or None,
+        "plan": masked_tables(configuration.tables),
+    }
+
+
+def _system(configuration: Configuration) -> str:
+    return Path(configuration.tables["cluster"].get("system", Cluster().system)).name

@@ -1,0 +1,130 @@
+"""Renders stored runs for the terminal: a list with a line for each run, or a comparison of two runs in columns."""
+
+import json
+import math
+import textwrap
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from itertools import zip_longest
+from pathlib import Path
+from typing import Final
+
+from checkers.text.escaping import visible, visible_line
+from checkers.text.tables import GAP, column_widths, render_column_rows, render_columns
+from lab.finished_runs.assessments import StoredAssessment
+from lab.finished_runs.comparison import Comparison
+from lab.finished_runs.formatting import NOTHING, ago, count, recovery
+from lab.finished_runs.index_page import INDEX
+from lab.finished_runs.listing import StoredRun
+from lab.finished_runs.settings import settings_text
+
+HEAD: Final = ("run", "when", "verdict", "lost", "RTO", "changed")
+ASSESSMENTS_HEAD: Final[tuple[str, ...]] = ("assessment", "when", "verdict", "runs", "result")
+RIGHT: Final = (3, 4)
+LAST_CELL_WIDTH: Final = 80
+
+
+def runs_text(
+    runs: Sequence[StoredRun],
+    folder: Path,
+    *,
+    name_prefix: str = "",
+    width: int | None = None,
+    limit: int | None = None,
+    shortens: bool = False,
+) -> str:
+    """Render the newest runs as a table, followed by the number of older runs and how to list them."""
+    if not runs:
+        return f"there are no runs in {folder}; `lab run demo` makes one"
+    text = table(runs[:limit], datetime.now(UTC), name_prefix=name_prefix, width=width, shortens=shortens)
+    older = len(runs[limit:]) if limit is not None else 0
+    return f"{text}\n{older:,} older runs: lab runs --all, or {folder / INDEX}" if older else text
+
+
+def runs_json(runs: Sequence[StoredRun], folder: Path) -> str:
+    """Render the runs as JSON, with the same keys as the output of `lab run --json`."""
+    return json.dumps([run.to_json(folder / run.name) for run in runs], indent=1)
+
+
+def table(
+    runs: Sequence[StoredRun], now: datetime, *, name_prefix: str = "", width: int | None = None, shortens: bool = False
+) -> str:
+    """Render a line for each run. Text beyond `width` continues on further lines. If it `shortens`, the last column is
+    cut instead."""
+    rows = [HEAD, *(_cells(run, now, name_prefix) for run in runs)]
+    return "\n".join(_named_rows(_shortened(rows) if shortens else rows, RIGHT, width))
+
+
+def assessments_text(
+    assessments: Sequence[StoredAssessment], *, name_prefix: str = "", width: int | None, shortens: bool = False
+) -> str:
+    """Render a line for each assessment, with the first sentence of its page."""
+    rows, now = [ASSESSMENTS_HEAD], datetime.now(UTC)
+    for each in assessments:
+        verdict, text = (each.headline.verdict, each.headline.text) if each.headline else (NOTHING, "")
+        rows.append((f"{name_prefix}{each.folder.name}", ago(each.changed, now), verdict, count(len(each.runs)), text))
+    return "\n".join(_named_rows(_shortened(rows) if shortens else rows, (3,), width))
+
+
+def _shortened(rows: Sequence[Sequence[str]]) -> list[Sequence[str]]:
+    return [
+        (*cells, last if len(last) <= LAST_CELL_WIDTH else f"{last[: LAST_CELL_WIDTH - 1]}…") for *cells, last in rows
+    ]
+
+
+def _named_rows(rows: Sequence[Sequence[str]], right: Sequence[int], width: int | None) -> list[str]:
+    """Render rows that begin with a name. A name that leaves no room for the next columns gets a line of its own, so
+    that it can be copied."""
+    widths = column_widths([[*map(visible_line, row[1:-1])] for row in rows])
+    room = math.inf if width is None else width - sum(len(GAP) + each for each in widths)
+    long_names = [visible_line(row[0]) if len(visible_line(row[0])) > room else "" for row in rows]
+    short_rows = [("" if name else row[0], *row[1:]) for row, name in zip(rows, long_names, strict=True)]
+    rendered = render_column_rows(short_rows, right=right, width=width)
+    return [line for name, lines in zip(long_names, rendered, strict=True) for line in (name, *lines) if line]
+
+
+def comparison_text(comparison: Comparison, width: int | None = None) -> str:
+    """Render two runs as two columns: the settings that differ, then the results."""
+    heads = [f"{letter}  {run.name}" for letter, run in zip("AB", comparison.runs, strict=True)]
+    settings = [
+        (name, first_value or NOTHING, second_value or NOTHING)
+        for name, (first_value, second_value) in comparison.settings.items()
+    ]
+    figures = [(figure.label, *figure.cells) for figure in comparison.figures]
+    parts = [("settings that differ", settings), ("results", figures)]
+    lines = [*map(visible_line, heads), *map(visible_line, comparison.notes)]
+    if not settings and not comparison.notes:
+        lines += ["", "both runs have the same settings and the same seed"]
+    for title, rows in parts:
+        lines += ["", *_columns([(title, "A", "B"), *rows], width)] if rows else []
+    if (latency := comparison.latency) is not None:
+        spreads = [(each.label, str(each.first), str(each.second), each.finding_text) for each in latency.differences]
+        lines += (
+            ["", *render_columns([("time to acknowledge", "like A", "like B", "B is"), *spreads])] if spreads else [""]
+        )
+        lines += textwrap.wrap(latency.text, width or 120)
+    return "\n".join(lines)
+
+
+def _columns(rows: Sequence[tuple[str, str, str]], width: int | None) -> list[str]:
+    """Render rows of a name and two values. On a narrow screen the values are wrapped within their columns."""
+    texts = [tuple(map(visible, row)) for row in rows]
+    longest = column_widths(texts)
+    room = max(width - longest[0] - 4, 20) // 2 if width else sum(longest)
+    sizes = [longest[0], *(min(size, room) for size in longest[1:])]
+    lines: list[tuple[str, ...]] = []
+    for row in texts:
+        parts = [textwrap.wrap(text, size, break_on_hyphens=False) for text, size in zip(row, sizes, strict=True)]
+        lines += zip_longest(*parts, fillvalue="")
+    return render_columns(lines)
+
+
+def _cells(run: StoredRun, now: datetime, name_prefix: str) -> tuple[str, ...]:
+    return (
+        f"{name_prefix}{run.label}",
+        ago(run.started, now),
+        run.word,
+        count(run.outcome.lost),
+        recovery(run.outcome.rto_s),
+        settings_text(run.changed),
+    )

@@ -1,0 +1,252 @@
+"""Finds the clusters of one system among the workloads of Kubernetes and the services of compose files."""
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from lab.settings.deployment import BROKER, Deployment, Fact, NodeSet, Spread
+from lab.settings.formats.compose_files import services_in
+from lab.settings.formats.compose_projects import MAIN_NAMES, Projects
+from lab.settings.formats.container_start import Start
+from lab.settings.formats.containers import Container, Workload
+from lab.settings.formats.docker_run import SCRIPTS, runs_in
+from lab.settings.formats.entries import FormatError
+from lab.settings.formats.kubernetes_files import workloads_in
+from lab.settings.formats.kubernetes_resources import Resource, Resources
+from lab.settings.formats.placed_texts import common_length
+from lab.settings.formats.text_files import TextFile, places_text
+from lab.settings.grouping import grouped
+from lab.systems.config_parsing.container_mistakes import compare_replicas, container_mistakes
+from lab.systems.config_parsing.container_servers import Images, Server
+from lab.systems.config_parsing.unwrapping import Form, SourceFiles, Unwrapped
+
+WORKLOADS_MAX: Final = 500
+"""Of one system in one environment."""
+
+
+def container_clusters(files: SourceFiles, images: Images) -> Iterator[Unwrapped]:
+    """Yield the clusters whose containers the files describe. Raises FormatError."""
+    projects = files.parsed(Projects)
+    for name, error in projects.mistakes.items():
+        if re.search(images.mark, projects.files[name].text):
+            yield Unwrapped(Form.COMPOSE, name, [name], mistakes=[f"{error.where}: {error}"])
+    services = sorted(services_in(projects), key=lambda one: one.scope.rpartition("/")[2] not in MAIN_NAMES)
+    workloads = [*workloads_in(files.parsed(Resources), images.mark), *services]
+    workloads += files.parsed(runs_in) if images.runs_in_scripts else []
+    images = _with_unset_variables(images, workloads)
+    workloads = [one for one in workloads if any(_may_run(container, images) for container in one.containers)]
+    if len(workloads) > WORKLOADS_MAX:
+        words = f"{len(workloads):,} workloads run one kind of broker, and the lab reads {WORKLOADS_MAX} at most"
+        raise FormatError(workloads[0].place.name, f"{words}; give it those of one namespace")
+    seen = set()
+    for neighbours in _neighbours(workloads):
+        for cluster in _clusters(neighbours, files.files, images):
+            content = (tuple(cluster.servers), cluster.deployment, tuple(cluster.mistakes))
+            if content not in seen:  # a compose file that is laid over another may leave the brokers as they are
+                seen.add(content)
+                yield cluster
+
+
+def operator_clusters(resources: Iterable[Resource], read: Callable[[Resource], Unwrapped]) -> Iterator[Unwrapped]:
+    """Yield the cluster of each resource of an operator. A FormatError of ``read`` stops only its own cluster."""
+    for resource in resources:
+        try:
+            yield with_sources(read(resource))
+        except FormatError as error:
+            yield Unwrapped(
+                Form.MANIFEST, resource.name, [resource.body.file.name], mistakes=[f"{error.where}: {error}"]
+            )
+
+
+def topics_alone(first: Resource, files: Sequence[TextFile], kind: str, owner: str) -> Unwrapped:
+    """Return the topics of an operator whose cluster, a resource of this kind and name, is not among the files."""
+    sentence = (
+        f"{first.body.place} belongs to a {kind} that is not among the files. Unless other files describe the servers, "
+        f"they are assumed; `kubectl get {kind.lower()} -o yaml` prints it."
+    )
+    return with_sources(Unwrapped(Form.MANIFEST, first.name, (), topics=files, conditions=[sentence], owner=owner))
+
+
+def with_strays(cluster: Unwrapped, strays: Sequence[Resource]) -> Unwrapped:
+    """Return a cluster with a sentence about the resources that name no cluster of the files."""
+    if not strays:
+        return cluster
+    places = places_text(str(one.body.place) for one in strays)
+    sentence = f"Resources that name a cluster which is not among the files are left out: {places}."
+    return replace(cluster, conditions=[*cluster.conditions, sentence])
+
+
+def with_sources(cluster: Unwrapped) -> Unwrapped:
+    """Return a cluster whose sources include each file that has given it a line, a number of nodes or a budget."""
+    places = [place for file in (*cluster.servers, *cluster.topics) for place in (file.place(), *file.places)]
+    places += [nodes.count.place for nodes in cluster.deployment.nodes if nodes.count]
+    places += [fact.place for nodes in cluster.deployment.nodes if (fact := nodes.budget or nodes.idle_budget)]
+    return replace(cluster, sources=[*dict.fromkeys([*cluster.sources, *(place.name for place in places)])])
+
+
+def _with_unset_variables(images: Images, workloads: Sequence[Workload]) -> Images:
+    """Return images that include each variable without a value from which a server is known to start, such as
+    ${BROKER_IMAGE}. All containers with that expression have the same program."""
+    expressions = {
+        container.image: container.image_name
+        for workload in workloads
+        for container in workload.containers
+        if "${" in container.image_name and _may_run(container, images) and images.runs_in(Start(workload, container))
+    }
+    marks = [f"image: {re.escape(image)}\n" for image in expressions]
+    names = map(re.escape, expressions.values())
+    return replace(images, mark="|".join([images.mark, *marks]), names="|".join([images.names, *names]))
+
+
+def _may_run(container: Container, images: Images) -> bool:
+    text = "\n".join([f"image: {container.image}", container.command, *container.variables])
+    return re.search(images.mark, text) is not None
+
+
+def _neighbours(workloads: Sequence[Workload]) -> Iterator[list[Workload]]:
+    """Yield the workloads that may be one cluster. Where names repeat, each folder or file is an alternative."""
+    for same in grouped(workloads, lambda one: (one.scope, one.release)).values():
+        for folder in grouped(same, lambda one: one.place.path.parent).values() if _repeats(same) else [same]:
+            for file in grouped(folder, lambda one: one.place.path).values() if _repeats(folder) else [folder]:
+                yield [*{one.name: one for one in file}.values()]
+
+
+def _repeats(workloads: Sequence[Workload]) -> bool:
+    return len({one.name for one in workloads}) < len(workloads)
+
+
+def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: Images) -> Iterator[Unwrapped]:
+    """A server that cannot be read may belong to any of these clusters, so it stops them all."""
+    servers: list[Server] = []
+    places_by_mistake: dict[str, list[str]] = {}
+    for workload in workloads:
+        try:
+            servers += _servers(workload, files, images)
+        except FormatError as error:
+            places_by_mistake.setdefault(str(error), []).append(error.where)
+    mistakes = [f"{places_text(places)}: {mistake}" for mistake, places in places_by_mistake.items()]
+    form = _form_of(workloads[0])
+    clusters = grouped(servers, lambda server: images.cluster_of(server, servers)).values()
+    if mistakes:
+        name = workloads[0].scope if form is not Form.MANIFEST else _name(workloads)
+        yield Unwrapped(form, name, [*dict.fromkeys(one.place.name for one in workloads)], mistakes=mistakes)
+        return
+    for members in clusters:
+        if brokers := [server.start.workload for server in members if BROKER in server.roles]:
+            images.complete(members)
+            name = workloads[0].scope if form is not Form.MANIFEST and len(clusters) == 1 else _name(brokers)
+            yield _cluster(form, name, sorted(members, key=lambda server: server.is_follower), images)
+
+
+def _form_of(workload: Workload) -> Form:
+    if workload.resource is not None:
+        return Form.MANIFEST
+    return Form.SCRIPT if workload.scope.lower().endswith(SCRIPTS) else Form.COMPOSE
+
+
+def _name(workloads: Sequence[Workload]) -> str:
+    names = [workload.name for workload in workloads]
+    common = names[0][: common_length(*names)].rstrip("-_.")
+    return common if len(common) > 2 else names[0]
+
+
+def _servers(workload: Workload, files: Sequence[TextFile], images: Images) -> Iterator[Server]:
+    for container in (container for container in workload.containers if _may_run(container, images)):
+        start = Start(workload, container)
+        if not images.runs_in(start):
+            continue
+        server = Server(start, files, workload.count())
+        if server.count is None or server.count.value:
+            server.require_scripts(images.program)
+            images.read(server)
+            if server.roles:
+                compare_replicas(server, images)
+                yield server
+
+
+def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -> Unwrapped:
+    brokers = [server for server in servers if BROKER in server.roles]
+    pods = grouped(servers, lambda server: server.start.workload)
+    nodes = [_nodes(of_pod, servers, images) for of_pod in pods.values()]
+    if form is Form.COMPOSE and brokers[0].peers > sum(server.count.value for server in servers if server.count):
+        # Each host has a compose file of its own, so only the settings tell the size.
+        nodes = [replace(one, count=None, hosts=None, zones=None) for one in nodes]
+    sources = [
+        name
+        for one in servers
+        for name in (one.place.name, one.start.container.image_place.name, *sorted(one.start.workload.sources))
+    ]
+    sources += [word.place.name for server in servers for word in server.start.script_words]
+    sources += [name for server in servers for name in server.ignored_files]
+    conditions = [text for server in servers for text in server.conditions]
+    cluster = Unwrapped(
+        form,
+        name,
+        sources,
+        servers=[file for server in servers for file in server.files],
+        topics=[*{file.text: file for server in servers for file in server.topics}.values()],
+        deployment=Deployment(brokers[0].version, brokers[0].product, tuple(nodes)),
+        assumed=[text for server in servers for text in server.assumed],
+        conditions=[*dict.fromkeys([*conditions, *_doubts(brokers)])],
+        left_out=[text for server in servers for text in server.left_out],
+        omissions=[omission for server in servers for omission in server.omissions],
+        containers={name: one for server in servers for name, one in server.started_by.items()},
+        setup_mistakes=[*container_mistakes(servers)],
+    )
+    return with_sources(cluster)
+
+
+def _nodes(servers: Sequence[Server], cluster: Sequence[Server], images: Images) -> NodeSet:
+    """Return the facts of the servers in one pod. ``cluster`` has all servers."""
+    servers = sorted(servers, key=lambda server: BROKER not in server.roles)
+    main, alike = servers[0], sum(server.roles == servers[0].roles for server in servers)
+    workload, peers = main.start.workload, [server for server in cluster if main.roles[0] in server.roles]
+    others = (server.start.workload for server in peers if server.start.workload is not workload)
+    labels = [other.labels for other in others if other.labels is not None]
+    nodes = workload.nodes_among(labels) if workload.nodes_among and labels else workload.nodes
+    if workload.pins and peers[1:]:
+        nodes = replace(nodes, hosts=_among(nodes.hosts, "hosts", peers), zones=_among(nodes.zones, "zones", peers))
+    return replace(
+        nodes,
+        roles=tuple(dict.fromkeys(role for server in servers for role in server.roles)),
+        count=replace(main.count, value=main.count.value * alike) if main.count else None,
+        storage=main.storage,
+        pinned_host=workload.pins.get("hosts"),
+        profiles=tuple(workload.profiles) or None,
+        missed_volumes=main.missed_volumes,
+        host_folders=main.host_folders,
+        volume_size=main.volume_size,
+        claims=main.claims,
+        has_stable_names=main.has_stable_name or nodes.has_stable_names,
+        readiness=main.start.container.readiness,
+        ready=images.ready(main.start),
+        start_scripts=tuple(dict.fromkeys(place for one in servers for place in images.doubts(one.start))),
+    )
+
+
+def _among(own: Fact[Spread] | None, domain: str, peers: Sequence[Server]) -> Fact[Spread] | None:
+    """A workload that is tied to a host or a zone shares it with the others only if they are tied to the same."""
+    if own is None or own.value is not Spread.TOGETHER:
+        return own
+    pins = [server.start.workload.pins for server in peers]
+    names = {one.get(domain) for one in pins}
+    if any(len(same) == 1 and None not in same for same in (names, {one.get("hosts") for one in pins})):
+        return own
+    is_apart = None not in names and len(names) == sum(server.count.value for server in peers if server.count)
+    return replace(own, value=Spread.REQUIRED) if is_apart else None
+
+
+def _doubts(brokers: Sequence[Server]) -> Iterator[str]:
+    """Yield a sentence for each source of settings that the lab has not seen."""
+    if own := next((server for server in brokers if not server.has_vendors_image), None):
+        yield f"The image in {own.start.container.image_place} is assumed to change no setting of the vendor's image."
+    if len(versions := [*dict.fromkeys(server.version.value for server in brokers if server.version)]) > 1:
+        yield f"The nodes run different versions ({', '.join(versions)}), and all get the same in the lab."
+    if len(profiles := {server.start.workload.profiles for server in brokers}) > 1:
+        yield f"These profiles of Compose are assumed to be active: {', '.join(sorted(set().union(*profiles)))}."
+    for server in brokers:
+        for missing in server.start.container.missing_variables:
+            yield f"The variables of {missing.text} are not among the files, and are assumed to change no setting."
+        if (resource := server.start.workload.resource) and resource.has_parameters:
+            yield "The parameters of the Template are assumed to have their defaults; `oc process` fills in yours."

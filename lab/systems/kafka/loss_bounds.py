@@ -1,0 +1,129 @@
+"""What Kafka claims beyond a short run: bounds, quorums and limits. It needs no server and no client library."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+import msgspec
+
+from checkers.loss_bounds import Bound, Hazard, HazardKind, Outlook, Purpose, Quorum, ScaledLimit
+from checkers.remedy import Remedy, with_three_nodes
+from lab.plans.topology import majority
+from lab.settings.resolved import Resolved
+from lab.systems.kafka.client_hazards import client_hazards
+from lab.systems.kafka.log_limits import retention_of
+from lab.systems.kafka.promise import promise_of
+from lab.systems.kafka.settings import (
+    BROKER,
+    COMBINED,
+    CONTROLLER,
+    FLUSH,
+    MIN_IN_SYNC,
+    OFFSETS_MIN_IN_SYNC,
+    REPLICAS,
+    ZOOKEEPER,
+    ZOOKEEPER_SERVERS,
+    is_java,
+    number,
+)
+from lab.systems.kafka.voters import voters_of
+from lab.systems.system_files.api import Promise, Settings
+from lab.systems.system_files.loss_bounds import SCALED_S, WRITEBACK_S, hazards_of
+
+EARLY_STORE: Final = "enable.auto.offset.store"  # a file that has it is librdkafka's, whichever client the lab runs
+OFFSETS_RETENTION: Final = "offsets.retention.minutes"
+SOURCES: Final = {
+    "replication": "Kafka, TopicConfig.java: min.insync.replicas, unclean.leader.election.enable",
+    "quorum": "Kafka, Operations: KRaft; TopicConfig.java: min.insync.replicas",
+    "placement": "Kafka, Operations: Balancing Replicas Across Racks",
+    "sync": "Kafka, Operations: Application vs. OS Flush Management",
+    "metadata": "ZooKeeper, Administrator's Guide: forceSync",
+    "store": "Kafka, ServerLogConfigs.java: log.dirs",
+    "limits": "Kafka, TopicConfig.java: retention.ms, retention.bytes, cleanup.policy",
+    "producers": "Kafka, ProducerConfig.java: acks; TransactionLogConfig.java",
+    "consumers": "Kafka, ConsumerConfig.java and GroupCoordinatorConfig.java",
+}
+
+
+def stated(values: Resolved) -> tuple[Promise, Outlook]:
+    """Return the promise and the outlook of a topic. Raises ValueError for settings that cannot work."""
+    promise = promise_of(_settings(values), values.context.roles[BROKER])
+    if values.is_given(EARLY_STORE) and values.has(EARLY_STORE, "true") and values.has("enable.auto.commit", "true"):
+        promise = replace(promise, to_acknowledge_late=values.lacking({EARLY_STORE: "false"}))
+    quorums = tuple(_quorums(values, promise))
+    return promise, Outlook(
+        unsynced=None if promise.synced else Bound(WRITEBACK_S, FLUSH),
+        quorums=quorums,
+        hazards=tuple(_hazards(values, promise)),
+        isolated_leader_keeps_consumers=True,  # until their next refresh of the metadata
+        port_needs_peers=any(one.purpose is Purpose.FAILOVER and one.role == BROKER for one in quorums),
+        rests_on=("acks", REPLICAS, MIN_IN_SYNC),
+        consumers_rest_on=("enable.auto.commit",) if is_java(values) else (EARLY_STORE,),
+        sources=SOURCES,
+    )
+
+
+def _settings(values: Resolved) -> Settings:
+    """With acks=0 the servers do what they do with acks=1, and a hazard says that nobody waits for it."""
+    if values.has("acks", "0"):
+        acks = values.in_force("acks")
+        assignments = [replace(one, text="1") if one is acks else one for one in values.assignments]
+        values = Resolved(values.declared, assignments, values.context)
+    settings = Settings.of({}, values)
+    settings.roles, settings.library = {CONTROLLER: 0, **values.context.roles}, values.context.library
+    return settings
+
+
+def _quorums(values: Resolved, promise: Promise) -> Iterator[Quorum]:
+    """Consumers see a message only when min.insync.replicas have it, whatever the producer waits for."""
+    brokers, replicas = values.context.roles[BROKER], promise.replicas or 1
+    yield _of_topic(Purpose.SENDS, values, replicas, number(values, MIN_IN_SYNC), REPLICAS, MIN_IN_SYNC)
+    voters = voters_of(values)
+    if voters.role == ZOOKEEPER:
+        remedy = Remedy(topology={f"role.{ZOOKEEPER}": "3"} if voters.total < 3 else {})
+        needed = majority(voters.total)
+        yield Quorum(Purpose.FAILOVER, "ZooKeeper server", voters.total, needed, ZOOKEEPER_SERVERS, remedy, ZOOKEEPER)
+    elif voters.separate or brokers > 1:
+        role = BROKER if voters.combined else CONTROLLER
+        needed, remedy = majority(voters.total), with_three_nodes({}, brokers)
+        if voters.separate or values.get(COMBINED):  # further brokers would not vote
+            remedy = Remedy(topology={f"role.{CONTROLLER}": str(3 - voters.combined)} if voters.total < 3 else {})
+        yield Quorum(Purpose.FAILOVER, "controller", voters.total, needed, remedy=remedy, role=role, has_metadata=True)
+    of_offsets = OFFSETS_MIN_IN_SYNC if values.get(OFFSETS_MIN_IN_SYNC).isdecimal() else MIN_IN_SYNC
+    for purpose, factor, least in (
+        (Purpose.PROGRESS, "offsets.topic.replication.factor", of_offsets),
+        (Purpose.TRANSACTIONS, "transaction.state.log.replication.factor", "transaction.state.log.min.isr"),
+    ):
+        of_servers = values.value(least)
+        needed = 1 if of_servers is None else int(of_servers.text)
+        yield _of_topic(purpose, values, number(values, factor), needed, factor, least)
+
+
+def _of_topic(purpose: Purpose, values: Resolved, replicas: int, needed: int, factor: str, least: str) -> Quorum:
+    """Return the quorum of a topic whose settings ``factor`` and ``least`` give these two numbers."""
+    key, value = (factor, 3) if replicas < 3 else (least, replicas - 1)
+    key = values.key_to_change(key) if purpose is Purpose.SENDS else key
+    remedy = with_three_nodes({key: str(value)}, values.context.roles[BROKER])
+    return Quorum(purpose, "replica", replicas, min(needed, replicas), key, remedy)
+
+
+def _short_retention(seconds: float) -> ScaledLimit:
+    """Kafka deletes whole segments, and first looks for them 30 s after its start."""
+    seconds = min(seconds, SCALED_S)
+    prompt = {"topic.segment.ms": "1000", "log.retention.check.interval.ms": "1000"}
+    return ScaledLimit({"topic.retention.ms": f"{1000 * seconds:.0f}", **prompt}, seconds, delay_s=20.0)
+
+
+def _hazards(values: Resolved, promise: Promise) -> Iterator[Hazard]:
+    for hazard in hazards_of(replace(promise, limits=retention_of(values, with_defaults=True))):
+        is_age = hazard.kind is HazardKind.AGE_LIMIT
+        yield msgspec.structs.replace(hazard, scaled=_short_retention(hazard.amount) if is_age else None)
+    if "compact" in values["log.cleanup.policy"]:
+        yield Hazard(HazardKind.COMPACTION, "log.cleanup.policy")
+    if values.has("acks", "0"):
+        yield Hazard(HazardKind.NO_ACKNOWLEDGEMENT, "acks", Remedy(values.lacking({"acks": "all"})))
+    if values.has("forceSync", "no"):
+        yield Hazard(HazardKind.UNSYNCED_METADATA, "forceSync", Remedy(values.lacking({"forceSync": "yes"})))
+    yield from client_hazards(values)
+    minutes = int(values.get(OFFSETS_RETENTION, "10080"))
+    yield Hazard(HazardKind.PROGRESS_EXPIRES, OFFSETS_RETENTION, amount=60 * minutes)

@@ -1,0 +1,31 @@
+"""Asks a system file for the files that show the age of a store, and checks its answer."""
+
+from collections.abc import Mapping
+
+from lab.errors import PlanError
+from lab.plans.aging_table import MILESTONES, AgingSign, AgingSigns
+from lab.plans.plan import Plan
+from lab.systems.system_files.system_file import SystemFile
+
+
+def aging_signs(file: SystemFile, plan: Plan) -> AgingSigns:
+    """Return the signs for a plan's settings; none if the file has no such method. Raises PlanError."""
+    if not file.has("aging_signs"):
+        return {}
+    method, settings = getattr(file.system, "aging_signs"), file.settings(plan)  # noqa: B009 - it is optional
+    signs: object = file.call_now("aging_signs", lambda: method(settings))
+    if not isinstance(signs, Mapping) or not all(word in MILESTONES and _is_sign(signs[word]) for word in signs):
+        raise PlanError(
+            f"{file.place(method)}: aging_signs() must return a table from {' or '.join(MILESTONES)} to an AgingSign "
+            "with a glob pattern inside the store"
+        )
+    return signs
+
+
+def _is_sign(sign: object) -> bool:
+    if not isinstance(sign, AgingSign) or not isinstance(sign.files, str) or not isinstance(sign.sooner, Mapping):
+        return False
+    is_inside = bool(sign.files) and not sign.files.startswith("/") and ".." not in sign.files
+    has_numbers = all(isinstance(number, int | float) for number in (sign.file_bytes, sign.period_s))
+    has_part = sign.part is None or (isinstance(sign.part, tuple) and [*map(type, sign.part)] == [int, int])
+    return is_inside and has_numbers and has_part and isinstance(sign.smaller_files, Mapping)

@@ -1,0 +1,228 @@
+"""The logical clients of a system that has a system file."""
+
+import asyncio
+import contextlib
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final
+
+from lab.errors import SetupError
+from lab.generator.threads import Kind, Thread
+from lab.plans.plan import TRANSACTIONAL
+from lab.plans.topology import Queue
+from lab.recording.event import fault_text
+from lab.systems.system_files.api import Node, NotStored
+from lab.systems.system_files.connection import READ_S, Connection, Entry
+from lab.systems.system_files.consumers import FileConsumer
+from lab.systems.system_files.error_kinds import is_answer
+from lab.systems.system_files.system_file import CallFailedError, SystemFile
+from lab.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
+from lab.workloads.clients import Clients, Clocks, GroupConsumer, Host, Work
+from lab.workloads.outcomes import Completion
+from lab.workloads.reading import value_text
+
+ANY_NODE: Final = ""
+"""Stands for the address of the node that answered, which the client of a system file does not tell."""
+JOIN_S: Final = 30.0  # for a new consumer group, which may need a coordinator and a rebalance
+GUARD_S: Final = 5.0  # a read may have to connect first
+STALE_NS: Final = 3_000_000_000
+"""A reader whose partition has not grown for this long takes a new client. A deposed leader may go on answering with
+its old end, and a library may ask for the new leader only minutes later."""
+MEMBERS: Final = (Kind.PULL, Kind.PUSH)
+"""The kinds of threads that are members of the consumer group; load.consume makes no difference here."""
+
+Numbers = dict[tuple[str, int], int]
+"""The number that stands for a position, by a message's value and by which copy of that value it is."""
+
+
+def numbered(values: Iterable[str], sentinel: str, numbers: Numbers) -> list[tuple[int, str]]:
+    """Return the values of one complete read of a queue without positions, each with a number in place of one.
+
+    ``numbers`` is kept from read to read, so that two reads differ only if the second lacks a message. Their order
+    does not count, and neither does a message that an abandoned send stored between them: it gets a number after the
+    sentinel's. A message that an earlier read had several times keeps all its numbers, since a queue may merge copies.
+    """
+    copies = Counter(values)
+    keys = [(value, copy) for value, count in copies.items() for copy in range(count)]
+    for key in sorted(keys, key=lambda key: key[0] == sentinel):
+        numbers.setdefault(key, len(numbers))
+    return sorted((number, value) for (value, _), number in numbers.items() if value in copies)
+
+
+def acknowledgement(context: WorkerContext) -> dict[str, object]:
+    """Return the fields of an acknowledged send that say what it promises."""
+    guarantee = context.guarantees[ANY_NODE]
+    return {"ack": guarantee.level, "flushed": guarantee.flushed}
+
+
+class FileClients(Clients):
+    """The clients of one host. ``partitions`` has the number of each group's partition."""
+
+    def __init__(self, host: Host, file: SystemFile, nodes: Sequence[Node], partitions: Mapping[str, int]) -> None:
+        super().__init__(host)
+        self._arguments = file, nodes, partitions
+        self._members: list[FileConsumer] = []
+
+    async def start(self) -> None:
+        """Make and close one client if the library runs in a JVM, whose start would look like a slow cluster. What
+        fails here fails again in the load, which records it."""
+        if self.context.plan.load.client == "java":
+            file, nodes, _ = self._arguments
+            connection = Connection(file, nodes, 0)
+            with contextlib.suppress(CallFailedError):
+                await connection.open()
+            await connection.close()
+
+    def process(self, thread: Thread) -> "FileProcess":
+        """See `Clients`."""
+        return FileProcess(self.context, thread.number, *self._arguments)
+
+    def consumers(self, clocks: Clocks) -> list[tuple[GroupConsumer, Work]]:
+        """See `Clients`."""
+        file, nodes, partitions = self._arguments
+        queues = [Queue(self.context.plan.load.topic, group, 0) for group in partitions]
+        members = [FileConsumer(self.process(one), file, nodes, queues) for one in self.threads if one.kind in MEMBERS]
+        self._members = members
+        return [(member, member.run(clocks.consuming)) for member in members]
+
+    async def await_consumers(self) -> None:
+        """See `Clients`."""
+        for member in self._members:
+            await member.is_ready.wait()
+
+    async def suspend_consumers(self) -> None:
+        """See `Clients`."""
+        await asyncio.gather(*(member.suspend() for member in self._members))
+
+    def resume_consumers(self) -> None:
+        """See `Clients`."""
+        for member in self._members:
+            member.resume()
+
+
+class FileProcess(ClientProcess):
+    """A process of the history with the client of a system file."""
+
+    guard_s = GUARD_S + READ_S  # until the first messages have shown how long the file's read() takes
+
+    def __init__(
+        self,
+        context: WorkerContext,
+        thread: int,
+        file: SystemFile,
+        nodes: Sequence[Node],
+        partitions: Mapping[str, int],
+    ) -> None:
+        super().__init__(context, thread)
+        self._file = file
+        self._nodes = tuple(nodes)
+        self._partitions = partitions
+        self._connection: Connection | None = None
+        self._connections_made = 0
+        self._ends: dict[int, tuple[int, int]] = {}  # by partition: its end for this client, and since when
+        self._mistake: CallFailedError | None = None
+        self._numbers: Numbers = {}  # kept after a restart of all nodes, too: another number would be a duplicate
+
+    async def send(self, queue: Queue, body: bytes, *, roaming: bool, is_late: bool) -> Completion:
+        """Send one message in one attempt. It has certainly failed only if no client could be made, or if the file says
+        so."""
+        connection = self._connect()
+        try:
+            await connection.open()
+        except CallFailedError as failure:
+            self._note_mistake(failure)
+            return self._failed_send("fail", fault_text("NOT_SENT", "before-append", str(failure)), is_refusal=False)
+        try:
+            timeout_s = self.context.plan.load.operation_timeout.s
+            position = await connection.send(queue.topic, body, timeout_s, self._partitions[queue.group])
+        except NotStored as refusal:
+            error = fault_text("NOT_SENT", "before-append", self._file.error_text(refusal, "send"))
+            return self._failed_send("fail", error, is_refusal=is_answer(refusal.__cause__ or refusal))
+        except CallFailedError as failure:
+            self._note_mistake(failure)
+            error = fault_text(failure.code, "request", str(failure))
+            return self._failed_send("info", error, is_refusal=failure.is_refusal)
+        return Completion("ok", {**acknowledgement(self.context), "offset": position, "attempts": 1})
+
+    def _failed_send(self, kind: str, error: Mapping[str, str], *, is_refusal: bool) -> Completion:
+        """Return the completion of a send that was not acknowledged, and go on with a new client."""
+        self.drop_client()
+        return Completion(kind, {"error": error, "attempts": 1}, is_refusal)
+
+    async def read(self, queue: Queue, offset: int) -> Batch:
+        """Ask for the ends first, because a file's read() is only called between them."""
+        connection, partition = self._connect(), self._partitions[queue.group]
+        began_ns = self.context.journal.monotonic()
+        first, end = await connection.ends(queue.topic, partition)
+        position = max(offset, first)
+        size = self.context.plan.load.message_bytes
+        entries = await connection.read(queue.topic, position, partition, size) if position < end else []
+        if entries and self.guard_s == FileProcess.guard_s:
+            self.guard_s = GUARD_S + (self.context.journal.monotonic() - began_ns) / 1e9
+        known_end, since_ns = self._ends.get(partition, (-1, began_ns))
+        if end != known_end:
+            self._ends[partition] = end, began_ns
+        elif began_ns - since_ns > STALE_NS:
+            self.drop_client()
+        # read() need not stop at an open transaction, so a message that it leaves out may be committed later
+        extras: dict[str, object] = {"filtered": True} if self.context.plan.load.workload in TRANSACTIONAL else {}
+        return Batch(self._values(entries), entries[-1][0] + 1 if entries else min(offset, end), end, extras)
+
+    async def end(self, queue: Queue) -> int:
+        """See `ClientProcess`."""
+        return (await self._connect().ends(queue.topic, self._partitions[queue.group]))[1]
+
+    async def read_to(self, sentinel: Sentinel, deadline_ns: int) -> tuple[Entries, dict[str, object]]:
+        """Read all that lies between the partition's ends; the sentinel is recognised by its value."""
+        connection, extras = self._connect(), dict[str, object]()
+        entries: list[Entry] = []
+        try:
+            async with asyncio.timeout(max(1.0, (deadline_ns - self.context.journal.monotonic()) / 1e9)):
+                partition, size = self._partitions[sentinel.queue.group], self.context.plan.load.message_bytes
+                last = sentinel.offset if self.context.plan.load.workload in TRANSACTIONAL else None
+                entries = await connection.read_all(sentinel.queue.topic, partition, size, last)
+        except (CallFailedError, TimeoutError) as failure:
+            extras["error"] = fault_text(type(failure).__name__, "client", str(failure))
+            if isinstance(failure, CallFailedError) and failure.is_mistake:
+                self._mistake = failure
+        self._connection = None
+        await connection.close()  # a queue gives its messages to the next reader only after this
+        rows = self._values(entries)
+        extras["complete"] = is_complete = any(value == sentinel.value for _, value in rows)
+        if not self._file.has_positions:
+            values = [str(value) for _, value in rows] if is_complete else []
+            rows = [list(row) for row in numbered(values, sentinel.value, self._numbers)]
+        return rows, extras
+
+    def failed_read(self, error: Exception) -> Completion:
+        """Return a certain failure, since a read changes nothing, and go on with a new client."""
+        self.drop_client()
+        text = str(error) or "the client library did not answer"
+        return Completion("fail", {"error": fault_text(type(error).__name__, "client", text), "reads": True})
+
+    def complete(self, f: str, value: object, completion: Completion, **extras: object) -> None:
+        """Record how an operation ended. Raises SetupError after a mistake in the system file, which ends the run."""
+        super().complete(f, value, completion, **extras)
+        if self._mistake is not None:
+            raise SetupError(str(self._mistake))
+
+    def drop_client(self) -> None:
+        """See `ClientProcess`."""
+        old, self._connection = self._connection, None
+        self._ends.clear()
+        if old is not None:
+            self.context.close_in_background(old.close())
+
+    def _note_mistake(self, failure: CallFailedError) -> None:
+        if failure.is_mistake and not self.context.tally.ok:  # later it may follow from a fault
+            self._mistake = failure
+
+    def _values(self, entries: Iterable[Entry]) -> Entries:
+        return [[position, value_text(body, self.context.plan.load.message_bytes)] for position, body in entries]
+
+    def _connect(self) -> Connection:
+        """Return the present client. Each new one begins with another node, so that a dead node stops no client."""
+        if self._connection is None:
+            self._connection = Connection(self._file, self._nodes, self.thread + self._connections_made)
+            self._connections_made += 1
+        return self._connection

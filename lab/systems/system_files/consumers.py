@@ -1,0 +1,252 @@
+"""The members of the consumer group of a system that has a system file: they receive, handle and acknowledge."""
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any, Final
+
+import msgspec
+
+from checkers.facts.crashes import GROUP_CREATED, GroupCreation
+from lab.errors import SetupError
+from lab.plans.plan import Load
+from lab.plans.topology import Queue
+from lab.recording.event import LAB, fault_text
+from lab.systems.system_files.api import Consumer, Delivery, Node
+from lab.systems.system_files.call_thread import CallsInLoop, CallThread, NoReturnError
+from lab.systems.system_files.connection import CLOSE_S, CONNECT_S, READ_S, as_list, is_position
+from lab.systems.system_files.system_file import CONSUMER_METHODS, CallFailedError, SystemFile
+from lab.workloads.client_process import ClientProcess, Entries
+from lab.workloads.handling import handle
+from lab.workloads.load_clock import LoadClock
+from lab.workloads.outcomes import Completion
+from lab.workloads.poll_pace import rest_after_round
+from lab.workloads.reading import value_text
+
+RECEIVE_S: Final = 0.5  # how long the server may keep a receive waiting
+FAILURE_PAUSE_S: Final = 0.2
+
+
+class Member:
+    """One consumer of a system file in a thread of its own. All methods but `close` raise CallFailedError.
+
+    ``on_creation`` is called if the consumer says that it had to create its group.
+    """
+
+    def __init__(
+        self,
+        file: SystemFile,
+        nodes: Sequence[Node],
+        first: int,
+        load: Load,
+        name: str,
+        enter: Callable[[], None] | None = None,
+        on_creation: Callable[[], None] = lambda: None,
+    ) -> None:
+        self.name = name
+        self._on_creation = on_creation
+        self._file = file
+        first %= len(nodes)  # the number of the node that the consumer tries first
+        self._nodes = (*nodes[first:], *nodes[:first])
+        self._load = load
+        self._thread = (
+            CallsInLoop() if file.clients_never_block and enter is None else CallThread(enter or (lambda: None))
+        )
+        self._consumer: Consumer | None = None
+        self._made: Any = None  # what consumer() has returned, even if too late: it must leave the group again
+        self._hangs = False
+
+    @property
+    def survives_failure(self) -> bool:
+        """Whether the consumer may be used again after its last call has failed."""
+        return self._file.consumer_reconnects and self._consumer is not None and not self._hangs
+
+    async def receive(self) -> list[Delivery]:
+        """Return the next messages; the first call joins the group."""
+        consumer = await self._joined()
+        deliveries = await self._call(consumer.receive, lambda: as_list(consumer.receive(RECEIVE_S)), READ_S)
+        if not isinstance(deliveries, list) or not all(map(self._is_delivery, deliveries)):
+            expected = f"a list of Delivery, with bytes as bodies and partitions below {self._load.queues},"
+            raise self._file.wrong_result(consumer.receive, deliveries, expected)
+        return deliveries
+
+    async def acknowledge(self, delivery: Delivery) -> None:
+        """Tell the consumer that a message is handled."""
+        consumer = await self._joined()
+        await self._call(consumer.acknowledge, partial(consumer.acknowledge, delivery), READ_S)
+
+    async def close(self) -> None:
+        """Leave the group, whatever that raises, and end the thread."""
+        try:
+            with contextlib.suppress(Exception):
+                await self._thread.call(lambda: self._made.close(), CLOSE_S)
+        finally:
+            self._thread.close()
+
+    async def _joined(self) -> Consumer:
+        if self._consumer is None:
+            join = getattr(self._file.system, "consumer")  # noqa: B009 - it is optional
+
+            def call() -> Any:
+                self._made = join(self._nodes, self._load.topic, self._load.group, self.name)
+                return self._made
+
+            consumer = self._made = await self._call(join, call, CONNECT_S)
+            if mistakes := self._file.method_mistakes(consumer, CONSUMER_METHODS, {}):
+                raise CallFailedError("; ".join(mistakes), is_mistake=True)
+            self._consumer = consumer
+            if getattr(consumer, "has_created_group", False) is True:
+                self._on_creation()
+        assert self._consumer is not None
+        return self._consumer
+
+    async def _call(self, method: Callable[..., Any], call: Callable[[], Any], timeout_s: float) -> Any:
+        try:
+            return await self._thread.call(call, timeout_s)
+        except Exception as error:
+            self._hangs = isinstance(error, NoReturnError)
+            raise self._file.failure(error, method) from None
+
+    def _is_delivery(self, delivery: object) -> bool:
+        return (
+            isinstance(delivery, Delivery)
+            and isinstance(delivery.body, bytes | bytearray)
+            and type(delivery.partition) is int
+            and 0 <= delivery.partition < self._load.queues
+            and (delivery.position is None or is_position(delivery.position))
+        )
+
+
+class FileConsumer:
+    """Implements `GroupConsumer`: one thread of the history, which is a member of the group until it is stopped.
+
+    ``process`` records the operations, and ``queues`` has the queue of each partition. A member cannot tell how far the
+    group has come, so it has no goal of its own; `lab.systems.system_files.group_progress` waits for all members
+    together.
+    """
+
+    def __init__(
+        self, process: ClientProcess, file: SystemFile, nodes: Sequence[Node], queues: Sequence[Queue]
+    ) -> None:
+        self._process = process
+        self._file = file
+        self._nodes = nodes
+        self._queues = [str(queue) for queue in queues]
+        self._load = process.context.plan.load
+        self._member: Member | None = None
+        self._joins = 0
+        self._has_acknowledged = False
+        self._shall_suspend = False
+        self._has_left = asyncio.Event()
+        self.reached = asyncio.Event()
+        self.is_ready = asyncio.Event()  # a receive has succeeded, so the server knows the member and its position
+
+    async def suspend(self) -> None:
+        """Return when the member has left the group. It does so only after a receive without messages, because its
+        library may hold some that the server has already removed."""
+        self._shall_suspend = True
+        await self._has_left.wait()
+
+    def resume(self) -> None:
+        """Join the group again."""
+        self._shall_suspend = False
+        self._has_left.clear()
+
+    def aim(self, goal: dict[Queue, int]) -> None:
+        """See `GroupConsumer`."""
+        self.reached.set()
+
+    def behind(self) -> dict[str, int]:
+        """See `GroupConsumer`."""
+        return {}
+
+    async def run(self, clock: LoadClock) -> None:
+        """Consume until the clock is stopped. Raises SetupError after a mistake in the system file."""
+        while not clock.stopped.is_set():
+            member = self._member = self._member or self._new_member()
+            is_last = self._shall_suspend  # an earlier receive may have been asked before the load had ended
+            began_ns = clock.now()
+            deliveries = await self._receive(member)
+            if is_last and not deliveries:
+                await self._stay_away(clock)
+            for delivery in deliveries or ():
+                if not await handle(self._process, clock, self._queues[delivery.partition], [self._entry(delivery)]):
+                    break
+                if self._member is member:  # a consumer that was closed has no use for its receipts
+                    await self._acknowledge(member, delivery)
+            if deliveries is None:
+                await clock.rest(FAILURE_PAUSE_S)
+            else:
+                await rest_after_round(self._load, clock, len(deliveries), began_ns)
+        self._leave()
+
+    async def _stay_away(self, clock: LoadClock) -> None:
+        member, self._member = self._member, None
+        if member is not None:
+            await member.close()
+        self._has_left.set()
+        while self._shall_suspend and await clock.rest(FAILURE_PAUSE_S):
+            pass
+
+    def _new_member(self) -> Member:
+        self._joins += 1
+        name = f"consumer-{self._process.number}-{self._joins}"
+        journal = self._process.context.journal
+        creation = msgspec.to_builtins(GroupCreation(group=self._load.group, t_asked=journal.now()))
+
+        def record_creation() -> None:
+            journal.write(LAB, "info", GROUP_CREATED, creation)
+
+        first = self._process.thread + self._joins
+        return Member(self._file, self._nodes, first, self._load, name, on_creation=record_creation)
+
+    async def _receive(self, member: Member) -> list[Delivery] | None:
+        """Return the next messages; None if the server could not be asked."""
+        extras = {"mode": "subscribe", "group": self._load.group, "member": member.name}
+        self._process.invoke("poll", None, **extras)
+        try:
+            deliveries = await member.receive()
+        except CallFailedError as failure:
+            self._process.complete("poll", None, self._failed("fail", member, failure), **extras)
+            return None
+        self.is_ready.set()
+        self._process.context.tally.polled += len(deliveries)
+        self._process.complete("poll", self._entries(deliveries), Completion("ok"), **extras)
+        return deliveries
+
+    async def _acknowledge(self, member: Member, delivery: Delivery) -> None:
+        value, extras = self._value(delivery), {"group": self._load.group, "queue": self._queues[delivery.partition]}
+        self._process.invoke("ack", value, **extras)
+        try:
+            await member.acknowledge(delivery)
+        except CallFailedError as failure:
+            self._process.complete("ack", value, self._failed("info", member, failure), **extras)
+        else:
+            self._has_acknowledged = True
+            self._process.complete("ack", value, Completion("ok"), **extras)
+
+    def _failed(self, kind: str, member: Member, failure: CallFailedError) -> Completion:
+        """Leave the group unless the consumer reconnects by itself; return the completion of the failed call."""
+        if failure.is_mistake and not self._has_acknowledged:  # later it may follow from a fault
+            raise SetupError(str(failure))
+        if not member.survives_failure:
+            self._leave()
+        return Completion(kind, {"error": fault_text("CONSUMER", "client", str(failure))})
+
+    def _leave(self) -> None:
+        old, self._member = self._member, None
+        if old is not None:
+            self._process.context.close_in_background(old.close())
+
+    def _entries(self, deliveries: Sequence[Delivery]) -> dict[str, Entries]:
+        entries: dict[str, Entries] = {}
+        for delivery in deliveries:
+            entries.setdefault(self._queues[delivery.partition], []).append(self._entry(delivery))
+        return entries
+
+    def _entry(self, delivery: Delivery) -> list[object]:
+        return [delivery.position if self._file.has_positions else None, self._value(delivery)]
+
+    def _value(self, delivery: Delivery) -> str:
+        return value_text(bytes(delivery.body), self._load.message_bytes)

@@ -1,0 +1,101 @@
+"""What the first event of a history says about a system that has a system file. All of it is the file's claim."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from checkers.claims import Claims
+from checkers.text.formatting import many
+from checkers.text.passwords import masked_tables
+from lab.errors import PlanError
+from lab.plans.plan import TRANSACTIONAL, Plan
+from lab.plans.topology import Topology, majority
+from lab.systems.system_files.api import REPLICA, Promise
+from lab.systems.system_files.claims import stall_s
+from lab.systems.system_files.system_file import SystemFile
+
+WINDOW_S: Final = 3.0
+
+
+def description(
+    file: SystemFile, plan: Plan, topology: Topology, replicas: Mapping[str, Sequence[str]], claims: Claims
+) -> dict[str, Any]:
+    """Return the fields of the meta event beside the claims. Raises PlanError if the file promises more copies than a
+    partition has."""
+    promise, settings = file.promise(plan), file.settings(plan)
+    fewest = min(map(len, replicas.values()))
+    if max(promise.copies, promise.needs.get(REPLICA, 0)) > fewest:
+        raise PlanError(
+            f"{file.place(file.system.promise)}: promise() needs more than the {fewest} replicas of status()"
+        )
+    groups = {group.name: _group(claims, promise, topology, list(replicas[group.name])) for group in topology.groups}
+    held = f"{claims.copies} of {many(fewest, 'node')}"
+    if claims.all_in_sync and claims.copies < fewest:
+        held = f"every replica in sync, at least {held}"
+    meaning = f"synced to disk by {held}" if promise.synced else f"held by {held}, and not yet synced to disk"
+    advised = {*promise.to_sync, *promise.to_write, *promise.to_copy}
+    deciding = [key for key in settings if key in advised or key in settings.given]
+    shown = masked_tables(settings)
+    shown_settings = ", ".join(f"{key}={shown[key]}" for key in deciding)
+    library = "Java " if plan.load.client == "java" else ""
+    longest_stall_s = stall_s(file, promise) or 0.0
+    return {
+        "mode": plan.cluster.mode,
+        "client": f"the {library}client of {file.name}",
+        "groups": groups,
+        "topics": {plan.load.topic: dict.fromkeys(groups, 1)},
+        **({"consumer_groups": [settings.group]} if settings.group else {}),
+        "gates": {"deliveries": min(1, plan.load.readers)} | _gates_per_partition(len(groups)),
+        "not_applicable": _not_applicable(file, promise, is_emptied=claims.consuming_removes),
+        **({"required": ["transactions-hold"]} if plan.load.workload in TRANSACTIONAL else {}),
+        "promise": f"{file.name} claims that acknowledged means {meaning}"
+        + (f" ({shown_settings})" if deciding else ""),
+        "settings": shown,
+        "start_s": file.start_s,
+        "progress": {
+            "grace_s": claims.recovery_s,
+            "window_s": WINDOW_S,
+            "because": f"{file.name} claims that its timers explain a stall of {longest_stall_s:g} s",
+        },
+    }
+
+
+def _group(claims: Claims, promise: Promise, topology: Topology, nodes: list[str]) -> dict[str, Any]:
+    quorum = max(majority(len(nodes)), claims.needed_replicas)
+    return {
+        "nodes": nodes,
+        "copies": claims.needed_replicas,
+        "flush": "SYNC_FLUSH" if claims.synced else "ASYNC_FLUSH",
+        "role": "",
+        "voters": nodes,
+        "learners": list(topology.spares),
+        "quorum": quorum,
+        "elects": claims.successor,
+        "needed_replicas": promise.needs.get(REPLICA, quorum),
+        "needed_roles": {role: count for role, count in promise.needs.items() if role != REPLICA and count},
+    }
+
+
+def _gates_per_partition(partitions: int) -> dict[str, int]:
+    """Return the gates that count for each partition, so that all together need as many sends as a single one."""
+    from checkers.history.meta import Gates  # imported late, since it loads numpy
+
+    names = ("warm_send_ok", "recovered_send_ok") if partitions > 1 else ()
+    return {name: max(1, int(getattr(Gates(), name)) // partitions) for name in names}
+
+
+def _not_applicable(file: SystemFile, promise: Promise, *, is_emptied: bool) -> dict[str, str]:
+    reasons = {"positions-go-forward": "the system does not say what is committed"}
+    if not file.has("replica"):
+        reasons["replicas-agree"] = f"{file.name} has no method replica()"
+    elif promise.why_no_replica:
+        reasons["replicas-agree"] = str(promise.why_no_replica)
+    if stall_s(file, promise) is None:
+        reasons["progress-with-quorum"] = f"{file.name} does not say how long a stall may last"
+    if is_emptied:
+        reasons |= dict.fromkeys(
+            ("no-dirty-reads", "replicas-agree"), f"{file.name} says that consuming removes messages"
+        )
+    if not file.has_positions:
+        ordered = ("log-follows-time", "read-as-written")
+        reasons |= dict.fromkeys(ordered, f"{file.name} says that messages have no positions")
+    return reasons

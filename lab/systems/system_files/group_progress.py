@@ -1,0 +1,161 @@
+"""Waits until the consumer group of a system file will get nothing more, and says whether that is proven.
+
+A system file does not tell a group's offsets, and the members run in several workers, which may have been killed. So
+the proof is taken from the workers' journals, which are also what the checkers will see.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import pairwise
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from lab.plans.plan import Load
+from lab.plans.topology import Queue
+from lab.systems.interface.contract import RunningCluster
+from lab.systems.system_files.consumers import RECEIVE_S
+from lab.workloads.client_process import Sentinel
+
+POLL_S: Final = 0.1
+MARGIN_S: Final = 3.0  # added to the file's redelivery_s
+GAP_MAX_NS: Final = int(4 * RECEIVE_S * 1e9)
+"""The most that counts of the time between two empty answers, so that a member which stalled proves nothing."""
+
+
+class Event(msgspec.Struct):
+    """The fields of a journal's event that the proof needs."""
+
+    time: int
+    process: int | str
+    type: str
+    f: str
+    value: Any = None
+    queue: str | None = None
+    sentinel: bool | int | None = None
+
+
+class Progress:
+    """What the group has done, by the events so far. Each thread's events must be added in their order. Pure.
+
+    ``members`` are the numbers of the consumers' threads among ``threads``. ``quiet_ns`` is how long all of them must
+    have got nothing, if messages are left.
+    """
+
+    def __init__(self, queues: Sequence[str], members: Collection[int], threads: int, quiet_ns: int) -> None:
+        self._queues = queues
+        self._threads = threads
+        self._needed_quiet_ns = quiet_ns
+        self._handled: set[str] = set()
+        self._sentinels: dict[str, str] = {}  # the newest of each queue
+        self._stored: dict[str, set[str]] = {}  # what the newest complete read of each queue found
+        self._empty_ns: dict[int, list[int]] = {thread: [] for thread in members}  # when empty answers came
+        self._eventful_ns = 0  # when a member last did anything else than to get an empty answer
+
+    def add(self, event: Event) -> None:
+        """Take note of one event."""
+        if not isinstance(event.process, int):
+            return
+        if (empty_ns := self._empty_ns.get(event.process % self._threads)) is not None:
+            if event.f == "poll" and event.type == "ok" and not event.value:
+                empty_ns.append(event.time)
+            elif (event.f, event.type) != ("poll", "invoke"):
+                self._eventful_ns = max(self._eventful_ns, event.time)
+                empty_ns.clear()
+        if event.type != "ok":
+            return
+        if event.f == "handle":
+            self._handled.update(_values(event))
+        elif event.f == "drain" and event.queue:
+            self._stored[event.queue] = set(_values(event))
+        elif event.f == "send" and event.sentinel and event.queue:
+            self._sentinels[event.queue] = event.value
+
+    def unhandled(self) -> dict[str, int]:
+        """Return for each queue how many messages of the final read nobody has handled."""
+        return {queue: len(self._stored.get(queue, set()) - self._handled) for queue in self._queues}
+
+    def quiet_ns(self) -> int:
+        """Return for how long every member has got only empty answers."""
+        return min(
+            sum(min(end - begin, GAP_MAX_NS) for begin, end in pairwise(times) if begin > self._eventful_ns)
+            for times in self._empty_ns.values()
+        )
+
+    def proof(self) -> tuple[str | None, str]:
+        """Return how it is proven that the group will handle no further message, or None; and a description."""
+        left = sum(self.unhandled().values())
+        if behind := [queue for queue in self._queues if self._sentinels.get(queue) not in self._handled]:
+            return None, f"the group has not handled the end marker of {', '.join(behind)}; {left} messages are left"
+        if not left and self._stored.keys() >= set(self._queues):
+            return "all-handled", "the group has handled every message that the final read found"
+        quiet_ns = self.quiet_ns()
+        quiet = f"{left} messages are not handled, and all members have got nothing for {quiet_ns / 1e9:.1f} s"
+        if quiet_ns >= self._needed_quiet_ns:
+            return "quiet", quiet
+        return None, f"{quiet}; {self._needed_quiet_ns / 1e9:g} s would prove that these never come"
+
+
+def _values(event: Event) -> Iterator[str]:
+    return (value for entries in event.value.values() for _, value in entries)
+
+
+class GroupProgress:
+    """Implements `lab.systems.interface.contract.ConsumerGroups` by following the journals in a folder."""
+
+    def __init__(
+        self,
+        load: Load,
+        queues: Sequence[Queue],
+        members: Collection[int],
+        threads: int,
+        redelivery_s: float,
+        journals: Path,
+    ) -> None:
+        self._load = load
+        self._quiet_ns = int((redelivery_s + MARGIN_S) * 1e9)
+        self._progress = Progress([str(queue) for queue in queues], members, threads, self._quiet_ns)
+        self._journals = journals
+        self._bytes_read: dict[Path, int] = {}
+        self._decoder = msgspec.json.Decoder(Event)
+
+    async def settle(self, cluster: RunningCluster, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
+        """See `ConsumerGroups`. The time for a redelivery is added to the deadline twice: a dead member's messages may
+        come only after it, and then it must pass without any. No wait gives a proof if no queue has an end marker."""
+        if goal:
+            deadline_ns += 2 * self._quiet_ns
+        while True:
+            is_late = cluster.clock.monotonic_ns() >= deadline_ns
+            await asyncio.to_thread(self._read_journals)
+            proof, description = self._progress.proof()
+            if proof or is_late:
+                return proof is not None, description
+            await asyncio.sleep(POLL_S)
+
+    async def final_state(self, cluster: RunningCluster, sentinels: Mapping[Queue, Sentinel]) -> dict[str, Any]:
+        """Return the value of the event ``group-final``, by what `settle` has read."""
+        proof, unhandled = self._progress.proof()[0], self._progress.unhandled()
+        return {
+            "group": self._load.group,
+            "lag": dict.fromkeys(unhandled, 0) if proof else unhandled,
+            "retry": [],
+            "dead": [],
+            "topics": [self._load.topic],
+            "ok": proof is not None,
+            "proof": proof,
+            "quiet_ns": self._progress.quiet_ns(),
+        }
+
+    def _read_journals(self) -> None:
+        """Add the complete lines that were written since the last call."""
+        for path in sorted(self._journals.glob("*.jsonl")):
+            with path.open("rb") as journal:
+                journal.seek(self._bytes_read.setdefault(path, 0))
+                for line in journal:
+                    if not line.endswith(b"\n"):
+                        break
+                    self._bytes_read[path] += len(line)
+                    with contextlib.suppress(msgspec.DecodeError):  # the merge of the journals reports damage
+                        self._progress.add(self._decoder.decode(line))

@@ -1,0 +1,73 @@
+"""Calls the methods of a system file that ask or change one node."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, Final
+
+from lab.infrastructure import Hosts
+from lab.plans.plan import Plan
+from lab.recording.rundir import RunDir
+from lab.systems.system_files.api import Node, NoSuchTopic
+from lab.systems.system_files.call_thread import CallThread
+from lab.systems.system_files.connection import as_list
+from lab.systems.system_files.programs import node_of
+from lab.systems.system_files.system_file import CallFailedError, SystemFile
+
+CALLS_MAX: Final = 16
+"""How many calls about one node may be under way. Calls without a timeout of their own hang while it is paused."""
+
+
+class NodeCalls:
+    """Runs each call in a new thread in the node's own host, where no partition lies between them."""
+
+    def __init__(self, file: SystemFile, plan: Plan, folder: RunDir, hosts: Hosts) -> None:
+        self._file = file
+        self._plan = plan
+        self._folder = folder
+        self._hosts = hosts
+        self._nodes: dict[str, Node] = {}
+        self._changed_plans: dict[str, Plan] = {}
+        self._threads: dict[str, list[CallThread]] = {}
+
+    def node(self, name: str) -> Node:
+        """Return a node as the file gets it."""
+        if name not in self._nodes:
+            plan, folder = self.plan_of(name), self._folder.node(name)
+            self._nodes[name] = node_of(self._file, plan, name, self._hosts.address, folder)
+        return self._nodes[name]
+
+    def plan_of(self, name: str) -> Plan:
+        """Return the plan that has a node's present version and settings."""
+        return self._changed_plans.get(name, self._plan)
+
+    def use(self, name: str, plan: Plan) -> None:
+        """Give a node the version and the settings of this plan from now on."""
+        self._changed_plans[name] = plan
+        self._nodes.pop(name, None)
+
+    async def call(
+        self, name: str, store: Path, method_name: str, timeout_s: float, *arguments: object, partitions: int = 0
+    ) -> Any:
+        """Return the result of a method whose first argument is this node, with ``store`` as the lab sees it. Raises
+        CallFailedError, and NoSuchTopic from status()."""
+        file = self._file
+        if not file.has(method_name):
+            raise CallFailedError(f"{file.name} has no method {method_name}()", is_mistake=False)
+        method: Callable[..., Any] = getattr(file.system, method_name)
+        threads = self._threads[name] = [thread for thread in self._threads.get(name, ()) if thread.alive]
+        if len(threads) >= CALLS_MAX:
+            text = f"{file.place(method)}: {CALLS_MAX} calls about {name} have not returned; give them a timeout"
+            raise CallFailedError(text, is_mistake=False)
+        node = replace(self.node(name), store=store, partitions=partitions or self._plan.load.queues)
+        threads.append(thread := CallThread(lambda: self._hosts.enter(name)))
+        try:
+            if method_name == "replica":
+                return await thread.call(lambda: as_list(method(node, *arguments)), timeout_s)
+            return await thread.call(lambda: method(node, *arguments), timeout_s)
+        except Exception as error:
+            if isinstance(error, NoSuchTopic) and method_name == "status":
+                raise
+            raise file.failure(error, method) from None
+        finally:
+            thread.close()

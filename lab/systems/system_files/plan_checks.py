@@ -1,0 +1,207 @@
+"""Checks of plans whose system has a system file: keys that only RocketMQ has, and refused faults."""
+
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from lab.errors import PlanError, SetupError
+from lab.plans.mistakes import SYSTEM, Mistake, Place, Source, value_at
+from lab.plans.plan import DIGEST_KEY, OWN_MONITOR, PIPELINE, POP, SYSTEM_FILE_DEFAULTS, TRANSACTIONAL, Plan
+from lab.plans.planfile import plan_tables, value_text, with_located_system
+from lab.plans.synonyms import nearest
+from lab.plans.topology import Topology, topology_of
+from lab.settings.assignments import ROLE_TABLES, key_of, role_and_key, slots_in
+from lab.settings.declared import Scope
+from lab.systems.interface.plan_settings import setting_tables
+from lab.systems.interface.secret_settings import with_masked_settings
+from lab.systems.interface.topic_changes import step_refusal
+from lab.systems.product import NEEDS_OWN_NODES
+from lab.systems.system_files.mode_plans import mode_mistakes, named_mode, with_mode_defaults
+from lab.workloads.flaws import ClientFlaw
+from lab.workloads.transactions import INPUTS_MAX, MESSAGES, input_count
+from nemesis.catalogue import CatalogueError, kind_of, parse, without_pattern
+from nemesis.targets import WORDS
+from nemesis.world import Lag, Moment
+
+if TYPE_CHECKING:
+    from lab.systems.system_files.system_file import SystemFile
+
+ROCKETMQ_KEYS: Final[tuple[Place, ...]] = (
+    *(("cluster", key) for key in ("groups", "sizes", "more_topics", "proxies", "topic_types", "ordered_groups")),
+    *(("load", key) for key in ("client", "retries", "routing", "wait_store_msg_ok")),
+    *((table,) for table in (*ROLE_TABLES, "flaws")),
+)
+"""Keys that must keep their defaults, because only RocketMQ's nodes or clients have what they set."""
+ROCKETMQ_FLAWS: Final = (
+    ClientFlaw.COMMIT_BEFORE_HANDLING, ClientFlaw.COMMIT_AT_END, ClientFlaw.CONTRARY_CHECK_BACK, ClientFlaw.LATE_TIMER,
+)  # fmt: skip
+_NEEDS_LEADER: Final = re.compile(rf"\b({'|'.join((Moment.ELECTED, *Lag))})\b")
+_LEADER_OF_ROLE: Final = re.compile(r"([\w-]+)/(?:leader|master)")
+
+
+def with_declared_roles(plan: Plan, source: Source) -> Plan:
+    """Execute the plan's system file, and return the plan with the roles and secrets that it declares, so that the plan
+    alone tells them. If the file cannot be executed, the plan is returned as it is: a later check says why."""
+    from lab.systems.system_files.system_file import system_file_of
+
+    try:
+        file = system_file_of(replace(with_located_system(plan, source), versions={}))
+    except (PlanError, SetupError):
+        return replace(plan, versions={})
+    (broker_role, _), *others = file.role_counts(plan).items()
+    plan, mode = with_mode_defaults(plan, file.mode), named_mode(plan)
+    cluster = replace(plan.cluster, mode=mode, broker_role=broker_role, roles=plan.cluster.roles | dict(others))
+    return with_masked_settings(replace(plan, cluster=cluster, versions={DIGEST_KEY: file.digest}), file.declared)
+
+
+def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:
+    """Yield a mistake for each key that sets something which the plan's system does not have. The system file is not
+    executed."""
+    name = Path(plan.cluster.system).name
+    tables, defaults = plan_tables(plan), plan_tables(Plan())
+    for table, values in SYSTEM_FILE_DEFAULTS.items():
+        defaults[table] |= values
+    for place in ROCKETMQ_KEYS:
+        value: Any = value_at(tables, place)
+        if value != value_at(defaults, place):
+            shown = value_text(msgspec.to_builtins(list(value) if isinstance(value, tuple) else value))
+            words = f"{'.'.join(map(str, place))} = {shown} is for RocketMQ; leave it out with the system {name}"
+            yield Mistake(words, place, (SYSTEM,))
+    if plan.load.consumers and plan.load.handling is None:
+        words = f'load.consumers = {plan.load.consumers} needs load.handling, such as "5ms", with the system {name}'
+        yield Mistake(words, ("load", "consumers"), (SYSTEM,))
+    if plan.load.workload not in ("queue", "log", *TRANSACTIONAL):
+        words = f"load.workload = {value_text(plan.load.workload)} is for RocketMQ; {name} has queue and log"
+        yield Mistake(words, ("load", "workload"), (SYSTEM,))
+    if plan.load.consume == POP:
+        words = f"load.consume = {value_text(POP)} is for RocketMQ; leave it out with the system {name}"
+        yield Mistake(words, ("load", "consume"), (SYSTEM,))
+    for flaw in (flaw for flaw in ROCKETMQ_FLAWS if flaw in plan.client_flaws):
+        yield Mistake(f"client flaw {flaw} affects RocketMQ's clients only", ("client_flaws",), (SYSTEM,))
+    if plan.monitor.command == OWN_MONITOR:
+        yield Mistake(f"`lab monitor` watches RocketMQ, and not {name}", ("monitor", "command"), (SYSTEM,))
+
+
+def with_possible_readers(plan: Plan) -> Plan:
+    """Return the plan without readers if reading would change its queues, if consumers remove messages from them, or
+    if all its clients read."""
+    from lab.systems.system_files.system_file import system_file_of
+
+    file = system_file_of(plan)
+    is_emptied = plan.load.consumes and file.promise(plan).consuming_removes
+    if file.has_positions and plan.load.workload != "log" and not is_emptied:
+        return plan
+    return replace(plan, load=replace(plan.load, readers=0))
+
+
+def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
+    """Execute the plan's system file, and yield a mistake for each setting and each fault that it does not allow.
+
+    Raises PlanError for a mistake in the file itself, and SetupError if its server is not on this machine.
+    """
+    from lab.systems.system_files.programs import refused_faults
+    from lab.systems.system_files.system_file import system_file_of
+
+    file, is_known = system_file_of(plan), True
+    for mistake in (*mode_mistakes(plan, file.modes), *_setting_mistakes(plan, file)):
+        is_known = False
+        yield mistake
+    others = [role.name for role in file.roles[1:]]
+    for role in (role for role in plan.cluster.roles if role not in others):
+        hint = nearest(role, others) if others else "; it declares none"
+        hint = "; cluster.replicas is their number" if role == file.roles[0].name else hint
+        is_known = False
+        yield Mistake(f"cluster.roles: {file.name} has no further role {role!r}{hint}", ("cluster", "roles", role))
+    if plan.load.queues > 1 and not file.is_partitioned:
+        is_known = False
+        yield Mistake(f"load.queues = {plan.load.queues}: a topic of {file.name} has one partition", ("load", "queues"))
+    if plan.load.workload == "log" and not file.has_positions:
+        yield Mistake(f"workload log reads by position, and {file.name} has none", ("load", "workload"))
+    if plan.load.handling is not None and not file.has("consumer"):
+        is_known = False
+        header = "consumer(self, nodes, topic, group, name)"
+        yield Mistake(f"load.handling needs consumers, and {file.name} has no method {header}", ("load", "handling"))
+    yield from _transaction_mistakes(plan, file)
+    if not is_known:
+        return
+    file.promise(plan)
+    refused, led = refused_faults(file, plan), (*others, plan.cluster.hosted_role)
+    faults: dict[Place, str] = {("nemesis", "faults", number): text for number, text in enumerate(plan.nemesis.faults)}
+    for number, step in enumerate(plan.fault):
+        options = (f"{key}={value}" for key, value in step.options.items())
+        faults["fault", number, "kind"] = ",".join([":".join(filter(None, (step.kind, step.target))), *options])
+    for place, text in faults.items():
+        if reason := fault_refusal(text, refused, topology_of(plan)):
+            yield Mistake(reason, place)
+        elif not file.has_leaders and (found := _NEEDS_LEADER.search(without_pattern(text))):
+            yield Mistake(f"{text}: {found[1]!r} needs a leader, and no node of {file.name} leads", place)
+        elif not file.has("leads") and (found := _LEADER_OF_ROLE.search(text)) and found[1] in led:
+            yield Mistake(f"{text}: {file.name} has no method leads(), which tells the leading {found[1]}", place)
+
+
+def _setting_mistakes(plan: Plan, file: "SystemFile") -> Iterator[Mistake]:
+    """Yield a mistake for each setting that the file does not have, or that no node would get."""
+    tables, counts = setting_tables(plan), file.role_counts(plan)
+    without_settings = replace(plan, **{table: {} for table in tables})
+    for slot in slots_in(tables):
+        table, key = slot
+        role, own_key = role_and_key(key_of(slot), counts)
+        # A file without declarations may have its own settings whose names begin with "role.".
+        is_mistyped_role = any(file.declared) and role_and_key(own_key)[0] and own_key not in file.declared
+        if (role or table == "role" or is_mistyped_role) and not counts.get(role):
+            roles = ", ".join(name for name, count in counts.items() if count)
+            yield Mistake(f"{key_of(slot)}: write role.ROLE.KEY with a role that has nodes: {roles}", slot)
+        elif role and (scope := file.declared.scope_of(own_key)) is not Scope.SERVER:
+            yield Mistake(f"{own_key} is a setting of the {scope}, and so of no role", slot)
+        else:
+            try:
+                file.settings(replace(without_settings, **{table: {key: tables[table][key]}}))
+            except PlanError as error:
+                yield Mistake(str(error), slot)
+
+
+def _transaction_mistakes(plan: Plan, file: "SystemFile") -> Iterator[Mistake]:
+    workload, place = plan.load.workload, ("load", "workload")
+    if workload in TRANSACTIONAL and not file.has("transactor"):
+        header = "transactor(self, nodes, name, timeout_s)"
+        yield Mistake(f"workload {workload} needs transactions, and {file.name} has no method {header}", place)
+    if workload == PIPELINE and not file.has_positions:
+        yield Mistake(f"workload {PIPELINE} reads by position, and {file.name} has none", place)
+    if workload == PIPELINE and (count := input_count(plan)) > INPUTS_MAX:
+        words = f"each stage of the pipeline would need {count:,} inputs, and the lab writes {INPUTS_MAX:,} at most"
+        yield Mistake(f"{words}: lower load.rate, or raise load.clients", ("load", "rate"), (place,))
+    if workload in TRANSACTIONAL and plan.load.clients < MESSAGES * plan.load.hosts:
+        words = "each transaction takes two clients of one host, so load.clients must be twice load.hosts at least"
+        yield Mistake(words, ("load", "clients"), (place, ("load", "hosts")))
+    if workload in TRANSACTIONAL and plan.load.consumers:
+        words = f"workload {workload} of a system file has no consumer group; the final read judges it"
+        yield Mistake(words, ("load", "handling"), (place, ("load", "consumers")))
+
+
+def fault_refusal(text: str, refused: Mapping[str, str], topology: Topology) -> str:
+    """Return why a fault cannot work with a system file, or an empty string. ``refused`` has the reasons by kind."""
+    kind, words = kind_of(text), set(re.split(r"[][:/+,= ]+|isolate-", without_pattern(text).replace("namesrvs=", "")))
+    if kind in refused:
+        return f"the fault {kind} is refused: {refused[kind]}"
+    if refusal := step_refusal(text, refused):
+        return refusal
+    if kind != "partition" and (helpers := sorted(words.intersection(topology.helpers).difference(WORDS))):
+        return f"{text}: {helpers[0]} is no part of the cluster; only a partition can name it"
+    if words & {"namesrv", "namesrvs"} and "namesrv" not in (*topology.others, *topology.nodes):
+        return f"{text}: this system has no name servers"
+    if Moment.VOTER in words:
+        return f"{text}: {NEEDS_OWN_NODES}"
+    if kind == "destroy" and "add" in refused and _is_permanent(text):
+        return f"{text}: no other node can take its place, because {refused['add']}; write {text},rejoin=yes"
+    return ""
+
+
+def _is_permanent(text: str) -> bool:
+    try:
+        return parse(text).permanent
+    except CatalogueError:  # another check reports that
+        return False

@@ -1,0 +1,239 @@
+"""The product of every system that a system file describes."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from importlib.util import find_spec
+from typing import TYPE_CHECKING, Any, Final
+
+from msgspec.structs import replace
+
+from lab.plans.duration import NS_PER_S
+from lab.plans.plan import BROKER, DIGEST_KEY
+from lab.settings.assignments import assignments_in
+from lab.settings.resolved import Resolved
+from lab.systems.interface.modes import Mode, mode_chosen_by
+from lab.systems.interface.plan_settings import context_of, setting_tables
+from lab.systems.product import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Product, Review
+from lab.systems.system_files.mode_plans import mode_mistakes, remove_other_modes, with_mode_defaults
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from checkers.claims import Claims
+    from lab.infrastructure import Hosts
+    from lab.plans.aging_table import AgingSigns
+    from lab.plans.mistakes import Mistake, Source
+    from lab.plans.plan import Plan
+    from lab.plans.topology import Topology
+    from lab.recording.rundir import RunDir
+    from lab.settings.assignments import Origins
+    from lab.settings.declared import Declarations
+    from lab.systems.compose.drivers.interface import Driver
+    from lab.systems.config_parsing.dump_commands import DumpCommand
+    from lab.systems.config_parsing.editing import Editing
+    from lab.systems.config_parsing.file_reading import Reader
+    from lab.systems.config_parsing.unwrapping import Unwrapper
+    from lab.systems.downloads.downloading import Download, Needed
+    from lab.systems.interface.contract import System
+    from lab.systems.interface.known_losses import KnownLoss
+    from lab.systems.system_files.system_file import SystemFile
+    from nemesis.restarting import Change
+
+
+class FileProduct(Product):
+    """A system in the form of a system file, which is executed to answer."""
+
+    overtime_ns = 120 * NS_PER_S
+    topic_punctuation = "%|_-.:"
+
+    def default_tables(self, choices: Choices) -> dict[str, Any]:
+        faults = {} if choices.faults else {"faults": list(DEFAULT_FAULTS), "count": len(DEFAULT_FAULTS)}
+        tables: dict[str, Any] = {"time_limit": RELEASE_TIME_LIMIT, "nemesis": faults}
+        if mode := choices.mode or mode_chosen_by(self.modes(), choices.settings):
+            tables["cluster"] = {"mode": mode}
+        return tables
+
+    def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
+        return self.system_file(plan).resolved(plan, origins)
+
+    def with_roles(self, plan: Plan, source: Source) -> Plan:
+        from lab.systems.system_files.plan_checks import with_declared_roles
+
+        return with_declared_roles(plan, source)
+
+    def knows_nodes(self, plan: Plan) -> bool:
+        return DIGEST_KEY in plan.versions  # only the file knows the names of its roles
+
+    def mistakes(self, plan: Plan) -> Iterator[Mistake]:
+        from lab.systems.system_files.plan_checks import rocketmq_only_keys
+
+        return rocketmq_only_keys(plan)
+
+    def installed_review(self, plan: Plan) -> Review:
+        from lab.systems.system_files.plan_checks import system_file_mistakes
+
+        return Review([*system_file_mistakes(plan)])
+
+    def with_versions(self, plan: Plan) -> Plan:
+        from lab.systems.system_files.system_file import digest_of, path_of, source_of
+
+        return replace(plan, versions={DIGEST_KEY: digest_of(source_of(path_of(plan)))} | self.build_checksums(plan))
+
+    def with_possible_load(self, plan: Plan) -> Plan:
+        from lab.systems.system_files.plan_checks import with_possible_readers
+
+        return with_possible_readers(plan)
+
+    def change_refusal(self, plan: Plan, change: Change) -> str:
+        from lab.systems.system_files.programs import change_refusal
+
+        mode = self.mode(plan)
+        lacks_mode = mode.version_refusal(change.version) if mode else ""
+        return lacks_mode or change_refusal(self.system_file(plan), plan, change)
+
+    def system_file(self, plan: Plan) -> SystemFile:
+        from lab.systems.system_files.system_file import system_file_of
+
+        return system_file_of(plan)
+
+    def programs_digest(self, plan: Plan) -> str:
+        from lab.systems.downloads.program_files import digest_of_programs
+        from lab.systems.system_files.programs import program_words
+
+        return digest_of_programs(program_words(self.system_file(plan), plan))
+
+    def can_shift_clocks(self, plan: Plan) -> bool:
+        from lab.systems.system_files.programs import refused_faults
+        from lab.systems.system_files.system_file import system_file_of
+
+        return "clock" not in refused_faults(system_file_of(plan), plan)
+
+    def claims(self, plan: Plan) -> Claims:
+        from lab.systems.system_files.claims import claims_of
+        from lab.systems.system_files.programs import refused_faults
+        from lab.systems.system_files.system_file import system_file_of
+
+        file = system_file_of(plan)
+        return claims_of(file, plan, refused_faults(file, plan))
+
+    def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
+        from checkers.loss_bounds import Outlook
+        from lab.systems.system_files.claims import claims_of
+        from lab.systems.system_files.loss_bounds import hazards_of
+
+        file = self.system_file(plan)
+        return replace(claims_of(file, plan, {}), outlook=Outlook(hazards=tuple(hazards_of(file.promise(plan)))))
+
+    def aging_signs(self, plan: Plan) -> AgingSigns:
+        from lab.systems.system_files.aging_signs import aging_signs
+
+        return aging_signs(self.system_file(plan), plan)
+
+    def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
+        from lab.systems.system_files.adapter import SystemOfFile
+
+        return SystemOfFile(plan, topology, folder, hosts)
+
+
+class ShippedProduct(FileProduct):
+    """A system whose folder lab/systems/NAME has its file ``system.py``, a module ``download`` with an instance SERVER,
+    and perhaps ``settings`` with DECLARED, ``compose`` with DRIVER, ``configuration`` with READER, ``dump_commands``
+    with DUMP_COMMANDS, ``modes`` with MODES and ``known_losses`` with KNOWN_LOSSES."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def download(self) -> Download:
+        from lab.systems.servers import ShippedDownload
+
+        return ShippedDownload(self._name)
+
+    def needed_downloads(self, plan: Plan, version: str) -> list[Needed]:
+        from lab.systems.downloads.downloading import Needed
+
+        return [Needed(self._name, version)]
+
+    def modes(self) -> Sequence[Mode]:
+        module = f"lab.systems.{self._name}.modes"
+        return import_module(module).MODES if find_spec(module) else ()
+
+    def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
+        remove_other_modes(tables, name, self.modes(), self.declared_settings())
+
+    def with_needs(self, plan: Plan) -> Plan:
+        return with_mode_defaults(plan, self.mode(plan))
+
+    def mistakes(self, plan: Plan) -> Iterator[Mistake]:
+        yield from mode_mistakes(plan, self.modes())
+        yield from super().mistakes(plan)
+
+    def declared_settings(self) -> Declarations:
+        module = f"lab.systems.{self._name}.settings"
+        return import_module(module).DECLARED if find_spec(module) else super().declared_settings()
+
+    def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
+        """The declarations alone decide, so a dry run needs no client library."""
+        cluster = with_mode_defaults(plan, self.mode(plan)).cluster
+        context = context_of(plan, cluster.version, {BROKER: cluster.replicas, **cluster.roles}, self.modes())
+        return Resolved(self.declared_settings(), assignments_in(setting_tables(plan), origins), context)
+
+    def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
+        """With a module ``loss_bounds`` the system file is not executed, so an audit needs no client library."""
+        from lab.systems.system_files.claims import elected_successor, promised_claims
+
+        if not find_spec(module := f"lab.systems.{self._name}.loss_bounds"):
+            return super().stated_claims(plan, values)
+        promise, outlook = import_module(module).stated(values)
+        replicas = promise.replicas or plan.cluster.replicas
+        claims = promised_claims(promise, plan, replicas, elected_successor(promise, replicas), consumes=True)
+        return replace(claims, outlook=outlook)
+
+    def driver(self) -> Driver | None:
+        package = f"lab.systems.{self._name}.compose"
+        return import_module(package).DRIVER if find_spec(package) else None
+
+    def editing(self) -> Editing | None:
+        module = f"lab.systems.{self._name}.editing"
+        return import_module(module).EDITING if find_spec(module) else None
+
+    def unwrappers(self) -> Sequence[Unwrapper]:
+        from lab.systems.config_parsing.unwrapping import unwrappers_in
+
+        return unwrappers_in(f"lab.systems.{self._name}")
+
+    def reader(self) -> Reader | None:
+        module = f"lab.systems.{self._name}.configuration"
+        return import_module(module).READER if find_spec(module) else None
+
+    def dump_commands(self) -> Sequence[DumpCommand]:
+        module = f"lab.systems.{self._name}.dump_commands"
+        return import_module(module).DUMP_COMMANDS if find_spec(module) else ()
+
+    def light_load_suffices(self, plan: Plan) -> bool:
+        """A small backlog might stay below a limit that removes messages by their number or size."""
+        try:
+            limits = self.stated_claims(plan, self.resolved_settings(plan)).limits
+        except ValueError:  # a wrong setting, which the check of the plan reports
+            return False
+        return all(limit.messages is None for limit in limits)
+
+    def known_losses(self) -> Sequence[KnownLoss]:
+        module = f"lab.systems.{self._name}.known_losses"
+        return import_module(module).KNOWN_LOSSES if find_spec(module) else ()
+
+
+class UsersFile(FileProduct):
+    """A system file that a plan names by its path."""
+
+    def mode(self, plan: Plan) -> Mode | None:
+        return self.system_file(plan).mode
+
+    def foreign_programs(self, plan: Plan) -> list[str]:
+        return [f"the code in the system file {plan.cluster.system}"]
+
+    def kept_file(self, plan: Plan) -> bytes:
+        return self.system_file(plan).source
+
+
+PRODUCT: Final = UsersFile()

@@ -1,0 +1,198 @@
+"""Turns the `Program` of a system file into the command of a node, and finds the faults that cannot reach it."""
+
+import os
+import shlex
+import shutil
+import tempfile
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
+from signal import Signals
+from typing import Final
+
+from lab.cluster.processes.other_user import User, closed_folder, find_user
+from lab.errors import PlanError, SetupError
+from lab.infrastructure import NodeSpec
+from lab.plans.plan import Plan
+from lab.plans.topology import topology_of
+from lab.systems.system_files.api import Node, Program
+from lab.systems.system_files.system_file import SystemFile, short
+from lab.systems.system_files.topic_changes import refused_changes
+from nemesis.effects import Need
+from nemesis.restarting import Change
+from nemesis.vocabulary import kinds_with
+
+PING_S: Final = 2.0
+NEEDED_METHODS: Final = {
+    Need.HAND_OVER: ("hand_over",),
+    Need.PROMOTION: ("promote",),
+    Need.MEMBERSHIP: ("add_member", "remove_member"),
+}
+"""The optional methods by which a system file meets these needs of faults."""
+
+
+def node_of(file: SystemFile, plan: Plan, name: str, address: Callable[[str], str], folder: Path) -> Node:
+    """Return a node as the file gets it. A spare node lists itself in addition to the first brokers."""
+    topology = topology_of(plan)
+    role = topology.role_of(name)
+    roles = {role.name: {node: address(node) for node in topology.roles.get(role.name, ())} for role in file.roles}
+    roles[role][name] = address(name)
+    return Node(
+        name, address(name), folder, folder / "store", roles[role], file.settings(plan, role), plan.cluster.version,
+        role, roles, plan.load.queues, getattr(file.system, "access_by_node", {}).get(name, {}),
+        {spare: address(spare) for spare in topology.spares},
+    )  # fmt: skip
+
+
+def program_of(file: SystemFile, node: Node) -> Program:
+    """Have the file write a node's configuration, and return its checked program. Raises PlanError for a mistake in the
+    file, and SetupError if a command is not on this machine."""
+    node.folder.mkdir(parents=True, exist_ok=True)
+    program: object = file.call_now("program", lambda: file.system.program(node))
+    place = f"{file.place(file.system.program)}: program()"
+    if not isinstance(program, Program):
+        raise PlanError(f"{place} returned {short(program)}; a Program is expected")
+    if program.container is not None:
+        return program
+    if type(program.port) is not int or not 0 < program.port < 65536:
+        raise PlanError(f"{place} says port={short(program.port)}; a number from 1 to 65535 is expected")
+    if type(program.ping) is not bytes or not program.ping:
+        raise PlanError(f"{place} says ping={short(program.ping)}; bytes that the node answers are expected")
+    if not _are_words([*program.env, *program.env.values()]) and program.env:
+        raise PlanError(f"{place} says env={short(program.env)}; names and values must be strings without NUL")
+    if program.user is not None and type(program.user) not in (str, int):
+        raise PlanError(f"{place} says user={short(program.user)}; a user's name or number is expected")
+    if not isinstance(program.drain_signal, Signals | None):
+        raise PlanError(f"{place} says drain_signal={short(program.drain_signal)}; one like signal.SIGUSR2 is expected")
+    if type(program.drain_s) not in (int, float) or not program.drain_s >= 0:
+        raise PlanError(f"{place} says drain_s={short(program.drain_s)}; a number of seconds is expected")
+    try:
+        user = _user(program)
+    except SetupError as error:
+        raise SetupError(f"{place}: {error}") from None
+    for command in (program.argv, *program.before, *program.beside):
+        if not _are_words(command):
+            raise PlanError(
+                f"{place} has the command {short(command)}; a list of strings and paths without NUL is expected"
+            )
+        if (executable := _executable(command, program, node)) is None:
+            raise SetupError(f"{place} runs {command[0]}, which is not a program on this machine")
+        for path in (Path(executable).absolute(), Path(executable).resolve()):
+            is_in_folder = path.is_relative_to(node.folder) or path.is_relative_to(node.folder.resolve())
+            if user is not None and not is_in_folder and (closed := closed_folder(path, user)):
+                raise SetupError(f"{place} runs {path}, but the user {user.name} may not enter {closed}")
+    return program
+
+
+def node_spec(node: Node, program: Program, message_files: str) -> NodeSpec:
+    """Return how the supervisor runs a node. A shell prepares the store and is then replaced by the node's program,
+    because only the node's own processes see a store that is on a disk of its own."""
+    if program.container is not None:
+        return NodeSpec(
+            node.name, node.name, (), program.port, node.folder, program.ping,
+            ping_s=PING_S, store=node.store, message_files=message_files, container=program.container,
+        )  # fmt: skip
+    steps = [f"{_line(command)} || exit" for command in (("mkdir", "-p", node.store), *program.before)]
+    if program.beside:  # the supervisor first moves the shell into the node's cgroup, where its children must be, too
+        steps += ["sleep 0.2", *(f"{_line(command)} &" for command in program.beside)]
+    argv = ("/bin/sh", "-c", "\n".join([*steps, f"exec {_line(program.argv)}"]))
+    env = {name: str(value) for name, value in program.env.items()}
+    if (user := _user(program)) is not None:
+        env = {"HOME": str(node.folder), "USER": user.name, "LOGNAME": user.name} | env
+    return NodeSpec(
+        node.name, node.name, argv, program.port, node.folder, program.ping,
+        ping_s=PING_S, store=node.store, env=env, cwd=node.folder, message_files=message_files,
+        uid=0 if user is None else user.uid, drain_signal=program.drain_signal, drain_s=program.drain_s,
+    )  # fmt: skip
+
+
+def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
+    """Return the kinds of faults that cannot work on this system, each with the reason.
+
+    For that the file writes the configuration of a node into a temporary folder, so this also raises the errors of
+    `program_of` before anything is started.
+    """
+    from lab.cluster.clocks.host_clocks import is_go_program, static_program
+
+    refused = {
+        kind: f"{file.name} has no method {missing[0]}()"
+        for need, methods in NEEDED_METHODS.items()
+        if (missing := [method for method in methods if not file.has(method)])
+        for kind in kinds_with(need)
+    }
+    if plan.load.queues > 1:
+        refused = dict.fromkeys(kinds_with(Need.PROMOTION), "the topic has several partitions") | refused
+    refused |= dict.fromkeys(kinds_with(Need.BROKER_GROUPS), "it is for RocketMQ's groups; write add or remove")
+    if missing := [method for method in ("features", "finalize") if not file.has(method)]:
+        refused |= dict.fromkeys(kinds_with(Need.FINAL_STEP), f"{file.name} has no method {missing[0]}()")
+    refused |= refused_changes(file, plan)
+    for node, program in _sample_programs(file, plan):
+        if node.store.is_dir() and any(node.store.iterdir()):
+            raise PlanError(
+                f"{file.place(file.system.program)}: program() writes into node.store, which only the node's own "
+                "processes see; write into node.folder, or prepare the store with Program(before=[command])"
+            )
+        if program.container is not None:
+            reason = "the lab changes the time with a library of this machine, which a container lacks"
+            refused |= dict.fromkeys(kinds_with(Need.OWN_CLOCK), reason)
+            continue
+        executable = str(_executable(program.argv, program, node))
+        if is_go_program(Path(executable)) or static_program([executable]):
+            refused |= dict.fromkeys(
+                kinds_with(Need.OWN_CLOCK),
+                f"{Path(executable).name} is written in Go or linked statically, so it reads the time without the "
+                "C library, where the lab changes it",
+            )
+    return refused
+
+
+def change_refusal(file: SystemFile, plan: Plan, change: Change) -> str:
+    """Return why the file's nodes cannot get a change, or cannot prove it; nothing if they can."""
+    for is_changed, method in ((change.version, "version"), (change.settings, "read_settings")):
+        if is_changed and not file.has(method):
+            return f"{file.name} has no method {method}(), by which a node would prove the change"
+    if any(_user(program) is not None for _, program in _sample_programs(file, plan)):
+        return "program() cannot be called again for a node whose folder belongs to another user"
+    return ""
+
+
+def program_words(file: SystemFile, plan: Plan) -> list[str]:
+    """Return the texts that may name the files of the nodes' programs: the system file, commands and variables."""
+    words = [str(file.path)]
+    for node, program in _sample_programs(file, plan):
+        for command in filter(None, (program.argv, *program.before, *program.beside)):
+            words += [os.path.realpath(_executable(command, program, node) or command[0]), *map(str, command[1:])]
+        words += [str(value) for name, value in program.env.items() if name != "PATH"]
+    return words
+
+
+def _sample_programs(file: SystemFile, plan: Plan) -> Iterator[tuple[Node, Program]]:
+    """Yield a node of each role with its program. Its folder is temporary, and exists until the next one is yielded."""
+    topology = topology_of(plan)
+    addresses = {name: f"192.0.2.{number}" for number, name in enumerate(topology.nodes, 1)}
+    for name, *_ in topology.roles.values():
+        with tempfile.TemporaryDirectory(prefix="brokerlab-plan-") as folder:
+            node = node_of(file, plan, name, addresses.__getitem__, Path(folder))
+            yield node, program_of(file, node)
+
+
+def _user(program: Program) -> User | None:
+    """Return the user of a program; None if that is the lab's own. Raises SetupError."""
+    user = None if program.user is None else find_user(program.user)
+    return user if user is not None and user.uid else None
+
+
+def _are_words(command: object) -> bool:
+    return isinstance(command, list | tuple) and bool(command) and all(map(_is_word, command))
+
+
+def _is_word(word: object) -> bool:
+    return isinstance(word, str | Path) and "\0" not in str(word)
+
+
+def _executable(command: Sequence[str | Path], program: Program, node: Node) -> str | None:
+    name = str(command[0])
+    return shutil.which(node.folder / name if os.sep in name else name, path=program.env.get("PATH"))
+
+
+def _line(command: Sequence[str | Path]) -> str:
+    return shlex.join(map(str, command))

@@ -1,0 +1,148 @@
+"""The transactors of a system file, with time limits for their calls and checks of their results."""
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final
+
+from lab.errors import SetupError
+from lab.plans.plan import PIPELINE, Plan
+from lab.plans.topology import Queue
+from lab.recording.event import LAB
+from lab.systems.system_files.api import Node, NotStored
+from lab.systems.system_files.call_thread import CallThread
+from lab.systems.system_files.connection import CLOSE_S, Connection, is_position
+from lab.systems.system_files.system_file import PIPELINE_METHODS, TRANSACTOR_METHODS, CallFailedError, SystemFile
+from lab.workloads.client_process import WorkerContext
+from lab.workloads.transactions import RETRY_PAUSE_S, TransactionError, input_count, input_topic
+from lab.workloads.values import body_of
+
+CALL_S: Final = 90.0
+"""A call repeats its requests, so it may last as long as a fault. After this time the lab makes a new transactor."""
+INPUT_S: Final = 10.0
+
+
+class FileTransactor:
+    """Implements `lab.workloads.transactions.Transactor`. Its methods raise SetupError for a mistake in the file."""
+
+    def __init__(
+        self, context: WorkerContext, name: str, file: SystemFile, nodes: Sequence[Node], partitions: Mapping[str, int]
+    ) -> None:
+        self.name = name
+        self._context = context
+        self._file = file
+        self._nodes = tuple(nodes)
+        self._partitions = partitions
+        self._inputs = input_topic(context.plan)
+        self._thread: CallThread | None = None
+        self._own: Any = None  # the file's transactor
+
+    async def open(self) -> None:
+        """See `Transactor`."""
+        if self._own is not None:
+            return
+        load, system = self._context.plan.load, self._file.system
+        make = getattr(system, "transactor")  # noqa: B009 - it is optional
+        self._own = await self._call(make, self._nodes, self.name, load.operation_timeout.s)
+        methods = {**TRANSACTOR_METHODS, **(PIPELINE_METHODS if load.workload == PIPELINE else {})}
+        if mistakes := self._file.method_mistakes(self._own, methods, {}):
+            raise SetupError("; ".join(mistakes))
+
+    async def begin(self) -> None:
+        """See `Transactor`."""
+        await self._call(self._own.begin)
+
+    async def send(self, queue: Queue, body: bytes) -> int | None:
+        """See `Transactor`."""
+        partition = self._file.partition_argument(self._partitions[queue.group])
+        position = await self._call(self._own.send, queue.topic, body, *partition)
+        return self._checked(self._own.send, position) if self._file.has_positions else None
+
+    async def consumed(self, position: int) -> None:
+        """See `Transactor`."""
+        await self._call(self._own.consumed, self._inputs, position)
+
+    async def commit(self) -> None:
+        """See `Transactor`."""
+        await self._call(self._own.commit)
+
+    async def abort(self) -> None:
+        """See `Transactor`."""
+        await self._call(self._own.abort)
+
+    async def progress(self) -> int:
+        """See `Transactor`."""
+        return self._checked(self._own.progress, await self._call(self._own.progress, self._inputs))
+
+    async def inputs(self, position: int) -> list[int]:
+        """See `Transactor`."""
+        connection = Connection(self._file, self._nodes, position)
+        try:
+            first, end = await connection.ends(self._inputs)
+            entries = await connection.read(self._inputs, max(first, position)) if position < end else []
+        except CallFailedError as failure:
+            raise TransactionError(str(failure)) from None
+        finally:
+            self._context.close_in_background(connection.close())
+        if position < end and not entries:
+            raise TransactionError(f"{self._inputs} ends at {end}, and nothing was read at {position}")
+        return [place for place, _ in entries]
+
+    def drop(self) -> None:
+        """See `Transactor`."""
+        thread, own, self._thread, self._own = self._thread, self._own, None, None
+
+        async def close(thread: CallThread) -> None:
+            with contextlib.closing(thread), contextlib.suppress(Exception):
+                await thread.call(own.close, CLOSE_S)
+
+        if thread is not None:
+            self._context.close_in_background(close(thread))
+
+    async def finish(self) -> None:
+        """End what the load has left open under this name, and record the progress of a pipeline. Tries until that
+        succeeds. An open transaction would hide all later messages from the final read."""
+        while True:
+            try:
+                await self.open()
+                if self._context.plan.load.workload == PIPELINE:
+                    position, inputs = await self.progress(), await self.inputs(0)
+                    while inputs and inputs[-1] + 1 < position and (further := await self.inputs(inputs[-1] + 1)):
+                        inputs += further
+                    progress = {"name": self.name, "inputs": [one for one in inputs if one < position]}
+                    self._context.journal.write(LAB, "info", "pipeline-progress", progress)
+            except TransactionError:
+                await asyncio.sleep(RETRY_PAUSE_S)
+            else:
+                return
+            finally:
+                self.drop()
+
+    async def _call(self, method: Callable[..., Any], *arguments: object) -> Any:
+        self._thread = self._thread or CallThread()
+        try:
+            return await self._thread.call(lambda: method(*arguments), CALL_S)
+        except Exception as error:
+            failure = self._file.failure(error, method)
+            if failure.is_mistake and not self._context.tally.ok:  # later it may follow from a fault
+                raise SetupError(str(failure)) from None
+            raise TransactionError(
+                str(failure), is_certain=isinstance(error, NotStored), code=failure.code, is_refusal=failure.is_refusal
+            ) from None
+
+    def _checked(self, method: Callable[..., Any], position: Any) -> int:
+        if not is_position(position):
+            raise SetupError(str(self._file.wrong_result(method, position, "a position")))
+        return int(position)
+
+
+async def write_inputs(connection: Connection, plan: Plan) -> None:
+    """Fill the topic that a pipeline reads, and close the connection. Raises CallFailedError and NotStored; another
+    call goes on."""
+    topic = input_topic(plan)
+    try:
+        first, end = await connection.ends(topic)
+        for number in range(end - first, input_count(plan)):
+            await connection.send(topic, body_of(f"input-{number}", plan.load.message_bytes), INPUT_S)
+    finally:
+        await connection.close()

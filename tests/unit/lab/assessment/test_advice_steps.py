@@ -1,0 +1,126 @@
+"""The steps of the advice: what they contain, what they are run on, and what is said to remain."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from msgspec import structs
+
+from checkers.loss_bounds import Outlook
+from checkers.remedy import SPREAD, ChangeKind, Remedy
+from lab.assessment.cluster_variant import Variant
+from lab.assessment.conclusions.advice import Remainder, effect_of_advice, remainders_of
+from lab.assessment.rendering import render_html, render_markdown, render_text
+from lab.assessment.result import AdviceStep, Goal
+from lab.audit.audit import audit_of
+from lab.discovery.reading import configuration_of
+from lab.events.catalogue import EVENTS
+from lab.events.claimed_advice import claimed_steps, stops_sends, with_service
+from lab.systems.system_files.product import UsersFile
+from tests.assessments import ACKS, LOSING, UNDECIDED, cured
+from tests.assessments import candidate as candidate_of
+from tests.unit.lab.assessment.test_assess import FAULT, SURVIVED, TO_COPY, assess, losing
+from tests.unit.lab.assessment.test_assess import runs as runs
+
+pytestmark = pytest.mark.slow
+
+THREE = {"--replicas": "3"}
+STALL = FAULT | {"producers": "after heal", "reaction": {"failover": True, "producers": False}}
+STALLED = replace(SURVIVED, examined={"faults": {"leader": STALL}})
+
+
+@pytest.mark.parametrize(
+    ("system", "nodes", "settings", "first", "second"),
+    [
+        ("valkey", 3, ["appendonly=no"], {"wait": "1", "appendonly": "yes"}, {"appendfsync": "always"}),
+        ("valkey", 3, ["wait=2"], {"wait": "1"}, {"appendfsync": "always"}),
+        ("valkey", 2, [], THREE | {"wait": "1"}, {"appendfsync": "always"}),
+        ("nats", 3, [], {}, {"sync_interval": "always"}),
+        ("nats", 1, [], THREE | {"topic.num_replicas": "3"}, {"sync_interval": "always"}),
+        (
+            "kafka",
+            3,
+            ["default.replication.factor=2", "enable.auto.offset.store=false"],
+            {"default.replication.factor": "3", "min.insync.replicas": "2"},
+            {"log.flush.interval.messages": "1"},
+        ),
+    ],
+)
+def test_the_first_step_keeps_serving_and_only_the_second_syncs(system, nodes, settings, first, second):
+    configuration = configuration_of(None, system=system, replicas=nodes, settings=settings, with_server=False)
+    users = audit_of(configuration).groups[0].judged.subject
+    assert claimed_steps(users, EVENTS) == {Goal.ONE_NODE: first, Goal.POWER_CUT: first | second}
+    assert not stops_sends(users.changed(first).claims)
+
+
+def test_a_single_controller_gets_two_more(tmp_path):
+    (tmp_path / "plan.toml").write_text('cluster = {system = "kafka", roles = {controller = 1}}')
+    users = audit_of(configuration_of(tmp_path / "plan.toml", with_server=False)).groups[0].judged.subject
+    assert with_service(users, {}) == {"--role.controller": "3"}
+
+
+def test_brokers_are_counted_by_group_where_there_are_several():
+    assert Remedy(topology={"replicas": "3", "groups": "2"}).phrases()[0] == "3 broker nodes in each group"
+
+
+def test_a_topology_survives_the_flat_form_and_becomes_options():
+    remedy = Remedy({"quorum": "2"}, topology={"replicas": "3", "role.sentinel": "3"})
+    assert Remedy.from_table(remedy.to_table()) == remedy
+    assert remedy.arguments() == ["--set", "quorum=2", "--replicas", "3", "--role", "sentinel=3"]
+
+
+def test_a_pair_that_only_stalls_gets_a_third_node(runs):
+    runs.outcome_of = lambda plan: STALLED if plan.cluster.replicas == 2 else SURVIVED
+    result = assess(only="kill-leader", settings=TO_COPY, replicas=2)
+    (candidate,) = result.candidates
+    (step,) = candidate.steps
+    assert (step.remedy.changes, candidate.changes, step.stops_sends) == (THREE, (), False)
+    assert effect_of_advice(candidate, step).resumed_within_s == 4.2
+    assert candidate.to_json()["steps"][0]["changes"][0]["kind"] == "topology"
+    for shown in (render_text(result), render_markdown(result), render_html(result).decode()):
+        assert "Run 3 broker nodes instead of 2" in shown
+
+
+@pytest.mark.parametrize("zones", ["a,a,b", "1"])
+def test_replicas_that_share_a_zone_are_spread_rather_than_synced(runs, zones):
+    def outcome_of(plan):
+        hits_several = any(word in plan.fault[0].kind for word in ("+", "power:all"))
+        return losing(9, {"flush": "true"}) if hits_several else SURVIVED
+
+    runs.outcome_of = outcome_of
+    (step,) = assess(only="lose-zone", settings=TO_COPY, zones=zones).candidates[0].steps
+    assert (step.goal, step.remedy.changes, step.unpromised) == (Goal.ONE_NODE, SPREAD, ())
+    assert [row.is_promised for row in step.rows] == [True]
+
+
+def test_what_a_step_leaves_is_named_and_no_service_is_claimed(runs):
+    def outcome_of(plan):
+        is_cured = plan.name == "kill-leader" and plan.broker["acks"] == "all"
+        return STALLED if is_cured else losing(9, TO_COPY)
+
+    runs.outcome_of = outcome_of
+    (candidate,) = assess(only="kill-leader,destroy-leader").candidates
+    (step,) = candidate.steps
+    remainders = {row.event: remainder for row, remainder in remainders_of(candidate, step)}
+    assert remainders == {"kill-leader": Remainder.UNEXPLAINED_STALL, "destroy-leader": Remainder.UNAVOIDABLE_LOSS}
+    assert effect_of_advice(candidate, step).resumed_within_s is None
+
+
+def test_an_undecided_event_that_only_the_advised_cluster_has_is_not_confirmed():
+    absent = replace(UNDECIDED, verdict="not tried", is_applicable=False)
+    step = AdviceStep(Goal.ONE_NODE, (ACKS,), (cured(LOSING), UNDECIDED))
+    assert effect_of_advice(candidate_of(LOSING, absent), step).unconfirmed == [absent]
+
+
+def test_a_change_of_the_application_comes_with_the_best_of_the_servers(runs, monkeypatch):
+    Path("mine.py").write_text(Path("mine.py").read_text().replace(', "min": "2", "unclean": "false"}', "}"))
+    monkeypatch.setattr(Variant, "kind_of", lambda _, key: ChangeKind("application" if key == "acks" else "server"))
+    stated = UsersFile.stated_claims
+    outlook = Outlook(to_bound=Remedy({"min": "2"}))
+    monkeypatch.setattr(UsersFile, "stated_claims", lambda *given: structs.replace(stated(*given), outlook=outlook))
+    runs.outcome_of = lambda plan: SURVIVED if plan.broker["acks"] == "all" else losing(9, {"acks": "all"})
+    (candidate,) = assess(only="isolate-leader").candidates
+    first, alone = candidate.steps
+    assert (first.remedy.changes, first.unpromised) == ({"acks": "all"}, ("isolate-leader",))
+    assert (alone.goal, alone.remedy.changes, alone.rows[0].lost) == (Goal.SERVERS_ALONE, {"min": "2"}, 9)
+    assert (candidate.changes, candidate.advised_rows) == (first.changes, first.rows)

@@ -1,0 +1,37 @@
+"""--rate and --size, and the calls without a thread that a high rate needs."""
+
+import asyncio
+import contextlib
+
+import pytest
+
+from lab.assessment.chosen_load import with_load
+from lab.assessment.cluster_variant import common_load
+from lab.errors import PlanError
+from lab.systems.config_parsing.configuration import Configuration
+from lab.systems.system_files.call_thread import CallsInLoop, NoReturnError
+
+PLAN = [Configuration("plan", {"load": {"rate": 70}})]
+
+
+def test_the_options_overrule_a_plan_and_bring_enough_producers():
+    load = common_load(with_load(PLAN, 3000, "2KiB"))
+    assert (load["rate"], load["clients"], load["message_bytes"]) == (3000, 120, 2048)
+    assert common_load(with_load(PLAN, None, 1000))["rate"] == 70
+
+
+@pytest.mark.parametrize("size", ["47", "5MB", "large", "-100"])
+def test_an_impossible_size_is_refused(size):
+    with pytest.raises(PlanError, match="--size"):
+        with_load(PLAN, None, size)
+
+
+def test_a_call_that_ignores_its_cancellation_is_no_acknowledgement():
+    async def stubborn():
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+        return 7
+
+    assert asyncio.run(CallsInLoop().call(lambda: asyncio.sleep(0, 7), 30)) == 7
+    with pytest.raises(NoReturnError):
+        asyncio.run(CallsInLoop().call(stubborn, 0.01))

@@ -1,0 +1,158 @@
+"""A run starts beside others only if the machine and its cgroups have room for it."""
+
+import os
+import subprocess
+import sys
+import time
+from dataclasses import replace
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from lab.batch.admission import Admission, Demand
+from lab.batch.machine_load import CpuBudget, MachineLoad, machine_load
+from lab.batch.suite_cells import Cell, CellRun, expected_demand
+from lab.cluster.kernel.cgroups import Cgroup
+from lab.cluster.processes.node_process import NodeProcess
+from lab.cluster.processes.thread_waits import ThreadWaits
+from lab.finished_runs.outcome import Outcome
+from lab.recording.phases import Phase, PhaseMeter, Use, read_phases
+
+GIB = 1 << 30
+RUN = Demand(cpus=0.5, memory_bytes=GIB, start_cpus=2.0, start_s=4.0)
+LARGE = replace(RUN, cpus=2.0)
+
+
+def admits_second(*, after_s=9.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(16, 15), running=1, run=RUN):
+    now = SimpleNamespace(s=0.0)
+
+    def measure():
+        budgets = {"machine": CpuBudget(4, busy * now.s), "cgroup": CpuBudget(quota, used_of_quota * now.s)}
+        return MachineLoad(budgets, int(free[now.s > 0] * GIB))
+
+    admission = Admission(measure, lambda: now.s)
+    assert admission.admit(RUN, []), "a single run starts on any machine"
+    now.s = after_s
+    admission.sample()
+    return admission.admit(run, [run] * running)
+
+
+@pytest.mark.parametrize(
+    ("with_room", "without"),
+    [
+        ({"busy": 3.0}, {"busy": 3.5}),
+        ({"quota": 2.0}, {"quota": 2.0, "used_of_quota": 1.5}),
+        ({"busy": 1.5}, {"busy": 1.5, "after_s": 2.0}),
+        ({"busy": 3.0}, {"busy": 3.0, "after_s": 5.0}),
+        ({"running": 6}, {"running": 7}),
+        ({"run": LARGE, "busy": 2.5}, {"run": LARGE, "busy": 2.7}),
+        ({"run": LARGE}, {"run": LARGE, "running": 2}),
+        ({"free": (3, 2)}, {"free": (2, 1)}),
+        ({"free": (9, 5)}, {"free": (7, 3)}),
+    ],
+    ids=[
+        "other processes",
+        "quota",
+        "a start is ahead",
+        "a load is ahead",
+        "runs that wait",
+        "a second large run needs half of its average",
+        "a third large run",
+        "memory",
+        "runs are larger than expected",
+    ],
+)
+def test_what_keeps_a_run_waiting(with_room, without):
+    assert (admits_second(**with_room), admits_second(**without)) == (True, False)
+
+
+VERSION_2 = {
+    "cpu.max": "50000 100000",
+    "cpu.stat": "usage_usec 7000000",
+    "memory.max": "1000",
+    "memory.current": "900",
+    "memory.stat": "inactive_file 30\nactive_file 20",
+    "own/cpu.max": "max 100000",
+    "own/memory.max": "max",
+}
+VERSION_1 = {
+    "cpu.cfs_quota_us": "50000",
+    "cpu.cfs_period_us": "100000",
+    "cpuacct.usage": "7000000000",
+    "memory.limit_in_bytes": "1000",
+    "memory.usage_in_bytes": "900",
+    "memory.stat": "total_inactive_file 30\ntotal_active_file 20",
+    "own/cpu.cfs_quota_us": "-1",
+}
+
+
+@pytest.mark.parametrize(("kind", "names", "files"), [("cgroup2", "", VERSION_2), ("cgroup", "cpu,memory", VERSION_1)])
+def test_the_limits_of_a_cgroup_above_the_process_count(tmp_path, kind, names, files):
+    (tmp_path / "own").mkdir()
+    for name, text in {**files, "cgroup": f"0:{names}:/own", "mounts": f"x {tmp_path} {kind} rw,{names} 0 0"}.items():
+        (tmp_path / name).write_text(text)
+    load = machine_load(tmp_path)
+    assert (load.cpus, load.budgets[str(tmp_path)].used_s, load.free_bytes) == (0.5, 7.0, 150)
+
+
+def test_without_a_cgroup_the_wait_for_a_cpu_is_that_of_the_slowest_thread_in_each_interval(tmp_path):
+    waits = ThreadWaits(tmp_path)
+    totals = [waits.total_ns()]
+    for of_threads in ((50, 10), (55, 40)):
+        for thread, waited in enumerate(of_threads):
+            (tmp_path / f"task/{thread}").mkdir(parents=True, exist_ok=True)
+            (tmp_path / f"task/{thread}/schedstat").write_text(f"999 {waited} 3\n")
+        totals.append(waits.total_ns())
+    assert totals == [None, 50, 80]
+
+
+def test_the_cpu_time_of_a_node_is_that_of_its_cgroup_or_else_of_its_process_and_unknown_after_its_end(tmp_path):
+    code = "import time\nwhile time.process_time() < 0.2: pass\nprint(flush=True)\ninput()"
+    with subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
+        alone, in_cgroup = (NodeProcess(child, child.pid, 1, cgroup) for cgroup in (None, Cgroup(tmp_path)))
+        child.stdout.readline()
+        used_ns = alone.used_ns()
+        child.communicate(b"\n")
+    for process in (alone, in_cgroup):
+        os.close(process.pidfd)
+    assert 0.15e9 < used_ns < 5e9
+    assert (alone.used_ns(), in_cgroup.used_ns()) == (None, None)
+    (tmp_path / "cpu.stat").write_text("usage_usec 700\nuser_usec 500\n")
+    assert in_cgroup.used_ns() == 700_000
+
+
+def ended_run(cluster, start_cpu_s, load_cpu_s):
+    phases = {Phase.START: Use(10, start_cpu_s), Phase.FAULTS: Use(40, load_cpu_s), Phase.DRAIN: Use(10, 0)}
+    outcome = Outcome(phases=phases)
+    run = CellRun(scenario="kill", configuration="", seed=1, rate=1, outcome=outcome, cluster=cluster)
+    return msgspec.json.decode(msgspec.json.encode(run), type=CellRun)
+
+
+def test_the_use_of_earlier_runs_of_the_same_cluster_replaces_the_estimate():
+    cell = Cell("pause", "", "", None, 1, 1, demand=RUN, cluster="small")
+    ended = [ended_run("small", 10, 5), ended_run("small", 20, 15), ended_run("large", 90, 90), ended_run("", 1, 1)]
+    assert expected_demand(cell, ended) == Demand(cpus=0.2, memory_bytes=GIB, start_cpus=1.5, start_s=10)
+    assert expected_demand(replace(cell, cluster="large"), ended).cpus == RUN.cpus
+    assert expected_demand(replace(cell, demand=replace(RUN, least_cpus=0.3)), ended).cpus == 0.3
+    assert expected_demand(cell, ended[2:]) == expected_demand(replace(cell, cluster=""), ended) == RUN
+    assert expected_demand(cell, [msgspec.structs.replace(ended[0], outcome=Outcome())]) == RUN
+
+
+def test_a_phase_has_the_cpu_time_of_children_that_have_ended_in_it(tmp_path):
+    meter = PhaseMeter(time.monotonic())
+    subprocess.run([sys.executable, "-c", "import time\nwhile time.process_time() < 0.3: pass"], check=True)
+    meter.end(Phase.START)
+    (path := tmp_path / "phases.json").write_bytes(msgspec.json.encode(meter.phases))
+    assert read_phases(path)[Phase.START].cpu_s >= 0.25
+    path.write_text('{"start": 3')
+    assert read_phases(path) == read_phases(tmp_path / "missing") == {}
+
+
+def test_cpu_time_that_leaves_the_process_tree_takes_nothing_from_the_phases(monkeypatch):
+    totals_s = iter([1.0, 9.0, 2.0, 5.0])
+    monkeypatch.setattr("lab.recording.phases.own_cpu_s", lambda: next(totals_s))
+    meter = PhaseMeter(time.monotonic())
+    for phase in (Phase.DRAIN, Phase.DRAIN, Phase.JUDGING):
+        meter.end(phase)
+    assert {phase: use.cpu_s for phase, use in meter.phases.items()} == {Phase.DRAIN: 8.0, Phase.JUDGING: 3.0}

@@ -1,0 +1,156 @@
+"""Plans in a pipeline: what is green, and that users' text stays text in every format that takes it."""
+
+import io
+import json
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from lab.batch import repeated_runs
+from lab.batch.ci import Result, annotation, junit, run_ci, summary
+from lab.batch.repeated_runs import batch_code, render_rate, replay
+from lab.errors import ExitCode, PlanError
+from lab.finished_runs.outcome import Outcome
+from lab.plans.plan import Judge, Plan
+from lab.show import Plain, Silent
+
+
+def ended(word):
+    if word not in ("valid", "invalid", "unknown"):
+        return Outcome(why=(word,))
+    return Outcome(verdict=word, why=(f"{word} <b>|\x07",), folder="run")
+
+
+def result(*words, expect="", name="kill"):
+    plan = Plan(name=name, judge=Judge(expect=expect))
+    return Result(plan, "plans/kill,1.toml", [ended(word) for word in words], 2.0)
+
+
+@pytest.mark.parametrize(
+    ("words", "expect", "passed", "tag"),
+    [
+        (["valid", "valid"], "", True, None),
+        (["invalid"], "invalid", True, None),
+        (["valid", "invalid", "valid"], "", False, "failure"),
+        (["valid"], "invalid", False, "failure"),
+        (["unknown"], "", False, "error"),
+        (["unknown"], "unknown", False, "error"),
+        (["no namespaces"], "", False, "error"),
+    ],
+)
+def test_only_what_is_expected_and_known_is_green(words, expect, passed, tag):
+    one = result(*words, expect=expect)
+    suite = ElementTree.fromstring(junit([one]))[0]
+    assert one.passed is passed
+    assert [child.tag for child in suite[0]] == ([] if passed else [tag])
+    assert (suite.get("failures"), suite.get("errors")) == (str(int(tag == "failure")), str(int(tag == "error")))
+
+
+def test_a_plan_that_fails_sometimes_is_told_as_a_rate():
+    found = [ended(word) for word in ["valid"] * 17 + ["invalid"] * 3]
+    assert render_rate(found) == "invalid 3 of 20, valid 17 of 20"
+    assert result("valid", "invalid").why.startswith("invalid 1 of 2, valid 1 of 2, expected valid: ")
+
+
+def test_summary_and_junit_have_cause_advice_and_report_of_a_failed_plan():
+    lost = Outcome(verdict="invalid", why=("5 are lost.", "No slave had them."), advice=("lab run x",), folder="run",
+                   report="run/report.html")  # fmt: skip
+    failed = Result(Plan(name="kill"), "kill.toml", [ended("valid"), lost, ended("valid")], 2.0)
+    assert summary([failed]).strip().splitlines()[-3:] == [
+        "* No slave had them.",
+        "* To do: lab run x",
+        "* [The report of this run](reports/kill.html)",
+    ]
+    case = ElementTree.fromstring(junit([failed], Path("lab-ci")))[0][0]
+    assert "report: reports/kill.html" in case.find("failure").text
+    assert case.find("system-out").text == "[[ATTACHMENT|lab-ci/reports/kill.html]]"
+
+
+def test_text_of_users_stays_text():
+    """In a table of Markdown, in a workflow command, in XML."""
+    one = result("invalid", name="a|b")
+    row = summary([one]).splitlines()[4]
+    assert "a\\|b" in row
+    assert "&lt;b>\\|\\\\u0007" in row
+    assert annotation(one).startswith(
+        "::error file=plans/kill%2C1.toml,title=brokerlab%3A a|b::invalid, expected valid"
+    )
+    assert "\\u0007" in ElementTree.fromstring(junit([one])).find(".//failure").text
+
+
+def test_no_text_of_users_becomes_a_command_of_the_pipeline_or_breaks_its_files(monkeypatch, tmp_path):
+    """GitHub takes every line that begins with two colons for a command, whoever printed it."""
+    read = (Path("one\x07.toml"), Plan(name="one"))
+    forged = "no room\r\n::add-mask::x\n##[error]y"
+    monkeypatch.setattr(repeated_runs, "run_once", lambda *_: ended(forged))
+    out, err = io.StringIO(), io.StringIO()
+    code, text = run_ci([read], 2, tmp_path, tmp_path, Plain(err), out, {"GITHUB_ACTIONS": "true"})
+    assert code is ExitCode.UNKNOWN
+    assert out.getvalue().count("\n") == 1
+    assert "%0A::add-mask::x%0A" in out.getvalue()
+    lines = [*text.splitlines(), *err.getvalue().splitlines()]
+    assert not any(line.strip().startswith("::") for line in lines)
+    suite = ElementTree.parse(tmp_path / "junit.xml").getroot()[0]
+    assert suite[0].get("file").endswith("one\\u0007.toml")
+    assert len((tmp_path / "summary.md").read_text().splitlines()) == 6
+
+
+def test_a_pipeline_gets_its_files_and_its_code(monkeypatch, tmp_path):
+    read = (Path("one.toml"), Plan(name="one"))
+    page = tmp_path / "page.md"
+    words = iter(["valid", "invalid", "valid", "valid"])
+    monkeypatch.setattr(repeated_runs, "run_once", lambda *_: ended(next(words)))
+    to = tmp_path / "to"
+    env = {"GITHUB_ACTIONS": "true", "GITHUB_STEP_SUMMARY": str(page)}
+    out = io.StringIO()
+    code, text = run_ci([read], 2, tmp_path, to, Silent(), out, env)
+    assert (code, text.splitlines()[0][:12]) == (ExitCode.INVALID, "FAILED  one:")
+    assert out.getvalue().startswith("::error file=")
+    assert page.read_text() == (to / "summary.md").read_text()
+    assert ElementTree.parse(to / "junit.xml").getroot()[0].get("failures") == "1"
+    assert run_ci([read], 2, tmp_path, to, Silent(), out, {})[0] is ExitCode.VALID
+    with pytest.raises(PlanError, match="two plans are called one"):
+        run_ci([read, read], 1, tmp_path, to, Silent(), out, {})
+
+
+def test_a_pipeline_that_is_stopped_shows_what_did_not_run(monkeypatch, tmp_path):
+    """The files are published all the same: with the first plan alone they would be green."""
+    plans = [(Path(f"{name}.toml"), Plan(name=name)) for name in ("one", "two", "three")]
+
+    def carry_out(plan, *_):
+        if plan.name == "two":
+            raise KeyboardInterrupt
+        return ended("valid")
+
+    monkeypatch.setattr(repeated_runs, "run_once", carry_out)
+    page = tmp_path / "page.md"
+    with pytest.raises(KeyboardInterrupt):
+        run_ci(plans, 1, tmp_path, tmp_path, Silent(), io.StringIO(), {"GITHUB_STEP_SUMMARY": str(page)})
+    suite = ElementTree.parse(tmp_path / "junit.xml").getroot()[0]
+    assert [(case.get("name"), len(case)) for case in suite] == [("one", 0), ("two", 1), ("three", 1)]
+    assert (suite.get("errors"), page.read_text().splitlines()[0]) == ("2", "### brokerlab: 1 of 3 plans as expected")
+
+
+def test_a_replay_goes_on_after_a_run_that_the_machine_refused(monkeypatch, tmp_path):
+    monkeypatch.setattr(repeated_runs, "run_once", lambda *_: Outcome(why=("no room",)))
+    assert replay(Plan(), 2, tmp_path, Silent(), as_json=False) == (ExitCode.SETUP_FAILED, "not run 2 of 2")
+    value = json.loads(replay(Plan(), 1, tmp_path, Silent(), as_json=True)[1])
+    assert value == {
+        "times": 1, "rate": {"not run": 1}, "runs": [{"verdict": "not run", "folder": None, "refusal": "no room"}]
+    }  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("verdicts", "code"),
+    [
+        (["valid", "valid"], ExitCode.VALID),
+        (["valid", "unknown"], ExitCode.UNKNOWN),
+        (["unknown", "invalid", "not run"], ExitCode.INVALID),
+        (["valid", "not run"], ExitCode.SETUP_FAILED),
+        ([], ExitCode.UNKNOWN),
+    ],
+)
+def test_in_a_batch_invalid_dominates(verdicts, code):
+    """A run that the machine refused shows if nothing worse does; of no run nothing is known."""
+    assert batch_code(verdicts) == code

@@ -1,0 +1,93 @@
+"""The partition matrix ends with its table on the terminal, and with a page whose cells lead to the runs' reports."""
+
+import re
+from concurrent.futures import Future
+from functools import partial
+from pathlib import Path
+from urllib.parse import unquote
+
+import pytest
+from click.testing import CliRunner, Result
+
+from lab.batch.executors import LocalExecutor
+from lab.batch.suite_cells import Cell
+from lab.finished_runs.outcome import Outcome
+from lab.plans.plan import Plan
+from nemesis.catalogue import SHAPES
+from tests.partition_cuts import EFFECTS, Cut, render_cut
+from tests.partition_matrix import read_matrix
+from tests.partition_matrix_run import MATRIX, main
+
+
+def run_replication(tmp_path: Path, cell: str) -> Result:
+    """Simulate a matrix with one cell. Like the matrices of earlier releases, it defines no configurations."""
+    common = MATRIX.read_text().partition("[configuration.")[0].replace("rate = 100", "rate = 30")
+    matrix = tmp_path / "matrix.toml"
+    matrix.write_text(f'{common}[[case]]\nshape = "replication"\nASYNC_MASTER = {cell}\n')
+    return CliRunner().invoke(main, ["--simulated", "--matrix", str(matrix), "--out", str(tmp_path / "runs")])
+
+
+@pytest.mark.slow
+def test_a_cell_draws_its_cut_and_links_to_the_report_of_its_run(tmp_path: Path) -> None:
+    result, out = run_replication(tmp_path, '"valid"'), tmp_path / "runs"
+    assert result.exit_code == 0, result.output
+    assert re.search(r"^shape of partition +ASYNC_MASTER\nreplication +✓ valid", result.stdout, re.MULTILINE)
+    assert "1 of 1 cells are as expected (simulated)" in result.stdout
+    assert result.stdout.endswith(f"page: {out / 'matrix.html'}\n")
+    page = (out / "matrix.html").read_text()
+    assert "<title>cut: master and slave</title>" in page
+    assert (page.count('class="cut"'), page.count('class="one-way"')) == (1, 0)
+    (link,) = re.findall(r'<a [^>]*href="([^"]+)">valid', page)
+    report = out / unquote(link)
+    assert report.is_file()
+    assert "partition:replication" in report.with_name("plan.toml").read_text()
+
+
+@pytest.mark.slow
+def test_a_valid_run_without_the_effect_of_its_cell_fails_the_matrix(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("tests.partition_matrix_run.Cell", partial(Cell, more_runs=0))
+    result = run_replication(tmp_path, '{ effects = ["a replica lags", "failover"] }')
+    assert result.exit_code == 1, result.output
+    assert re.search(r"^replication +\? unknown$", result.stdout, re.MULTILINE)
+    assert "a replica lags; missing: failover" in (tmp_path / "runs" / "matrix.html").read_text()
+
+
+def test_a_cut_in_one_direction_is_drawn_with_an_arrow() -> None:
+    labels = {"broker-a-0": "master", "broker-a-1": "slave", "client-1": "<client>"}
+    drawing = render_cut(Cut(labels, [("client-1", "broker-a-0")], "broker-a-1", ["failover"], []))
+    assert "<title>cut: &lt;client&gt; to master</title>" in drawing
+    assert (drawing.count('class="one-way"'), drawing.count("slave ★")) == (1, 1)
+
+
+def test_each_cell_names_an_effect_and_each_shape_has_a_row() -> None:
+    cases = read_matrix(MATRIX)
+    assert all(case.effects and set(case.effects) <= set(EFFECTS) for case in cases)
+    assert {case.shape for case in cases} >= set(SHAPES)
+
+
+def test_an_unexpected_loss_and_a_missing_loss_fail_the_matrix(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def submit(_: LocalExecutor, plan: Plan, name: str) -> Future[Outcome]:
+        lost = 3 if plan.name in ("ring-sync_master", "replication-promote-async_master") else 0
+        future: Future[Outcome] = Future()
+        future.set_result(Outcome("invalid" if lost else "valid", acknowledged=90, lost=lost, folder=plan.name))
+        return future
+
+    monkeypatch.setattr(LocalExecutor, "submit", submit)
+    result = CliRunner().invoke(main, ["--out", str(tmp_path)])
+    assert result.exit_code == 1, result.output
+    assert re.search(r"^ring +✓ valid +✗ lost 3 of 90 +✓ valid$", result.stdout, re.MULTILINE)
+    assert re.search(r"^replication\+promote +✓ lost 3 of 90 +✓ valid$", result.stdout, re.MULTILINE)
+    assert (
+        "35 of 37 cells are as expected\n"
+        "  inconclusive: lab replay isolate-master-promote-async_master\n"
+        "  not as expected: lab replay ring-sync_master\n"
+    ) in result.stdout
+
+
+def test_an_unknown_shape_is_refused_before_any_run(tmp_path: Path) -> None:
+    result = CliRunner().invoke(main, ["--shape", "rings", "--out", str(tmp_path / "runs")])
+    assert result.exit_code == 2
+    assert "no shape 'rings', only isolate-master+promote" in result.output
+    assert not (tmp_path / "runs").exists()

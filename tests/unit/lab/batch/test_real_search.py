@@ -1,0 +1,362 @@
+"""`lab search` on real servers, with runs whose result a rule decides, and with one simulated run."""
+
+import dataclasses
+import json
+import tomllib
+from concurrent.futures import Future
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+from msgspec.structs import replace
+
+from checkers.claims import Claims
+from checkers.node_logs.kinds import kind_of_line
+from checkers.summary import LoggedKind
+from lab.batch.process import outcome_of
+from lab.batch.real_search import search_runs
+from lab.batch.real_search.examined_run import Category, ExaminedRun, FaultEvent, Symptom, examine, not_run
+from lab.batch.real_search.log_lines import log_kinds
+from lab.batch.real_search.result_text import spared_by
+from lab.commands import real_search_run
+from lab.commands import search as search_command
+from lab.errors import ExitCode, PlanError, SetupError
+from lab.generator.tolerated_faults import envelope_for
+from lab.plans.duration import Duration
+from lab.plans.plan import FaultStep, Nemesis
+from lab.plans.planfile import build_plan, write_plan
+from lab.systems.system_files.templates import first_system_file
+from tests.simulated import SMALL, simulate
+
+LOSS = Symptom(Category.LOSS, "acknowledged-survive")
+STALL = Symptom(Category.STALL, "progress-with-quorum", "stall")
+DRAWN = ("pause:broker-a-0", "kill:broker-a-1", "partition:bridge", "kill:all", "pause:broker-a-2", "kill:broker-a-0")
+HOSTILE = "<script>alert(1)</script> ``` @everyone"
+
+
+class Played:
+    """In place of an executor. `rule` gets the plan with its faults written out, and returns a symptom or a verdict."""
+
+    slots = 1
+
+    def __init__(self, tmp_path):
+        self.rule = lambda plan: "valid"
+        self.drawn = lambda seed: DRAWN
+        self.seeds, self.repeated = [], []
+        self.now_s = 0.0
+        self.log_lines = {}
+        self.folder = tmp_path
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        pass
+
+    def submit(self, plan, name):
+        is_drawn = plan.nemesis.adaptive
+        if is_drawn:
+            steps = [
+                FaultStep(
+                    kind=kind, id=f"f{n + 1}", after=f"f{n}" if n else "", at=Duration(10**9), lasting=Duration(10**9)
+                )
+                for n, kind in enumerate(self.drawn(plan.seed))
+            ]
+            plan = replace(plan, fault=tuple(steps), nemesis=Nemesis(skip_missed=True, first_leader="broker-a-1"))
+        ending = self.rule(plan)
+        self.seeds.append(plan.seed) if is_drawn else self.repeated.append(plan)
+        self.now_s += 60
+        future = Future()
+        future.set_result(not_run("no room") if ending == "refused" else self.outcome(plan, ending, name))
+        return future
+
+    def outcome(self, plan, ending, name):
+        common = {"acknowledged": 100, "proven": {"kill": 9}, "skipped": 2, "log_lines": {"started _": "a: started 1"}}
+        if ending == "valid":
+            return ExaminedRun(verdict="valid", passed=True, **common)
+        (folder := self.folder / "runs" / name).mkdir(parents=True, exist_ok=True)
+        if ending == "unknown":
+            return ExaminedRun(
+                verdict="unknown", doubts={"faults-proven: unhealed": "f1"}, folder=str(folder), **common
+            )
+        common["log_lines"] |= {"odd": HOSTILE, **self.log_lines}
+        details = {"why": ("7 are lost.", HOSTILE), "timeline": tuple(FaultEvent(s.id, s.kind) for s in plan.fault)}
+        if ending.known_loss:
+            details |= {"known_losses": (ending.known_loss,), "logged": (LoggedKind("a", "WARN queue cut", 7, 3.0),)}
+        details["suspects"] = tuple(step.id for step in plan.fault if step.kind == "kill:all")
+        return ExaminedRun(
+            verdict="invalid", symptom=ending, schedule=write_plan(plan), folder=str(folder), **details, **common
+        )
+
+
+@pytest.fixture
+def played(tmp_path, monkeypatch):
+    runs = Played(tmp_path)
+    monkeypatch.setattr(real_search_run, "_executor", lambda *_: runs)
+    monkeypatch.setattr(real_search_run, "refuse_lacking", lambda plan: None)
+    monkeypatch.setattr(search_command, "enter_namespace", lambda: None)
+    monkeypatch.setattr(search_runs, "time", type("Time", (), {"monotonic": staticmethod(lambda: runs.now_s)}))
+    return runs
+
+
+@pytest.fixture
+def search(played, tmp_path):
+    def call(options):
+        arguments = ["--real-nodes", "--out", str(tmp_path), *options.split()]
+        return CliRunner().invoke(search_command.search, arguments, catch_exceptions=False)
+
+    return call
+
+
+def has(plan, kind):
+    return any(step.kind == kind for step in plan.fault)
+
+
+def test_an_aging_that_no_run_could_see_is_refused(played, search):
+    with pytest.raises(PlanError, match="cannot see a checkpoint in the stores of this cluster; try rolled-file"):
+        search("--aging checkpoint")
+    assert not played.seeds
+
+
+def test_a_loss_is_announced_repeated_shrunk_and_written_up(played, search):
+    played.rule = lambda plan: LOSS if plan.seed == 3 and has(plan, "kill:all") else "valid"
+    called = search("--json")
+    result = json.loads(called.stdout)
+    (finding,) = result["findings"]
+    assert (called.exit_code, played.seeds) == (ExitCode.INVALID, [1, 2, 3])
+    assert called.stderr.index("FOUND a loss after 3 min, with seed 3") < called.stderr.index("shrinking seed")
+    assert [finding[key] for key in ("failed", "repeated", "faults", "faults_at_first")] == [4, 4, 1, 6]
+    plan = build_plan(tomllib.loads(Path(finding["plan"]).read_text()), "")
+    assert plan in played.repeated
+    assert ([step.kind for step in plan.fault], plan.nemesis.first_leader) == (["kill:all"], "broker-a-1")
+    assert finding["unusual_log_lines"] == [HOSTILE]
+    markdown, page = Path(finding["markdown"]).read_text(), Path(result["page"]).read_text()
+    for text in (markdown, page):
+        assert "failed in 4 of 4 runs" in text
+        assert all(sentence in text for sentence in finding["assumptions"])
+    assert finding["assumptions"][-1].startswith("Kills may hit")
+    assert "<script>" not in page
+    assert markdown.count("<script>") == markdown.count(f"````text\n{HOSTILE}\n````") == 1
+    assert result["tried"]["runs"] == 3
+
+
+def test_a_known_defect_is_a_finding_of_its_own_with_its_lines(played, search):
+    symptoms = {1: LOSS, 2: replace(LOSS, known_loss="lost-tail")}
+    played.rule = lambda plan: symptoms.get(plan.seed, "valid")
+    result = json.loads(search("--json --keep-going --seeds 2").stdout)
+    unnamed, named = result["findings"]
+    assert (unnamed["known_losses"], named["known_losses"]) == ([], ["lost-tail"])
+    for path in (named["markdown"], result["page"]):
+        assert "known defect lost-tail" in Path(path).read_text()
+        assert "a at 3 s, 7 × WARN queue cut" in Path(path).read_text()
+
+
+def test_a_bug_report_stands_alone_and_only_its_plan_has_the_password(played, search, tmp_path):
+    source = f"{first_system_file(None)}\nSystem.other_settings = True\n"
+    (system := tmp_path / "own.py").write_text(source)
+    played.rule, played.drawn = lambda plan: LOSS, lambda seed: ("kill:all",)
+    played.log_lines = {"refused": "a: WARN Tulip-4711 is refused by /srv/lab/bin/server"}
+    called = search(f"--system {system} --set client.token=Tulip-4711 --no-shrink --repeats 0 --json")
+    (finding,) = json.loads(called.stdout)["findings"]
+    plan, markdown = Path(finding["plan"]), Path(finding["markdown"]).read_text()
+    assert [path for path in plan.parent.glob("*.*") if "Tulip-4711" in path.read_text()] == [plan]
+    assert ("Tulip-4711" in called.output, str(tmp_path) in markdown) == (False, False)
+    assert "a: WARN *** is refused by server" in markdown
+    assert (plan.parent / tomllib.loads(plan.read_text())["cluster"]["system"]).read_text() == source
+
+
+@pytest.mark.slow
+def test_shrinking_begins_with_the_faults_beside_which_messages_were_lost(played, search):
+    played.drawn = lambda seed: ("pause:broker-a-0",) * 25 + ("kill:all",) + ("pause:broker-a-0",) * 14
+    played.rule = lambda plan: LOSS if has(plan, "kill:all") else "valid"
+    assert "after 1 fault (kill)" in search("").stdout
+    assert [step.id for step in played.repeated[0].fault] == ["f24", "f25", "f26", "f27", "f28"]
+
+
+def test_without_a_finding_the_result_says_what_was_tried(played, search):
+    played.rule = lambda plan: "unknown" if plan.seed == 2 else "valid"
+    called = search("--within 5m")
+    assert (called.exit_code, played.seeds) == (ExitCode.VALID, [1, 2, 3, 4, 5])
+    for words in ("no finding in 5 runs", "4 valid, 1 unknown", "45 proven", "9.0 a minute", "10 faults that found no"):
+        assert words in called.stdout
+    assert "faults-proven: unhealed in 1 run (seed 2)" in called.stdout
+    assert "safe" not in called.output
+
+
+@pytest.mark.parametrize(("unknown", "code"), [(2, ExitCode.VALID), (3, ExitCode.UNKNOWN)])
+def test_half_of_the_runs_must_reach_a_verdict(played, search, unknown, code):
+    played.rule = lambda plan: "unknown" if plan.seed <= unknown else "valid"
+    assert search("--seeds 4").exit_code == code
+
+
+@pytest.mark.slow
+def test_runs_of_one_defect_become_one_finding_and_few_folders(played, search, tmp_path):
+    """The kinds of faults of odd and even seeds differ, until shrinking shows that kills are enough."""
+    played.drawn = lambda seed: ("kill:all", "pause:broker-a-0" if seed % 2 else "partition:bridge")
+    other = Symptom(Category.VIOLATION, "replicas-agree", "hole")
+    played.rule = lambda plan: other if plan.seed == 5 else LOSS if has(plan, "kill:all") else "valid"
+    result = json.loads(search("--seeds 20 --keep-going --json").stdout)
+    assert played.seeds == list(range(1, 21))
+    assert [(one["category"], len(one["seeds"])) for one in result["findings"]] == [("loss", 19), ("violation", 1)]
+    assert len(list(Path(result["page"]).parent.glob("seed-*.md"))) == 2
+    assert not list(tmp_path.glob("runs/seed-20-*"))
+
+
+@pytest.mark.parametrize(("comes_again", "code"), [(True, ExitCode.INVALID), (False, ExitCode.VALID)])
+def test_a_stall_is_listed_apart_and_counts_if_it_comes_again(played, search, comes_again, code):
+    played.rule = lambda plan: STALL if plan.seed == 1 and (comes_again or not played.seeds) else "valid"
+    called = search("--seeds 3 --no-shrink --json")
+    result = json.loads(called.stdout)
+    assert (called.exit_code, played.seeds, result["findings"], len(result["stalls"])) == (code, [1, 2, 3], [], 1)
+
+
+def test_a_stall_that_never_ended_counts_although_it_does_not_come_again(played, search):
+    played.rule = lambda plan: "valid" if played.seeds else STALL
+    outcome = played.outcome
+    played.outcome = lambda *arguments: dataclasses.replace(outcome(*arguments), has_endless_stall=True)
+    assert search("--seeds 1 --no-shrink").exit_code == ExitCode.INVALID
+
+
+@pytest.mark.parametrize(
+    ("claims", "spared"),
+    [
+        ({"copies": 2, "synced": True, "leader_synced": True}, ""),
+        ({"copies": 2}, "only one node loses power"),
+        ({"copies": 1}, "no fault hits a leader, and only one follower loses power"),
+        ({"replicas": 1}, "no power is cut"),
+        ({"replicas": 1, "written": False}, "no leader is killed, and no power is cut"),
+    ],
+)
+def test_what_the_assumptions_spare_is_named(claims, spared):
+    usual = {"replicas": 3, "written": True, "successor": "majority"}
+    assert spared_by(envelope_for(Claims(**usual | claims))) == spared
+
+
+def test_the_first_line_says_that_the_leader_is_spared(played, search, monkeypatch):
+    envelope = envelope_for(Claims(replicas=3, written=True, successor="any"))
+    monkeypatch.setattr(real_search_run, "envelope_of", lambda plan: envelope)
+    called = search("--seeds 1")
+    assert all("no fault hits a leader" in text.splitlines()[0] for text in (called.stdout, called.stderr))
+
+
+def test_a_loss_while_a_stall_is_repeated_is_a_finding_of_its_own(played, search):
+    played.rule = lambda plan: STALL if not played.seeds else LOSS if len(played.repeated) == 1 else "valid"
+    called = search("--seeds 1 --no-shrink --json")
+    result = json.loads(called.stdout)
+    (loss,), (stall,) = result["findings"], result["stalls"]
+    assert (called.exit_code, loss["category"], loss["failed"], loss["repeated"]) == (ExitCode.INVALID, "loss", 0, 4)
+    assert "acknowledged messages are lost" in Path(loss["markdown"]).read_text()
+    assert "does not serve in time" in Path(stall["markdown"]).read_text()
+
+
+def test_a_continued_search_keeps_the_loss_of_a_repetition(played, search):
+    def rule(plan):
+        if played.repeated:
+            raise KeyboardInterrupt
+        return LOSS if played.seeds else STALL
+
+    played.rule = rule
+    search("--seeds 1 --no-shrink")
+    played.rule = lambda plan: "valid"
+    called = search("--seeds 1 --no-shrink --json")
+    assert (called.exit_code, played.seeds, len(json.loads(called.stdout)["findings"])) == (ExitCode.INVALID, [1], 1)
+
+
+def test_a_stall_counts_if_its_plan_then_keeps_the_cluster_from_recovering(played, search):
+    worse = replace(STALL, anomaly="never-recovered")
+    played.rule = lambda plan: worse if played.seeds else STALL
+    assert search("--seeds 1 --no-shrink").exit_code == ExitCode.INVALID
+
+
+def test_a_loss_that_does_not_come_again_stays_a_finding(played, search):
+    played.rule = lambda plan: "valid" if played.seeds else LOSS
+    called = search("--no-shrink")
+    assert called.exit_code == ExitCode.INVALID
+    assert "The plan (6 faults; fewer may be enough) failed in 0 of 4 runs" in called.stdout
+
+
+def test_an_interrupted_search_goes_on_with_the_time_that_is_left(played, search):
+    def interrupted(plan):
+        if plan.seed == 3:
+            raise KeyboardInterrupt
+        return "valid"
+
+    played.rule = interrupted
+    called = search("--within 4m")
+    assert (called.exit_code, "the same command continues" in called.stdout) == (ExitCode.UNKNOWN, True)
+    played.rule = lambda plan: "valid"
+    played.now_s += 3600
+    assert (search("--within 4m").exit_code, played.seeds) == (ExitCode.VALID, [1, 2, 3, 4])
+
+
+def test_clusters_that_do_not_start_end_the_search(played, search):
+    played.rule = lambda plan: "refused"
+    with pytest.raises(SetupError, match="no room"):
+        search("")
+    played.rule = lambda plan: "valid" if plan.seed < 9 else "refused"
+    assert search("").exit_code == ExitCode.UNKNOWN
+
+
+def test_named_kinds_of_faults_narrow_the_search(played, search):
+    drawn, submit = set(), played.submit
+    played.submit = lambda plan, name: drawn.update(plan.nemesis.faults) or submit(plan, name)
+    assert search("--seeds 4 --nemesis partition --nemesis kill").exit_code == ExitCode.VALID
+    assert drawn == {"partition", "kill"}
+
+
+def test_faults_that_the_machine_cannot_make_are_left_out_and_named(played, search, monkeypatch):
+    def refuse_power(plan):
+        if "power" in plan.nemesis.faults:
+            raise SetupError("no root")
+
+    monkeypatch.setattr(real_search_run, "refuse_lacking", refuse_power)
+    drawn, submit = set(), played.submit
+    played.submit = lambda plan, name: drawn.update(plan.nemesis.faults) or submit(plan, name)
+    assert "Power cuts are not tried: this machine" in search("--seeds 12").stdout
+    assert ("kill" in drawn, "power" in drawn) == (True, False)
+
+
+@pytest.mark.parametrize("flush", ["ASYNC_FLUSH", "SYNC_FLUSH"])
+def test_a_run_is_examined_and_only_a_failed_one_keeps_its_folder(tmp_path, flush):
+    faults = [{"kind": "power:all", "at": "3s", "for": "1s"}]
+    tables = {**SMALL, "cluster": {"replicas": 1}, "broker": {"flushDiskType": flush}, "fault": faults}
+    folder = simulate(tables, tmp_path).folder
+    run = examine(outcome_of(folder))
+    assert (run.proven, folder.path.exists()) == ({"power": 1}, flush == "ASYNC_FLUSH")
+    assert run.log_lines
+    if flush == "ASYNC_FLUSH":
+        assert run.symptom == LOSS
+        assert run.evidence[0].startswith("acknowledged-survive: ")
+        assert [fault.title for fault in run.timeline] == ["power all"]
+        assert [step.kind for step in build_plan(tomllib.loads(run.schedule), "").fault] == ["power:all"]
+
+
+@pytest.mark.slow
+def test_a_cluster_that_does_not_recover_is_named_among_the_reasons_of_an_unknown_run(tmp_path):
+    faults = [{"kind": "destroy:master", "at": "3s"}]
+    tables = {**SMALL, "cluster": {"replicas": 1}, "fault": faults}
+    run = examine(outcome_of(simulate(tables, tmp_path).folder))
+    assert run.verdict == "unknown"
+    assert [
+        example for reason, example in run.doubts.items() if "had not recovered" in reason and "broker-a" in example
+    ]
+
+
+def test_only_the_folders_of_kept_runs_stay(tmp_path):
+    for name in ("kept", "interrupted"):
+        (tmp_path / "plan" / name).mkdir(parents=True)
+    (tmp_path / "latest").symlink_to("plan/kept")
+    (tmp_path / "plan" / "kept" / "nodes").mkdir()
+    search_runs.remove_other_runs(tmp_path, [str(tmp_path / "plan" / "kept"), None])
+    assert [str(path.relative_to(tmp_path)) for path in tmp_path.glob("plan/*/*")] == ["plan/kept/nodes"]
+    assert not (tmp_path / "plan" / "interrupted").exists()
+
+
+def test_lines_from_one_place_in_a_server_are_one_kind(tmp_path):
+    first = "[67] 2026/12/26 12:16:39.01 [WRN] RAFT [yrzKKRBu - S-R3F-O2yiq5zQ] Catchup for stream '$G > a' took 5ms"
+    second = "[9] 2027/01/02 01:00:00.5 [WRN] RAFT [SunAbcde - S-R3F-Abcdefgh] Catchup for stream '$G > b' took 1.2s"
+    assert kind_of_line(first) == kind_of_line(second) != kind_of_line(first.replace("took", "failed after"))
+    (tmp_path / "a" / "store").mkdir(parents=True)
+    (tmp_path / "a" / "store" / "000.log").write_text("a message")
+    (tmp_path / "a" / "stderr").write_text(f"{first}\n\tat a.frame\n{second}\n")
+    assert list(log_kinds(tmp_path).values()) == [f"a: {first}"]

@@ -1,0 +1,196 @@
+"""`lab search`: what a seed draws, that a failure is found, shrunk and repeated, and that a search continues."""
+
+import json
+import shlex
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import psutil
+import pytest
+
+from lab.batch import result_file, seed_search
+from lab.batch.attempts import plan_digest
+from lab.batch.simulated_runs import Trial
+from lab.commands import search_run
+from lab.commands.run_and_judge import plan_of
+from lab.commands.search_run import SearchOptions, render_text, run_search
+from lab.errors import ExitCode
+from lab.finished_runs.outcome import Check, Outcome
+from lab.generator.faults import fault_schedule
+from lab.plan_checks.options import RunOptions
+from lab.plans.planfile import build_plan, tables_text
+from lab.systems.rocketmq.variations import variant
+from tests.simulated import SMALL
+
+
+def test_a_seed_draws_only_what_the_plan_leaves_open():
+    tables = {"load": {"clients": 3}, "master": {"flushIntervalCommitLog": 7}}
+    plans = [build_plan(variant(tables, build_plan(tables, ""), seed), "") for seed in range(20)]
+    assert {plan.load.clients for plan in plans} == {3}
+    assert not any("flushIntervalCommitLog" in plan.broker for plan in plans)
+    assert {plan.load.consume for plan in plans} == {"pull", "push", "pop"}
+    listing = [plan for plan in plans if not plan.nemesis.adaptive]
+    assert len({fault_schedule(plan, plan.seed) for plan in listing}) == len(listing) == 15
+    assert tables == {"load": {"clients": 3}, "master": {"flushIntervalCommitLog": 7}}
+
+
+@pytest.mark.parametrize(("flush", "is_drawn"), [("ASYNC_FLUSH", False), ("SYNC_FLUSH", True)])
+def test_power_is_cut_only_where_no_loss_is_allowed(flush, is_drawn):
+    tables = {"broker": {"flushDiskType": flush}}
+    assert ("power:all" in variant(tables, build_plan(tables, ""), 1)["nemesis"]["faults"]) is is_drawn
+
+
+def drawn_plans(tables):
+    return [build_plan(variant(tables, build_plan(tables, ""), seed), "") for seed in range(60)]
+
+
+def faults_of(plan):
+    return {*plan.nemesis.faults, *(step.kind for step in plan.fault)}
+
+
+@pytest.mark.parametrize(
+    ("tables", "ways"),
+    [
+        ({"master": {"brokerRole": "SYNC_MASTER"}}, {"switch", "call", "restart"}),
+        ({"master": {"brokerRole": "ASYNC_MASTER"}}, {"switch"}),
+        ({"cluster": {"promote_by": "call"}}, set()),
+        ({"master": {"brokerRole": "SYNC_MASTER"}, "cluster": {"promote_as": "ASYNC_MASTER"}}, set()),
+        ({"master": {"brokerRole": "SYNC_MASTER", "flushDiskType": "SYNC_FLUSH"}}, set()),
+        ({"cluster": {"mode": "dledger"}}, set()),
+    ],
+)
+def test_a_slave_is_promoted_only_where_no_loss_is_allowed(tables, ways):
+    assert {plan.cluster.promote_by for plan in drawn_plans(tables) if "promote:slave" in faults_of(plan)} == ways
+
+
+@pytest.mark.parametrize(
+    ("load", "is_drawn"),
+    [({}, True), ({"consumers": 0}, False), ({"workload": "log"}, False), ({"consumers": 2, "queues": 1}, False)],
+)
+def test_consumers_are_killed_where_each_one_gets_messages(load, is_drawn):
+    plans = [plan for plan in drawn_plans({"load": load}) if "kill:consumer" in faults_of(plan)]
+    assert {bool(plan.fault) for plan in plans} == ({True, False} if is_drawn else set())
+
+
+def test_some_seeds_leave_redeliveries_unacknowledged():
+    loads = [plan.load for plan in drawn_plans({"load": {"consume": "pop"}})]
+    assert {(load.reconsume_share > 0, load.reconsume_times) for load in loads} == {(False, 1), (True, 1), (True, 3)}
+
+
+class PlayedRuns:
+    """Replaces the simulation: a run loses messages if it has the fault `deadly`."""
+
+    def __init__(self, deadly):
+        self.deadly, self.seeds, self.interrupt_at = deadly, [], None
+
+    def __call__(self, plans, jobs):
+        for plan in plans:
+            if plan.seed == self.interrupt_at:
+                raise KeyboardInterrupt
+            self.seeds.append(plan.seed)
+            fails = any(fault.spec == self.deadly for fault in fault_schedule(plan, plan.seed))
+            verdict = {"verdict": "invalid", "checks": ("C1",)} if fails else {"verdict": "valid"}
+            yield plan, Trial(plan=plan_digest(plan), seed=plan.seed, **verdict)
+
+
+@pytest.fixture
+def search(tmp_path):
+    (tmp_path / "plan.toml").write_text('name = "mixed"')
+    return lambda **options: run_search(
+        tmp_path / "plan.toml", RunOptions(simulated=True), SearchOptions(**options), tmp_path
+    )
+
+
+@pytest.mark.parametrize(
+    ("outcome", "shows", "words"),
+    [
+        (Outcome(verdict="invalid", records=(Check("C1", False),)), True, "it fails there, too"),
+        (Outcome(verdict="valid", records=(Check("C1", True),)), False, "it did not show"),
+        (Outcome(verdict="unknown"), None, "undecided"),
+        (Outcome(why=("no namespaces",)), None, "not tried: no namespaces"),
+    ],
+)
+def test_the_first_failure_is_shrunk_and_tried_in_the_real_lab(search, monkeypatch, outcome, shows, words):
+    real_plans = []
+    monkeypatch.setattr(seed_search, "run_trials", PlayedRuns("kill:all"))
+    monkeypatch.setattr(search_run, "run_once", lambda plan, out: real_plans.append(plan) or outcome)
+    result = search(seeds=100)
+    assert (result.exit_code, result.verdicts["invalid"]) == (ExitCode.INVALID, 1)
+    smallest = plan_of(Path(shlex.split(result.smallest.repeat)[-1]), RunOptions())
+    assert ([step.kind for step in smallest.fault], str(smallest.time_limit)) == (["kill:all"], "10s")
+    assert [(plan.simulated, plan.fault) for plan in real_plans] == [(False, smallest.fault)]
+    assert smallest.simulated
+    assert result.real.shows is shows
+    assert f"real lab: {words}" in render_text(result)
+
+
+def test_an_interrupted_search_goes_on_where_it_was(search, monkeypatch):
+    runs = PlayedRuns("none")
+    monkeypatch.setattr(seed_search, "run_trials", runs)
+    runs.interrupt_at = 4
+    with pytest.raises(KeyboardInterrupt):
+        search(seeds=6)
+    runs.interrupt_at = None
+    result = search(seeds=6)
+    assert (runs.seeds, result.verdicts, result.exit_code) == ([1, 2, 3, 4, 5, 6], {"valid": 6}, ExitCode.VALID)
+
+
+def test_a_search_starts_over_with_other_checkers(search, monkeypatch, tmp_path, capsys):
+    runs, checker, digest = PlayedRuns("none"), tmp_path / "checkers" / "check.py", result_file.code_digest.__wrapped__
+    monkeypatch.setattr(seed_search, "run_trials", runs)
+    monkeypatch.setattr(result_file, "code_digest", lambda: digest(tmp_path))
+    checker.parent.mkdir()
+    checker.write_text("VALID = True")
+    runs.interrupt_at = 3
+    with pytest.raises(KeyboardInterrupt):
+        search(seeds=3)
+    checker.write_text("VALID = False")
+    runs.interrupt_at = None
+    search(seeds=3)
+    assert runs.seeds == [1, 2, 1, 2, 3]
+    assert "has the verdicts of other checks or nodes" in capsys.readouterr().err
+
+
+ENDLESS_RUNS = """
+import os, signal
+from lab.batch import simulated_runs
+from lab.commands import cli, suite_run
+
+def endless(*_):
+    print(os.getpid(), flush=True)
+    signal.pause()
+
+simulated_runs.judge_simulated = suite_run.carry_out = endless
+cli.main()
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["search search-dledger", "suite --simulated --only S7"])
+def test_sigterm_ends_a_batch_with_its_workers(command, tmp_path):
+    arguments = [sys.executable, "-c", ENDLESS_RUNS, *command.split(), "--jobs", "1", "--out", str(tmp_path)]
+    with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as lab:
+        worker = psutil.Process(int(lab.stdout.readline()))
+        lab.send_signal(signal.SIGTERM)
+        code = lab.wait(120)
+        if is_left := worker.is_running():
+            worker.kill()
+        assert (code, is_left) == (ExitCode.UNKNOWN, False)
+        assert "the same command continues from here" in lab.stderr.read()
+
+
+@pytest.mark.thorough
+def test_a_planted_flaw_is_found_and_the_printed_line_repeats_it(tmp_path):
+    plan = tmp_path / "plan.toml"
+    plan.write_text(tables_text({**SMALL, "cluster": {"replicas": 1}, "nemesis": {"faults": ["pause:master"]}}))
+
+    def lab(*arguments):
+        command = [sys.executable, "-m", "lab", *arguments, "--json", "--out", str(tmp_path)]
+        done = subprocess.run(command, capture_output=True, check=False)
+        assert done.returncode == ExitCode.INVALID, done.stderr
+        return json.loads(done.stdout)
+
+    (finding,) = lab("search", str(plan), "--flaw", "drop-acked", "--jobs", "1", "--no-shrink", "--no-real")["findings"]
+    assert " ".join(lab(*shlex.split(finding["repeat"])[1:])["why"][:2]) == finding["reason"]

@@ -1,0 +1,53 @@
+"""A command imports only what it needs, because imports take most of the time of a short command."""
+
+import subprocess
+import sys
+
+import pytest
+
+from lab.commands.cli import main
+
+PROGRAM = """
+import atexit, sys
+atexit.register(lambda: print(*sys.modules, file=sys.stderr))
+from lab.commands.cli import main
+main()
+"""
+HEAVY = {"asyncio", "duckdb", "jinja2", "psutil", "pyroute2", "rich", "rustworkx"}
+
+
+def imported_by(*arguments):
+    done = subprocess.run([sys.executable, "-c", PROGRAM, *arguments], capture_output=True, text=True, check=True)
+    return set(done.stderr.split())
+
+
+def test_the_help_imports_no_command():
+    modules = imported_by("--help")
+    assert modules.isdisjoint({*HEAVY, "msgspec", "numpy"})
+    assert {name for name in modules if name.startswith("lab.commands.")} == {
+        "lab.commands.cli",
+        "lab.commands.console",
+    }
+
+
+def test_checking_a_small_history_imports_nothing_of_clusters(tmp_path):
+    history = tmp_path / "history.jsonl"
+    history.write_text(
+        '{"process": 0, "type": "invoke", "f": "write", "value": 1}\n'
+        '{"process": 0, "type": "ok", "f": "write", "value": 1}\n'
+    )
+    modules = imported_by("check", str(history), "--model", "register")
+    assert "checkers.api" in modules
+    assert modules.isdisjoint(HEAVY)
+
+
+def test_a_command_on_a_running_cluster_imports_nothing_of_plans_and_faults():
+    program = "import sys, lab.commands.background_cluster; print(*sys.modules)"
+    modules = set(subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stdout.split())
+    assert "lab.cluster_server.control_socket" in modules
+    assert modules.isdisjoint({*HEAVY, "nemesis", "lab.plans.plan"})
+
+
+@pytest.mark.parametrize("name", main.commands)
+def test_each_command_is_found_in_its_module(name):
+    assert main.commands[name].name == name

@@ -1,0 +1,318 @@
+"""A verdict names a known defect if the evidence of a loss matches it, and not for a near miss."""
+
+from dataclasses import replace
+
+import pytest
+
+from checkers.claims import Claims
+from checkers.facts.fault_effects import Effect
+from checkers.history.meta import Meta
+from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.traces import (
+    AFTER_CRASH,
+    LOST,
+    NEVER_HANDLED,
+    UNREACHABLE,
+    LogBounds,
+    LossTrace,
+    StoredCopy,
+    TracedFault,
+)
+from checkers.summary import CrashReport
+from lab.finished_runs.known_defects import recognizer_for
+
+S = 10**9
+SHRINK = "controller-unapproved-shrink"
+KILL, POWER = {Effect.ENDS_PROCESS}, {Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED}
+
+
+def logs(**by_node):
+    """Each line begins with its second."""
+    split = {node: [line.split(" ", 1) for line in lines] for node, lines in by_node.items()}
+    return {node: [LogEntry(node, int(second) * S, text) for second, text in split[node]] for node in split}
+
+
+def fault(effects, node, begin, end):
+    return TracedFault(frozenset(effects), (node,), begin * S, end * S)
+
+
+def loss(cause="unknown", **more):
+    """The node a has acknowledged the messages from 20 s to 22 s."""
+    return LossTrace(outcome=LOST, cause=cause, first_sent=20 * S, last_ack=22 * S, acknowledgers={"a"}, **more)
+
+
+def copy_at(log_offset, sent_s=20, *, is_indexed=False):
+    return {"a": [StoredCopy(log_offset, is_indexed, sent_s * S)]}
+
+
+def named(trace, system="rocketmq 5.5.1", mode="controller"):
+    return [defect.id for defect in recognizer_for(Meta(system=system, mode=mode))(trace)]
+
+
+LEADS = [
+    "1 INFO Begin to change to master, brokerName:g, replicas:a:10911, new Epoch:1",
+    "1 INFO SyncStateSet changed from null to [1]",
+    "3 INFO Notify the syncStateSet has been changed into [1, 2].",
+    "3 INFO SyncStateSet changed from [1] to [1, 2]",
+]
+DROPS = "20 INFO Notify the syncStateSet has been changed into [1]."
+APPROVED = "21 INFO SyncStateSet changed from [1, 2] to [1]"
+FOLLOWS = "2 INFO Begin to change to slave, brokerName=g, brokerId=2, newMasterBrokerId=1, newMasterEpoch=1"
+TAKES_OVER = "35 INFO Begin to change to master, brokerName:g, replicas:b:10911, new Epoch:2"
+DEPOSED = "20 INFO Begin to change to slave, brokerName=g, brokerId=1, newMasterBrokerId=2, newMasterEpoch=2"
+SHRUNK = loss(claims=Claims(replicas=2, all_in_sync=True), logs=logs(a=[*LEADS, DROPS], b=[FOLLOWS, TAKES_OVER]))
+SKIPPED = replace(SHRUNK, outcome=NEVER_HANDLED, cause="position-reused", acknowledgers={"b"}, last_ack=40 * S)
+TRANSFERRED = replace(SHRUNK, logs=logs(a=[*LEADS, DEPOSED, DROPS], b=[FOLLOWS, TAKES_OVER.replace("35", "20")]))
+WITH_MINIMUM = Claims(replicas=2, all_in_sync=True, min_in_sync=2)
+LONE = replace(SHRUNK, claims=WITH_MINIMUM, logs=logs(a=[*LEADS, DROPS, APPROVED], b=[FOLLOWS]))
+
+
+@pytest.mark.parametrize(
+    ("trace", "defects"),
+    [
+        (SHRUNK, [SHRINK]),
+        (replace(SHRUNK, claims=WITH_MINIMUM), [SHRINK]),
+        (SKIPPED, [SHRINK]),
+        (replace(SKIPPED, cause="consumer-killed"), []),
+        (replace(SHRUNK, claims=Claims(replicas=2)), []),  # one copy was enough anyway
+        (replace(SHRUNK, first_sent=10 * S, last_ack=12 * S), []),
+        (replace(SHRUNK, copies={"b": [StoredCopy(0, False, 20 * S)]}), []),
+        (replace(SHRUNK, logs=logs(a=[*LEADS, DROPS, APPROVED], b=[FOLLOWS, TAKES_OVER])), []),  # an unclean election
+        (replace(SHRUNK, logs=logs(a=[*LEADS, DROPS, DEPOSED], b=[FOLLOWS, TAKES_OVER])), []),  # as in every failover
+        (replace(SHRUNK, logs=logs(a=[*LEADS, DROPS], b=[FOLLOWS.replace("Id=2", "Id=3"), TAKES_OVER])), []),
+        (replace(SHRUNK, logs={}), []),
+        (TRANSFERRED, [SHRINK]),
+        (replace(TRANSFERRED, faults=(fault(POWER, "a", 30, 31), fault(KILL, "b", 30, 31))), [SHRINK]),
+        (replace(TRANSFERRED, faults=(fault(POWER, "b", 30, 31),)), []),  # the successor may have had them
+        (replace(TRANSFERRED, first_sent=18 * S, last_ack=19 * S), []),
+        (replace(TRANSFERRED, claims=Claims(replicas=2)), []),
+        (replace(TRANSFERRED, logs={**TRANSFERRED.logs, **logs(a=[*LEADS[:2], DEPOSED, DROPS])}), []),  # b was behind
+        (LONE, ["controller-lone-master"]),
+        (replace(LONE, claims=SHRUNK.claims), []),
+        (replace(LONE, first_sent=10 * S, last_ack=12 * S), []),
+    ],
+)
+def test_the_defects_of_controllers(trace, defects):
+    assert named(trace) == defects
+
+
+@pytest.mark.parametrize(
+    ("system", "mode", "is_named"),
+    [
+        ("RocketMQ 5.4.0", "controller", True),
+        ("rocketmq 5.3.4", "controller", False),
+        ("rocketmq 5.5.1", "master-slave", False),
+        ("python", "controller", False),
+        ("./mine.py 5.5.1", "controller", False),
+    ],
+)
+def test_the_system_its_version_and_its_mode_rule_a_defect_out(system, mode, is_named):
+    assert bool(named(SHRUNK, system, mode)) is is_named
+
+
+FAILED = "21 WARN [BUG]put commit log position info to lab:0 4000 failed, retry 0 times"
+RETRIED = "22 WARN Maybe try to build consume queue repeatedly maxPhysicOffset=4500 phyOffset=4000"
+FAULTED = "21 ERROR java.lang.InternalError: a fault occurred in a recent unsafe memory access operation"
+FULL = (fault({Effect.FAILS_DISK}, "a", 10, 40),)
+
+
+@pytest.mark.parametrize(
+    ("trace", "defects"),
+    [
+        (loss(faults=FULL, copies=copy_at(4000), logs=logs(a=[FAILED, RETRIED])), ["full-disk"]),
+        (loss(faults=FULL, copies=copy_at(9000), logs=logs(a=[FAILED, RETRIED])), []),
+        (loss(faults=FULL, copies=copy_at(4000), logs=logs(a=[RETRIED])), []),
+        (loss(faults=FULL, logs=logs(a=[FAILED, RETRIED])), []),
+        (loss(faults=FULL, logs=logs(a=[FAULTED])), ["full-ext4"]),
+        (loss(faults=(fault({Effect.FAILS_DISK}, "a", 25, 40),), logs=logs(a=[FAULTED])), []),
+        (loss(faults=FULL, copies=copy_at(4000), logs=logs(a=[FAULTED])), []),
+        (loss(faults=FULL, logs=logs(a=[FAULTED.replace("21", "5")])), []),  # of an earlier fault
+        (loss("disks-gone", faults=FULL, logs=logs(a=[FAULTED])), []),
+        (loss(faults=(*FULL, fault({Effect.LOSES_STORE}, "a", 50, 50)), logs=logs(a=[FAULTED])), []),
+    ],
+)
+def test_the_defects_of_a_full_disk(trace, defects):
+    assert named(trace, mode="master-slave") == defects
+
+
+@pytest.mark.parametrize(
+    ("line", "faults", "defects"),
+    [
+        ("ERROR process request exception, remoteAddr: x", FULL, ["full-ext4"]),
+        ("WARN ReputMessageService service has exception.", FULL, []),
+        ("ERROR process request exception, remoteAddr: x", (fault(KILL, "a", 19, 25),), []),
+    ],
+)
+def test_a_master_that_never_serves_again_after_a_faulted_request(line, faults, defects):
+    logged = logs(a=[f"21 {line} java.lang.InternalError: a fault occurred in a recent unsafe memory access operation"])
+    trace = replace(loss(faults=faults, logs=logged, nodes=("a",)), outcome=UNREACHABLE)
+    assert named(trace, mode="master-slave") == defects
+
+
+RECOVERED = "35 INFO dledger recover physics file end, /store/data/00000000000000001000 pos=9000"
+CUT = "35 WARN dledger maxPhyOffsetOfConsumeQueue(10000) >= processOffset(9100), truncate dirty logic files"
+
+
+def truncated(kept, end=9944):
+    return f"40 WARN [TRUNCATE]leaderId=n0 index=119 truncatePos={kept} != maxPos={end}, this is usually happened"
+
+
+@pytest.mark.parametrize(
+    ("copies", "lines", "defects"),
+    [
+        (copy_at(9500), [RECOVERED, CUT], ["dledger-miscounted-log"]),
+        (copy_at(12000, 30), [RECOVERED, truncated(9500)], ["dledger-uncommitted-entries"]),
+        (copy_at(9500, 30), [RECOVERED, CUT, truncated(9000)], ["dledger-uncommitted-entries"]),
+        (copy_at(9500, 30), [RECOVERED, CUT, truncated(9500)], []),  # the cut has removed those entries
+        (copy_at(12000, 30), [RECOVERED, truncated(9944, 11000)], []),  # of entries from after the recovery
+        (copy_at(9000, 30), [RECOVERED, truncated(9500)], []),
+        (copy_at(9500, 30), [RECOVERED], []),
+        (copy_at(9500), [RECOVERED], []),
+        (copy_at(9000), [RECOVERED, CUT], []),
+        (copy_at(10000, 30), [RECOVERED, CUT], []),
+        (copy_at(9500, is_indexed=True), [RECOVERED, CUT], []),
+    ],
+)
+def test_the_defects_of_dledger(copies, lines, defects):
+    trace = loss(faults=(fault(KILL, "a", 25, 36),), copies=copies, logs=logs(a=lines))
+    assert named(trace, mode="dledger") == defects
+
+
+SYNCED = Claims(replicas=3, copies=2, synced=True)
+FLIP = fault({Effect.CORRUPTS_STORE}, "a", 25, 30)
+CATCHING_UP = (fault(KILL, "b", 10, 25), fault(POWER, "b", 26, 27))
+
+
+@pytest.mark.parametrize(
+    ("system", "trace", "defects"),
+    [
+        ("nats 2.12.1", loss("corrupted", claims=SYNCED, faults=(FLIP,)), ["nats-bit-flip"]),
+        ("nats 2.12.1", loss("corrupted", faults=(FLIP,)), []),
+        ("nats 2.12.1", loss("corrupted", claims=SYNCED, faults=(FLIP, replace(FLIP, targets=("b",)))), []),
+        ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP), ["nats-catch-up"]),
+        ("nats 2.15.3", loss("gap-after-power-cut", claims=SYNCED, faults=CATCHING_UP[1:]), []),
+        ("nats 2.15.3", loss("power-lost", claims=SYNCED, faults=CATCHING_UP), []),
+        (
+            "kafka 4.1.0",
+            loss("torn-transaction", claims=Claims(to_be_atomic={"--client": "java"})),
+            ["kafka-late-commit"],
+        ),
+        ("kafka 4.1.0", loss("torn-transaction"), []),
+    ],
+)
+def test_the_defects_of_other_systems(system, trace, defects):
+    assert named(trace, system, "") == defects
+
+
+def after_crash(finding, line="9 [INF] ready", **more):
+    """The node a was started again at 8 s."""
+    report = CrashReport(finding, "a", "f1")
+    times = {"first_sent": 8 * S, "last_ack": 30 * S, "begin": 8 * S}
+    return LossTrace(outcome=AFTER_CRASH, cause=finding, crash=report, logs=logs(a=[line]), **times, **more)
+
+
+EMPTY = "WARN main - store/dledger-n0/data/00000000000001048576\t0 length not matched message store config value"
+WRONG_SUM = '[WRN]   Stream metafile "meta.inf": checksums do not match "1" vs "2"'
+
+
+@pytest.mark.parametrize(
+    ("system", "trace", "defects"),
+    [
+        ("rocketmq 5.5.1", after_crash("failed-start", f"9 {EMPTY}"), ["dledger-empty-file"]),
+        ("rocketmq 5.5.1", after_crash("failed-start", f"9 {EMPTY}".replace("0 length", "4090 length")), []),
+        ("rocketmq 5.5.1", after_crash("failed-start", f"2 {EMPTY}"), []),
+        ("rocketmq 5.5.1", after_crash("vanished-topic", f"9 {EMPTY}"), []),
+        ("nats 2.12.1", after_crash("vanished-topic", line=f"9 {WRONG_SUM}"), ["nats-hidden-stream"]),
+        ("nats 2.12.1", after_crash("vanished-topic", line=f"2 {WRONG_SUM}"), []),
+        ("nats 2.12.1", after_crash("vanished-topic", line=f"9 {WRONG_SUM}", faults=(FLIP,)), []),
+        ("nats 2.12.1", after_crash("vanished-topic"), []),
+    ],
+)
+def test_the_defects_of_crashes_between_file_operations(system, trace, defects):
+    assert named(trace, system, "dledger") == defects
+
+
+UPDATE, CRASH = fault({Effect.ALTERS_TOPIC}, "a", 23, 23), fault(KILL, "a", 24, 25)
+ORPHAN = "55 [WRN] Detected orphaned stream '$G > lab', will cleanup"
+
+
+def without_stream(*faults, line=ORPHAN, **more):
+    return loss(**{"is_topic_gone": True, "faults": faults, "logs": logs(a=[line]), **more})
+
+
+@pytest.mark.parametrize(
+    ("version", "trace", "is_named"),
+    [
+        ("2.12.1", without_stream(UPDATE, CRASH), True),
+        ("2.12.1", after_crash("vanished-topic", ORPHAN, faults=(UPDATE, CRASH)), True),
+        ("2.12.1", without_stream(UPDATE, fault(POWER, "a", 24, 25), claims=SYNCED), True),
+        ("2.12.1", without_stream(UPDATE, fault(POWER, "a", 24, 25)), False),
+        ("2.12.3", without_stream(UPDATE, CRASH), False),
+        ("2.12.1", without_stream(CRASH), False),
+        ("2.12.1", without_stream(UPDATE, fault(KILL, "a", 10, 11)), False),
+        ("2.12.1", without_stream(UPDATE, fault(KILL, "a", 70, 71), line=ORPHAN.replace("55", "101")), False),
+        ("2.12.1", without_stream(UPDATE, CRASH, line=ORPHAN.replace("lab", "brokerlab-other-1")), False),
+        ("2.12.1", without_stream(UPDATE, CRASH, is_topic_gone=False), False),
+    ],
+)
+def test_an_orphan_is_named_after_an_update_and_an_early_crash(version, trace, is_named):
+    assert named(trace, f"nats {version}", "") == ["nats-orphaned-stream"] * is_named
+
+
+@pytest.mark.parametrize(
+    ("faults", "more", "is_hidden"),
+    [
+        ([CRASH], {}, True),
+        ([fault(POWER, "a", 24, 25)], {}, False),
+        ([CRASH], {"is_topic_gone": False}, False),
+        ([CRASH], {"logs": logs(a=[f"25 {WRONG_SUM}"], b=[])}, False),
+    ],
+)
+def test_missing_messages_are_only_hidden_if_nothing_else_can_have_taken_them(faults, more, is_hidden):
+    found = recognizer_for(Meta(system="nats 2.12.1"))(without_stream(*faults, line=f"25 {WRONG_SUM}", **more))
+    assert [(defect.id, defect.loses_messages) for defect in found] == [("nats-hidden-stream", False)] * is_hidden
+
+
+def test_a_named_defect_comes_with_versions_tracker_remedy_and_lines():
+    (defect,) = recognizer_for(Meta(system="rocketmq 5.5.1", mode="controller"))(SHRUNK)
+    assert all(part in " ".join(defect.sentences) for part in ("from 5.4.0", "#9897", "version 5.3.4"))
+    assert [line.node for line in defect.lines] == ["a", "b"]
+
+
+def bounds(*reports, leads=True):
+    """Each report has a second, and the beginning and the end of the log."""
+    return [LogBounds(second * S, begin, end, leads) for second, begin, end in reports]
+
+
+REPORTED = "19 INFO slave[/10.0.0.2:52974] request offset 9000"
+AHEAD = loss(claims=Claims(replicas=2, copies=2), logs=logs(a=[REPORTED]), bounds={"a": bounds((21, 0, 2000))})
+SENT_LAST_FILE = "30 INFO master transfer data from 4096 to slave[/10.0.0.2:52974], and slave request 0"
+EMPTIED = loss(logs=logs(a=[SENT_LAST_FILE]), bounds={"a": bounds((19, 0, 100)), "b": bounds((50, 4096, 6000))})
+
+
+@pytest.mark.parametrize(
+    ("trace", "defects"),
+    [
+        (AHEAD, ["returning-slave-ahead"]),
+        (replace(AHEAD, logs=logs(a=[REPORTED.replace("9000", "2000")])), []),  # as after every reconnection
+        (replace(AHEAD, logs=logs(a=[REPORTED.replace("19", "25")])), []),  # after the acknowledgements
+        (replace(AHEAD, logs=logs(a=[REPORTED.replace("19", "5"), REPORTED.replace("9000", "0")])), []),
+        (replace(AHEAD, bounds={"a": bounds((18, 0, 2000), (21, 0, 9500))}), []),
+        (replace(AHEAD, bounds={}), []),
+        (replace(AHEAD, claims=Claims(replicas=2)), []),  # one copy was enough anyway
+        (replace(AHEAD, cause="disks-gone"), []),
+        (replace(AHEAD, bounds={"a": bounds((19, 0, 2000))}), []),  # it may have grown before the slave reported
+        (replace(AHEAD, bounds={"a": bounds((19, 0, 2000))}, cause="follower-ahead"), ["returning-slave-ahead"]),
+        (replace(AHEAD, cause="follower-ahead"), ["returning-slave-ahead"]),
+        (replace(EMPTIED, cause="beginning-not-copied"), ["emptied-slave-lacks-files"]),
+        (EMPTIED, ["emptied-slave-lacks-files"]),
+        (replace(EMPTIED, logs=logs(a=[SENT_LAST_FILE.replace("from 4096", "from 0")])), []),
+        (replace(EMPTIED, logs=logs(a=[SENT_LAST_FILE.replace("request 0", "request 4096")])), []),
+        (replace(EMPTIED, last_ack=40 * S), []),
+        (replace(EMPTIED, bounds={**EMPTIED.bounds, "a": bounds((19, 0, 5000))}), []),  # they lie in the copied file
+        (replace(EMPTIED, bounds={**EMPTIED.bounds, "b": bounds((50, 4096, 6000), leads=False)}), []),
+        (replace(EMPTIED, cause="taken-over"), []),
+    ],
+)
+def test_the_defects_of_a_returning_master(trace, defects):
+    assert named(trace, mode="master-slave") == defects

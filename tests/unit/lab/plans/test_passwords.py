@@ -1,0 +1,193 @@
+"""Passwords, tokens and access keys are in plans only, and names are never masked."""
+
+import json
+import time
+
+import pytest
+from click.testing import CliRunner
+
+from checkers.text.passwords import is_secret, masked_command, masked_plan, masked_tables, masked_text
+from lab.batch.real_search.shown_result import without_folders
+from lab.commands.cli import main
+from lab.finished_runs.settings import changed_settings, differences
+from lab.plans.planfile import tables_text
+
+SECRET = "Tulip-4711"
+SETTINGS = {
+    **dict.fromkeys(("password", "sasl.password", "requirepass", "masterauth", "authorization.token"), SECRET),
+    **dict.fromkeys(("accessKey", "secretKey", "api_key", "default_pass", "sentinel.auth-pass"), f'a "{SECRET} b'),
+    "sasl.jaas.config": f'PlainLoginModule required username="ann" password="{SECRET}";',
+    "url": f"amqp://ann:{SECRET}@rabbit/",
+    "dsn": f"host=db password={SECRET} port=1",
+    "user": f"ann on >{SECRET} ~*",
+}
+
+
+@pytest.mark.parametrize(("key", "value"), SETTINGS.items())
+def test_a_secret_is_in_no_rendering_of_a_setting(key, value):
+    tables = {"cluster": {"system": "nats"}, "broker": {key: value}}
+    renderings = [
+        masked_tables(tables),
+        masked_plan(tables_text(tables)),
+        masked_command(["lab", "run", "--set", f"{key}={value}", f"--set={key}={value}"]),
+        masked_command(["lab", "assess", "--set", f"my plans/a.toml:{key}={value}"]),
+        changed_settings(tables),
+        differences(tables, {"cluster": {"system": "nats"}}),
+    ]
+    assert [one for one in map(str, renderings) if SECRET in one or key not in one] == []
+
+
+SECRET_NAMES = """
+    requirepass masterauth primaryauth sentinel.auth-pass tls-key-file-pass REDISCLI_AUTH --auth
+    sasl.password sasl.jaas.config KAFKA_SASL_JAAS_CONFIG ssl.keystore.key ssl.key.pem basic.auth.user.info
+    delegation.token.master.key password.encoder.secret sasl.oauthbearer.client.secret
+    authorization.token jwt nkeys_seed_str default_pass password_hash RABBITMQ_ERLANG_COOKIE
+    accessKey secretKey tls.server.keyPassword innerClientAuthenticationCredentials initAuthenticationUser
+    AWS_ACCESS_KEY_ID api_key private-key passphrase DB_PASSWORD_PROD TOKEN2
+"""
+OTHER_NAMES = """
+    sasl.username masteruser master-name password_file ssl.key.location delegation.token.max.lifetime.ms
+    password_hashing_module auth_mechanisms.1 authorization.timeout oauth bypass proxy_pass passive routing_key acks
+"""
+
+
+def test_one_rule_tells_the_names_of_secrets_from_all_others():
+    assert [name for name in SECRET_NAMES.split() if not is_secret(name)] == []
+    assert [name for name in OTHER_NAMES.split() if is_secret(name)] == []
+
+
+def test_a_password_that_is_a_word_stays_in_names():
+    text = "nats-1 refuses 'nats' in runs/nats/x; ./app --password s3 --token=t --name n"
+    assert (
+        masked_text(text, {"nats"}) == "nats-1 refuses '***' in runs/nats/x; ./app --password *** --token=*** --name n"
+    )
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        f'password = "{SECRET}"',
+        f"password = {SECRET} x",
+        f"password: {SECRET}",
+        f'password = "{SECRET}',
+        f'password = ["{SECRET}"]',
+        f"password {SECRET}",
+        f'sasl.password = "{SECRET}\\q"',
+    ],
+)
+def test_neither_a_dry_run_nor_a_mistake_shows_a_password(line, tmp_path):
+    (plan := tmp_path / "plan.toml").write_text(f'[cluster]\nsystem = "nats"\n[client]\n{line}\n')
+    for options in ((), ("--json",)):
+        output = CliRunner().invoke(main, ["run", "--dry-run", str(plan), *options]).output
+        assert ("password" in output, SECRET in output) == (True, False), output
+
+
+PRINTED = r"""
+    {"accessKey":"@","secretKey":"@","topic":"orders"}
+    { "password" : "@", "port": 1 }
+    {"token":@,"port":1}
+    {"name":"DB_PASSWORD","value":"@"}
+    {"passwords":[@],"port":1}
+    {"credentials":{"user":"ann","password":"@"}}
+    body="{\"secretKey\":\"@\",\"topic\":\"orders\"}"
+    "{\\\"token\\\": \\\"@\\\"}" was sent
+    {"msg":"login with token: @","level":"warn"}
+    WARN cut short: {"secretKey":"@
+    {'password': '@', 'user': 'ann'}
+    {'password': b'@'}
+    token: @
+    - sasl.password: @ # of ann
+    [ERR] authorization { token: "@", timeout: 2 }
+    WARN login with token: @ failed for ann
+    WARN accessKey:@, secretKey:@,topic:orders
+    WARN Authorization: Bearer @ status=401
+    Proxy-Authorization: Basic @
+    X-Api-Key: @
+    Cookie: @
+    map[Authorization:[@] Host:[a]]
+    map[password:@ user:ann]
+    &{User:ann Password:@ Port:1}
+    {User:ann Token:@}
+    main.Options{User:"ann", Password:"@"}
+    Options{Password:[]byte{@}}
+    Options { password: Some("@") }
+    [{username,<<"ann">>},{password,<<"@">>}]
+    [{default_pass, "@"},{cookie,'@'},{token,@},{port,1}]
+    [{<<"password">>,<<"@">>}]
+    #{password => <<"@">>,user => <<"ann">>}
+    {"secret"=>"@", :token => '@'}
+    <user>ann</user><password>@</password>
+"""
+
+
+@pytest.mark.parametrize("line", PRINTED.strip("\n").splitlines())
+@pytest.mark.parametrize("secret", [SECRET, "swordfish", "c2VjcmV0+/a.b=="])
+def test_a_log_line_loses_its_secret_and_nothing_else(line, secret):
+    masked = line.replace("@", "***")
+    assert masked_text(line.replace("@", secret)) == masked
+    assert masked_text(masked) == masked
+
+
+@pytest.mark.parametrize("secret", ['a "b", c', "a\\", '\\"a', "it's: {a}", "the end"])
+def test_a_string_is_masked_to_its_end_at_any_depth_of_escaping(secret):
+    line, masked = (json.dumps({"secretKey": value, "port": 1}) for value in (secret, "***"))
+    for _ in range(4):
+        assert masked_text(line) == masked
+        line, masked = json.dumps(line), json.dumps(masked)
+
+
+@pytest.mark.parametrize(
+    ("line", "masked"),
+    [
+        ("  password: correct horse battery\n  user: ann", "  password: ***\n  user: ann"),
+        ("password: 'it''s mine' # ann", "password: '***' # ann"),
+        ("Cookie: a=1; session=2 from ann", "Cookie: *** from ann"),
+        ("{Password:1234}", "{Password:***}"),
+    ],
+)
+def test_a_secret_of_several_parts_is_masked_whole(line, masked):
+    assert masked_text(line) == masked
+
+
+DIAGNOSTICS = """
+    invalid token: expired
+    WARN token: signature is invalid
+    failed to fetch token: dial tcp 10.0.0.1:443: connection refused
+    cannot read secret: permission denied
+    open /run/secrets/password: no such file or directory
+    Access denied for user 'ann' (using password: YES)
+    SyntaxError: Unexpected token: }
+    auth: user ann has logged in
+    connecting to auth:8080
+    secrets.yaml:12: replicas is 1
+    broker.password: expected a string
+    sasl.password: [hidden]
+    {"password":null,"token":"","auth":true,"password_file":"/run/a","token_count":5,"key":"k1"}
+    {User:ann Password: Host:db}
+    {error,{auth,failed}}
+    checks the password, then the vhost
+    usage: login <password> <host>
+    write `{user: NAME, password: PASSWORD}`, or set {ACCESS_KEY,SECRET_KEY}
+    panicked at auth::login
+    Authorization: Bearer missing
+"""
+
+
+@pytest.mark.parametrize("line", DIAGNOSTICS.strip("\n").splitlines())
+def test_a_diagnostic_stays_whole(line):
+    assert masked_text(line) == line
+
+
+@pytest.mark.parametrize(
+    "piece", ["a=", "token=", "token:", "token: ", 'token:"', "token:[", '{token,<<"', "<token>", "\\", " ", "token:*"]
+)
+def test_a_long_line_is_masked_in_linear_time(piece):
+    began = time.process_time()
+    masked_text(f"token: {piece * (200_000 // len(piece))}")
+    masked_text(f"a {piece * (200_000 // len(piece))}")
+    assert time.process_time() - began < 15
+
+
+def test_a_bug_report_has_no_folders():
+    text = """lab search '/home/ann b/p.toml' --system=/srv/x/own.py: /var/log/a.log, https://a.example/b/c, a/b/c"""
+    assert without_folders(text) == "lab search 'p.toml' --system=own.py: a.log, https://a.example/b/c, a/b/c"

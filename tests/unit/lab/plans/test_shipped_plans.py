@@ -1,0 +1,77 @@
+"""Shipped plans can be run by name from any folder. Files of the user come first."""
+
+import tomllib
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from lab.commands.cli import main
+from lab.commands.run_and_judge import plan_of
+from lab.errors import PlanError
+from lab.plan_checks.checked_plan import refuse_mistakes
+from lab.plan_checks.options import RunOptions
+from lab.plans.shipped_plans import SHIPPED, find_plan, shipped_plans
+
+ROOT = Path(__file__).resolve().parents[4]
+
+
+@pytest.mark.parametrize(("name", "text"), [pytest.param(*plan, id=plan[0]) for plan in shipped_plans().items()])
+def test_every_shipped_plan_says_what_it_shows_and_is_possible(name: str, text: str) -> None:
+    assert text
+    plan = plan_of(Path(name), RunOptions())
+    refuse_mistakes(plan)
+
+
+def test_tables_that_are_no_plans_are_not_listed() -> None:
+    assert {"demo", "rocketmq/controller"} <= set(shipped_plans())
+    assert {"scenarios", "flaws", "partition-matrix", "compared/cells"}.isdisjoint(shipped_plans())
+
+
+@pytest.mark.parametrize("asked", ["demo", "demo.toml", "plans/demo.toml", "plans/demo"])
+def test_a_shipped_plan_is_found_from_any_folder(asked: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It is found by its name, and by its path in the repository, which the documentation uses."""
+    monkeypatch.chdir(tmp_path)
+    assert find_plan(Path(asked)) == SHIPPED / "demo.toml"
+
+
+def test_a_file_of_the_users_own_comes_first(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A file demo.toml overrules the shipped plan; a folder of that name does not."""
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "demo").mkdir()
+    assert find_plan(Path("demo")) == SHIPPED / "demo.toml"
+    (tmp_path / "demo.toml").write_text("")
+    assert find_plan(Path("demo")) == Path("demo.toml")
+    assert find_plan(Path("demo.toml")) == Path("demo.toml")
+
+
+@pytest.mark.parametrize(
+    ("asked", "words"),
+    [
+        ("dmeo", "cannot read plan dmeo: No such file or directory; did you mean 'demo'?"),
+        ("scenarios", "cannot read plan scenarios"),
+        ("nothing/like/it.toml", "`lab new --list` names the plans"),
+        ("../library/demo", "cannot read plan"),
+        ("/demo", "cannot read plan /demo"),
+        (".", "it is a folder"),
+    ],
+)
+def test_what_is_no_plan_is_refused(asked: str, words: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(PlanError) as caught:
+        find_plan(Path(asked))
+    assert words in str(caught.value)
+
+
+def test_the_list_names_them() -> None:
+    lines = CliRunner().invoke(main, ["new", "--list"]).output.splitlines()
+    assert [name for name in shipped_plans() if name not in lines] == []
+
+
+def test_an_installed_package_has_every_folder_of_plans() -> None:
+    """The build includes the folders that pyproject.toml lists. A new folder below plans/ would be missing without any
+    message."""
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["setuptools"]
+    packed = {name for name, files in project["package-data"].items() if "*.toml" in files}
+    folders = {path.parent.relative_to(SHIPPED).parts for path in SHIPPED.rglob("*.toml")}
+    assert packed == {".".join(("lab.plans.library", *parts)) for parts in folders}

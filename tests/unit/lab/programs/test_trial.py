@@ -1,0 +1,588 @@
+"""`lab try`: when the end of its programs proves that their messages are safe, and when it proves nothing. The clock
+is simulated."""
+
+import base64
+import io
+import json
+from collections import Counter
+from contextlib import nullcontext
+from pathlib import Path
+
+import msgspec
+import pytest
+from click.testing import CliRunner
+
+from checkers.programs.faults import FaultTimes
+from checkers.programs.observations import Exit, Keys, Start, Stop
+from checkers.programs.risks import fault_risks
+from checkers.risk import RiskGap
+from checkers.verdict import Severity
+from lab.cluster_server import trial
+from lab.commands.cli import main
+from lab.discovery.reading import configuration_of
+from lab.generator.faults import FaultPlan
+from lab.plan_checks.checked_plan import check_plan
+from lab.plan_checks.remedied import with_changes
+from lab.plans.plan_from_tables import plan_from_tables
+from lab.plans.planfile import build_plan
+from lab.programs import application_report, finishing, handling, messages, trial_faults, trial_start
+from lab.programs.fault_play import FaultPlay, Half, PlayState, chained
+from lab.programs.finishing import HANDLE_MIN_S
+from lab.programs.program_output import Acknowledged
+from lab.programs.reporter import Reporter
+from lab.recording.rundir import RunDir
+from lab.show import Plain
+from nodes import proxy
+from tests.servers import server_or_skip
+
+S = 1_000_000_000
+NEVER = 200
+RESTART = "kill:leader,signal=TERM"
+
+
+class Clock:
+    now = 0.0
+
+    def monotonic(self):
+        return self.now
+
+    def monotonic_ns(self):
+        return round(self.now * S)
+
+    def sleep(self, seconds):
+        self.now += max(seconds, 0.25)
+
+
+class Program:
+    """Prints the key N at second N, for each of the ``seconds``. It ends by itself at ``ends`` with ``code``. At the
+    second ``restarts`` it has exited, and gets a new process."""
+
+    output, pid, was_stopped = "sent 1\nsent 2", 0, False
+
+    def __init__(self, seconds=range(NEVER), *, ends=NEVER, code=0, late=(), name="", restarts=None):
+        self.restarts = restarts
+        self.printed = sorted([*((second, str(second)) for second in seconds), *late])
+        self.ends, self.code, self.name = ends, code, name
+
+    def so_far(self):
+        return [(at, key) for at, key in self.printed if at <= min(self.clock.now, self.ends)]
+
+    @property
+    def ended(self):
+        return self.clock.now >= self.ends
+
+    @property
+    def acknowledged(self):
+        return Acknowledged(Counter(key for _, key in self.so_far()))
+
+    @property
+    def acknowledged_ns(self):
+        return [round(at * S) for at, _ in self.so_far()]
+
+    @property
+    def times(self):
+        return {key: round(at * S) for at, key in reversed(self.so_far())}
+
+    handled, handled_ns, handled_times = acknowledged, acknowledged_ns, times
+
+    @property
+    def has_handled_since_start(self):
+        return any(at >= (self.restarts or 0) for at, _ in self.so_far())
+
+    def observations(self):
+        name, flags = self.name, {"acknowledges": self.is_producer, "handles": self.is_consumer}
+        seen = [Start(t_ns=0, program=name, **flags)]
+        if self.restarts is not None and self.restarts <= self.clock.now:
+            t_ns = round(self.restarts * S)
+            seen += [Exit(t_ns=t_ns, program=name, code=1, is_own=True), Start(t_ns=t_ns, program=name, **flags)]
+        role = "acknowledged" if self.is_producer else "handled"
+        seen += [Keys(t_ns=round(at * S), program=name, **{role: (key,)}) for at, key in self.so_far()]
+        if self.was_stopped:
+            seen.append(Stop(t_ns=round(self.ends * S), program=name))
+        if self.ended:
+            seen.append(Exit(t_ns=round(self.ends * S), program=name, code=self.code, is_own=not self.was_stopped))
+        return seen
+
+    def stop(self):
+        self.was_stopped = not self.ended
+        self.ends = min(self.ends, self.clock.now)
+
+    def wait(self):
+        return self.code
+
+
+class Background:
+    """Plays faults one after the other, in place of the background process; tests/model has the real scheduler."""
+
+    def __init__(self, cluster, faults):
+        self.cluster, self.clock, self.remaining, self.open = cluster, cluster.clock, list(faults), None
+        self.due_ns = self.clock.monotonic_ns() + faults[0].plan.at_ns
+
+    def ask(self, command):
+        if command["do"] == "play":
+            return {}
+        is_over = command["stops"] or not (self.remaining or self.open)
+        state = PlayState([], [], "", is_over)
+        if not is_over and self.clock.monotonic_ns() >= self.due_ns:
+            state = self.heal() if self.open else self.inject(command["released"])
+        return msgspec.to_builtins(state)
+
+    def inject(self, released):
+        fault = self.remaining[0]
+        if fault.awaits_programs and released != fault.plan.id:
+            return PlayState([], [], fault.plan.id, False)
+        self.open = self.remaining.pop(0).plan
+        self.cluster.hit.append((fault.action or fault.plan.spec, *fault.programs))
+        return self.half(self.open, False, self.open.heal_ns - self.open.at_ns)
+
+    def heal(self):
+        healed, self.open = self.open, None
+        return self.half(healed, True, self.remaining[0].plan.delay_ns if self.remaining else 0)
+
+    def half(self, fault, is_healing, next_in_ns):
+        now_ns = self.clock.monotonic_ns()
+        self.due_ns = now_ns + next_in_ns
+        half = Half(fault.id, fault.spec, "done", is_healing, False, now_ns, now_ns, now_ns, self.cluster.refused)
+        return PlayState([half], [], "", False)
+
+
+class Cluster:
+    """Its topic has each key once, except the ``lost`` ones and the ``copies``. With ``is_passed`` all are in one
+    queue, and otherwise each is in its own. The recording, the checkers and the explanations are the real ones."""
+
+    clients, resume_s, began_ns, redelivery_s = ("client-1", "client-2"), 35, 0, 0.0
+    is_passed = is_never_complete = False
+
+    def __init__(self, producer, *consumers, lost=(), copies=(), refused="", creates=(), sends=()):
+        self.programs, self.missing, self.copies = [*consumers, producer], list(lost), dict(copies)
+        self.refused, self.creates, self.failed, self.hit, self.opened = refused, creates, False, [], []
+        self.sends, self.pending = sends, {}
+
+    def open(self, plan, topics, out):
+        self.plan, self.topics, self.unstarted = getattr(plan, "plan", plan), topics, list(self.programs)
+        self.opened.append((self.plan.load.topic, topics))
+        meta = {"format": 1, "not_applicable": {}, "claims": {}, "groups": {"p": {"nodes": ["a"], "copies": 1}}}
+        self.recording = application_report.ApplicationRecording({"start_ns": 0, "guide": {}, "meta": meta}, self.ask)
+        self.recording.redelivery_s = self.redelivery_s
+        folder = RunDir(out)
+        folder.journals.mkdir(exist_ok=True)
+        self.reporter = Reporter(folder, self.recording, self.habits, "orders")
+        self.note, self.report = self.recording.notes.append, folder.report
+        return nullcontext(self)
+
+    def spawn(self, name, host="client-1", acknowledged=None, handled=None, supervision=None):
+        program = self.unstarted.pop(0)
+        twins = sum(other.name.startswith(name) for other in self.recording.programs)
+        program.name, program.host, program.clock = program.name or name + "2" * twins, host, self.clock
+        program.is_producer, program.is_consumer = bool(acknowledged), bool(handled)
+        self.recording.programs.append(program)
+        return program
+
+    def play(self, faults, producer, consumers):
+        return FaultPlay(Background(self, faults).ask, self.recording.faults, faults, producer, consumers)
+
+    def ask(self, command):
+        if command["do"] != "read":
+            return {"pending": self.pending, "other-topics": {"names": []}}[command["do"]]
+        keys = [key for key in self.programs[-1].acknowledged if key not in self.missing]
+        stored = [
+            ("p" if self.is_passed else f"p{key}", 10 * int(key) + copy, base64.b64encode(key.encode()), [], None)
+            for key in keys
+            for copy in range(self.copies.get(key, 1))
+        ]
+        final = "consumers remove messages" if self.is_never_complete else ""
+        return {"messages": stored, "why": [], "doubts": [], "standstill_s": 0, "final": final}
+
+    def habits(self, programs=()):
+        return {"sends": list(self.sends), "receives": [], "creates": list(self.creates)}
+
+    def new_differences(self):
+        return ["the property TTL: Apache's proxy refuses the send"]
+
+    def messages(self, topic, key=None):
+        return messages.Messages(topic, key, None, self.ask, None, self.recording.readings.append)
+
+    def story(self, *, brief=False):
+        return "the story"
+
+    def follow(self, topic):
+        self.opened.append(topic)
+        return True
+
+    def nodes(self, own_words):
+        return {}
+
+    heal = end_programs = store_doubts = lambda self: []
+
+
+@pytest.fixture
+def tried(monkeypatch, tmp_path):
+    """Try the programs of a cluster. Its faults begin at 2.5 s and at ``second_at``, and last for two seconds."""
+
+    def run(cluster, faults=("pause:leader", RESTART), second_at=8.5, until="", **demands):
+        cluster.clock = Clock()
+        for module in (trial, trial_start, trial_faults, handling, finishing, messages, application_report):
+            monkeypatch.setattr(module, "time", cluster.clock)
+        monkeypatch.setattr("lab.run.judging.write_report", lambda *_, **__: None)
+        monkeypatch.setattr(trial, "Cluster", cluster.open)
+        steps = [{"kind": kind, "at": f"{at}s", "for": "2s"} for kind, at in zip(faults, (2.5, second_at), strict=True)]
+        steps[-1]["until"] = until
+        tables = {"time_limit": f"{second_at + 6}s", "load": {"topic": "orders"}, "fault": steps}
+        consumers = [["env"]] * (len(cluster.programs) - 1)
+        application = trial.Application(["true"], "(.+)", "orders", None, consumers, "(.+)" if consumers else None,
+                                        **demands)  # fmt: skip
+        plan, output = check_plan(build_plan(tables, "the test's plan")), io.StringIO()
+        cluster.result = result = trial.try_program(plan, application, tmp_path, Plain(output))
+        assert "warning: the property TTL: Apache's proxy refuses the send\n" in output.getvalue()
+        return f"{result.verdict}: {result.explanation}"
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("producer", "others", "beginning"),
+    [
+        (Program(), {}, "valid: all 16 acknowledged keys are in orders"),
+        (Program([*range(9), *range(40, 50)]), {}, "valid"),  # it is waited for beyond the time limit
+        (Program(ends=12), {}, "valid"),
+        (Program(), {"lost": ["5"]}, "invalid"),
+        (Program(range(3)), {"lost": ["1"]}, "invalid"),
+        (Program(range(3)), {}, "unknown: true stalled after pause:leader (f1): it still runs"),
+        (Program(range(9)), {}, f"unknown: true stalled after {RESTART} (f2): it still runs"),
+        (Program([*range(9), 11]), {}, f"unknown: true stalled after {RESTART} (f2)"),  # one late answer
+        (Program(ends=8.75), {}, f"unknown: true stalled after {RESTART} (f2): it ended"),
+        (Program(ends=12, code=3), {}, "unknown: true ended with 3"),
+        (Program([], ends=1), {}, "unknown: the program ended before anything was acknowledged"),
+        (Program([]), {}, "unknown: nothing was acknowledged within 60 s: --acknowledged finds nothing in 2 lines"),
+        (Program(ends=6), {}, "unknown: the program ended 6.0 s after its first acknowledged message, before kill"),
+        (Program(), {"refused": "it was not hit"}, "unknown: it was not hit"),
+    ],
+)
+def test_only_a_program_that_went_on_after_each_fault_is_valid(tried, producer, others, beginning):
+    assert tried(Cluster(producer, **others)).startswith(beginning)
+
+
+@pytest.mark.parametrize(("resumes", "beginning"), [(30, "valid"), (64, "unknown: true stalled after pause")])
+def test_a_later_fault_that_wakes_a_program_up_excuses_no_standstill(tried, resumes, beginning):
+    assert tried(Cluster(Program([0, 1, 2, *range(resumes, NEVER)])), second_at=60).startswith(beginning)
+
+
+@pytest.mark.parametrize("second", [RESTART, "kill:{}"])
+@pytest.mark.parametrize("target", ["producer", "consumer"])
+def test_no_further_fault_can_wake_up_a_program_that_hangs(tried, target, second):
+    programs = [Program(range(3))] if target == "producer" else [Program(), Program(range(3))]
+    cluster = Cluster(*programs)
+    assert tried(cluster, ("pause:leader", second.format(target))).count("stalled after pause:leader (f1)") == 1
+    assert cluster.hit == [("pause:leader",)]
+
+
+@pytest.mark.parametrize(
+    ("fault", "consumers", "hit"),
+    [
+        ("kill:consumer", 0, ("kill", "true")),
+        ("kill:consumer", 2, ("kill", "env")),
+        ("pause:consumers", 2, ("pause", "env", "env2")),
+        ("pause:client-1", 1, ("pause", "true")),
+        ("partition:isolate-consumer", 1, ("partition:isolate:client-2", "env")),
+        ("partition:isolate-client", 1, ("partition:isolate:client-1", "true")),
+        ("partition:[[consumer],[leader]]", 1, ("partition:[[client-2],[leader]]",)),
+        ("hold:consumer", 0, ("hold:client-1",)),
+    ],
+)
+def test_faults_of_clients_hit_the_programs(tried, fault, consumers, hit):
+    cluster = Cluster(*(Program() for _ in range(1 + consumers)))
+    assert tried(cluster, (fault, RESTART)).startswith("valid")
+    assert cluster.hit[0] == hit
+
+
+WITHOUT_5 = [second for second in range(NEVER) if second != 5]
+
+
+@pytest.mark.parametrize(
+    ("consumer", "others", "once", "beginning"),
+    [
+        (
+            Program(),
+            {},
+            (),
+            "valid: all 16 acknowledged keys were handled\nThe consumers handled nothing for up to 1.0 s.\nthe story",
+        ),
+        (Program(WITHOUT_5, late=[(80, "5")]), {}, (), "valid"),
+        (Program(WITHOUT_5), {}, (), "invalid: 1 of 16 acknowledged keys were never handled"),
+        (Program(WITHOUT_5), {"lost": ["5"]}, (), "invalid: 1 of 16 acknowledged keys are missing in orders: 5\n"),
+        (Program(range(9)), {}, (), f"unknown: env stalled after {RESTART} (f2): 7 of 16"),
+        (Program([]), {}, (), "unknown: nothing was handled within 60 s"),
+        (Program(late=[(6, "5")]), {}, ("stored",), "valid: all 16 acknowledged keys were handled\n1 of 16"),
+        (Program(late=[(6, "5")]), {}, ("handled",), "invalid: 1 of 16 acknowledged keys was handled more"),
+        (Program(), {"copies": {"5": 2}}, (), "valid: all 16 acknowledged keys were handled\n1 of 16"),
+        (Program(), {"copies": {"5": 2}}, ("stored",), "invalid: 1 of 16 acknowledged keys was stored more"),
+    ],
+)
+def test_consumers_must_handle_every_key(tried, consumer, others, once, beginning):
+    cluster = Cluster(Program(), consumer, **others)
+    assert tried(cluster, once=once).startswith(beginning)
+    assert (cluster.failed, cluster.keeps_folder) == (not beginning.startswith("valid"), True)
+
+
+def test_keys_from_before_the_consumers_start_are_named_apart_and_not_waited_for(tried):
+    cluster = Cluster(Program(), Program(range(2, NEVER)))
+    assert tried(cluster).startswith("invalid: 2 of 18 acknowledged keys were never handled")
+    assert cluster.clock.now < HANDLE_MIN_S
+    assert (cluster.result.figures.skipped_at_start, cluster.result.figures.never_handled) == (("0", "1"), ())
+    cluster = Cluster(Program(), Program(WITHOUT_5[2:]))
+    tried(cluster)
+    assert (cluster.result.figures.skipped_at_start, cluster.result.figures.never_handled) == (("0", "1"), ("5",))
+
+
+@pytest.mark.parametrize(("lost", "verdict"), [([], "valid"), (["5"], "invalid")])
+def test_weak_acknowledgements_are_named_whatever_the_result_is(tried, lost, verdict):
+    result = tried(Cluster(Program(), lost=lost, sends=["shop-1 sent with acks=1."]))
+    assert (result.partition(":")[0], result.count("shop-1 sent with acks=1.")) == (verdict, 1)
+
+
+@pytest.mark.parametrize(("copies", "verdict"), [({}, "unknown"), ({"1": 2}, "valid")])
+def test_a_key_that_comes_again_after_a_restart_needs_a_message_of_its_own(tried, copies, verdict):
+    producer = Program(late=[(6.5, "1")], restarts=6.25)
+    result = tried(Cluster(producer, copies=copies), restarts=True)
+    assert (result.partition(":")[0], "true exited 1 time, and was started again" in result) == (verdict, True)
+
+
+@pytest.mark.parametrize(("copies", "verdict"), [({}, "unknown"), ({"1": 2}, "valid")])
+def test_the_same_holds_for_a_producer_that_a_fault_has_killed(tried, copies, verdict):
+    producer = Program(late=[(4.75, "1")], restarts=4.5)
+    assert tried(Cluster(producer, copies=copies), ("kill:producer", RESTART)).startswith(verdict)
+
+
+def test_a_key_that_was_skipped_at_the_start_is_no_work_for_a_killed_consumer(tried):
+    tried(cluster := Cluster(Program(), Program(range(2, NEVER))), ("pause:leader", "kill:consumer"))
+    assert cluster.result.figures.gaps["f2"] is RiskGap.IDLE_CONSUMER
+
+
+@pytest.mark.parametrize(
+    ("programs", "stuck"),
+    [
+        ([Program(range(9))], {"true"}),
+        ([Program(ends=12, code=3)], {"true"}),
+        ([Program(), Program(range(9))], {"env"}),
+        ([Program([*range(9), *range(40, 50)])], set()),
+    ],
+)
+def test_a_program_that_never_goes_on_is_named_in_a_value(tried, programs, stuck):
+    tried(cluster := Cluster(*programs))
+    assert {name for finding in cluster.result.findings for name in finding.stuck} == stuck
+
+
+def test_fixed_times_count_from_the_step_before_them():
+    times = {"a": (2, 6), "b": (3, 10), "c": (7, None), "d": (8, 9), "e": (12, 13)}
+    schedule = [FaultPlan(name, "kill:one", at_ns, heal_ns) for name, (at_ns, heal_ns) in times.items()]
+    links = [(fault.after, fault.during, fault.delay_ns) for fault in chained(schedule)]
+    assert links == [("", "", 0), ("", "a", 1), ("a", "", 1), ("", "c", 1), ("b", "", 2)]
+
+
+def test_consumers_are_not_waited_for_with_keys_that_the_cluster_has_lost(tried):
+    cluster = Cluster(Program(), Program(WITHOUT_5), lost=["5"])
+    assert tried(cluster).startswith("invalid")
+    assert cluster.clock.now < HANDLE_MIN_S
+
+
+@pytest.mark.parametrize(
+    ("is_passed", "redelivery_s", "verdict"), [(True, 0, "invalid"), (True, 120, "valid"), (False, 0, "valid")]
+)
+def test_a_key_that_the_consumers_have_passed_is_awaited_only_for_its_redelivery(
+    tried, is_passed, redelivery_s, verdict
+):
+    cluster = Cluster(Program(), Program(WITHOUT_5, late=[(150, "5")]))
+    cluster.resume_s, cluster.is_passed, cluster.redelivery_s = 400, is_passed, redelivery_s
+    assert tried(cluster).startswith(verdict)
+
+
+@pytest.mark.parametrize(("redelivery_s", "verdict"), [(30, "valid"), (0, "invalid")])
+def test_the_first_key_is_awaited_until_it_may_have_been_delivered_again(tried, redelivery_s, verdict):
+    cluster = Cluster(Program(), Program(range(1, NEVER), late=[(31, "0")]))
+    cluster.redelivery_s = redelivery_s
+    assert tried(cluster).startswith(verdict)
+
+
+EVEN, ODD = range(0, NEVER, 2), range(1, NEVER, 2)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "is_passed", "verdict", "kinds", "stuck"),
+    [
+        (Program(EVEN), Program(ODD), False, "valid", set(), set()),
+        (Program([0, *range(40, NEVER)]), Program(range(1, 40)), False, "valid", set(), set()),  # it is waited for
+        (Program([0, 2]), Program(), False, "unknown", {"idle-consumer"}, set()),
+        (Program([]), Program(), False, "valid", set(), set()),  # a standby
+        (Program([0, 2], restarts=4), Program(), False, "valid", set(), set()),  # it has become one
+        (Program(ends=3), Program(), False, "unknown", {"idle-consumer"}, {"first"}),
+        (Program(EVEN[:2]), Program(ODD), False, "unknown", {"standstill"}, {"first"}),  # its partition waits
+        (Program(ODD[:2]), Program(EVEN), False, "unknown", {"standstill"}, {"first"}),
+        (Program([]), Program(ODD), True, "unknown", {"standstill"}, {"first"}),  # the pattern misses its keys
+        (Program([0, 2]), Program(WITHOUT_5), True, "invalid", {"never-handled", "idle-consumer"}, set()),
+    ],
+)
+def test_each_of_several_consumers_must_go_on(tried, first, second, is_passed, verdict, kinds, stuck):
+    first.name, cluster = "first", Cluster(Program(), first, second)
+    cluster.is_passed = is_passed
+    assert tried(cluster, resume_s=40).startswith(verdict)
+    findings = [finding for finding in cluster.result.findings if finding.severity is not Severity.NOTE]
+    assert {finding.kind for finding in findings} == kinds
+    assert {name for finding in findings for name in finding.stuck} == stuck
+
+
+@pytest.mark.parametrize(("handles_again", "verdict"), [(True, "valid"), (False, "unknown")])
+def test_keys_that_come_again_after_a_restart_do_not_hide_a_consumer_that_hangs(tried, handles_again, verdict):
+    again = [(second, str(second - 9)) for second in range(9, 18)]
+    producer, consumer = Program(range(9), late=again, restarts=8.5), Program(range(9), late=again * handles_again)
+    cluster = Cluster(producer, consumer, copies=dict.fromkeys("012345678", 2))
+    assert tried(cluster, restarts=True).startswith(verdict)
+
+
+@pytest.mark.parametrize(("ends", "verdict"), [(9.5, "unknown"), (12, "valid")])
+def test_a_producer_must_outlast_a_fault_that_waits_for_the_failover(tried, ends, verdict):
+    assert tried(Cluster(Program(ends=ends)), until="failover").startswith(verdict)
+
+
+@pytest.mark.parametrize(
+    ("keys_s", "windows_s", "gap"),
+    [
+        ([0, 3, 6], [(6.5, 7), (8, 8.5)], RiskGap.IDLE_WINDOW),
+        ([0, 3, 6], [(6.5, 7), (8.75, 9.25)], None),  # a key was due, and was withheld
+        ([0, 3, 6, 6.75], [(6.5, 7)], None),
+        ([0, 0.1, 0.2, 3, 3.1, 3.2], [(3.5, 4)], RiskGap.IDLE_WINDOW),  # between two bursts
+        ([6], [(6.5, 7)], RiskGap.IDLE_WINDOW),
+        ([6], [], None),
+    ],
+)
+def test_a_window_that_met_no_send_has_put_nothing_at_risk(keys_s, windows_s, gap):
+    windows_ns = [(round(begin * S), round(end * S)) for begin, end in windows_s]
+    fault = FaultTimes("leader", "kill:leader", "", False, 10 * S, windows_ns=windows_ns)
+    (risk,) = fault_risks([fault], [], [], [round(second * S) for second in keys_s], removes=False)
+    assert risk.gap is gap
+
+
+def test_a_program_that_could_not_create_its_topic_gets_a_cluster_without_it(tried):
+    cluster = Cluster(Program(), creates=["it exists"])
+    assert tried(cluster).startswith("valid")
+    assert cluster.opened == [("orders", ["orders"]), (trial.PROBE_TOPIC, []), "orders"]
+
+
+def command_line(monkeypatch, *options):
+    calls = []
+    monkeypatch.setattr(trial, "try_program", lambda *arguments: calls.append(arguments) or trial.Trial("valid", ""))
+    result = CliRunner().invoke(main, ["try", "--topic", "orders", "--acknowledged", "(.+)", *options, "--", "true"])
+    return result, calls
+
+
+@pytest.mark.parametrize(("installed", "proxies"), [(True, 1), (False, 0)])
+def test_a_grpc_program_finds_a_proxy_if_the_extra_is_installed(monkeypatch, installed, proxies):
+    monkeypatch.setattr(proxy, "is_installed", lambda: installed)
+    result, calls = command_line(monkeypatch)
+    assert [checked.plan.cluster.proxies for checked, *_ in calls] == [proxies], result.output
+
+
+def test_by_default_clients_reach_the_isolated_leader_and_the_producers_own_node_is_killed(monkeypatch):
+    result, calls = command_line(monkeypatch)
+    faults = [(step.kind.partition(",window")[0], step.until) for *_, written in calls for step in written.fault]
+    own_node = [("pause:connected", "own-node-dies"), ("kill:connected", "")]
+    isolation = "partition:isolate:leader,clients=free"
+    assert faults == [("kill:leader", "failover"), (isolation, "failover"), *own_node], result.output
+
+
+@pytest.mark.parametrize(("receive", "first"), [("xreadgroup", "kill:leader"), ("blmove", "pause:consumer")])
+def test_consumers_that_would_empty_the_queue_are_frozen_before_the_first_fault(monkeypatch, receive, first):
+    server_or_skip("valkey")
+    options = ["--system", "valkey", "--set", f"receive={receive}", "--consumer", "true", "--handled", "x"]
+    result, calls = command_line(monkeypatch, *options)
+    assert [written.fault[0].kind.partition(",")[0] for *_, written in calls] == [first], result.output
+
+
+def test_a_folder_gives_the_cluster(monkeypatch):
+    folder = Path(__file__).parents[4] / "examples" / "audit" / "valkey"
+    server_or_skip("valkey")
+    calls = []
+    monkeypatch.setattr(trial, "try_program", lambda *arguments: calls.append(arguments) or trial.Trial("valid", ""))
+    options = ["--topic", "orders", "--acknowledged", "(.+)"]
+    result = CliRunner().invoke(main, ["try", str(folder), *options, "--", "true"])
+    found = [(checked.plan.broker["appendfsync"], written.fault[0].until) for checked, *_, written in calls]
+    assert found == [("everysec", "failover")], result.output
+
+
+@pytest.mark.parametrize(
+    ("subjects", "given"), [(["orders.>"], ["orders.>", "ORDERS"]), (["*"], ["*"]), (["ORDERS"], None), ([], None)]
+)
+def test_a_stream_keeps_the_subjects_of_its_file_for_programs_and_the_labs_probe_does_not(tmp_path, subjects, given):
+    (tmp_path / "nats.conf").write_text("jetstream { store_dir: /data }")
+    (tmp_path / "orders.json").write_text(json.dumps({"name": "ORDERS", "subjects": subjects, "num_replicas": 1}))
+    configuration = configuration_of(tmp_path, topic="ORDERS")
+    assert "subjects" not in configuration.tables["topic"]
+    plan, _ = plan_from_tables(with_changes(configuration.tables, configuration.inventory.for_programs))
+    assert json.loads(plan.broker.get("topic.subjects", "null")) == given
+    probe = trial.with_probe_topic(msgspec.structs.replace(plan, topic={**plan.topic, "subjects": '["a"]'}))
+    assert ("topic.subjects" in probe.broker, [*probe.topic]) == (False, ["num_replicas"])
+
+
+def pending(count, *ranges):
+    spans = [{"partition": "p", "first": first, "end": end} for first, end in ranges] or None
+    return {"groups": [{"group": "billing", "held": count, "unacknowledged": count, "ranges": spans}]}
+
+
+@pytest.mark.parametrize(
+    ("answer", "verdict", "skipped", "waiting"),
+    [
+        ({}, "invalid", ("5", "7"), ()),
+        ({"groups": []}, "invalid", ("5", "7"), ()),
+        (pending(0), "invalid", ("5", "7"), ()),
+        (pending(1), "invalid", ("5", "7"), ()),
+        (pending(2), "unknown", (), ("5", "7")),
+        (pending(2, (50, 71)), "unknown", (), ("5", "7")),
+        (pending(2, (70, None)), "invalid", ("5",), ("7",)),
+        (pending(2, (150, None)), "invalid", ("5", "7"), ()),
+        ({"unanswered": "no broker answers"}, "unknown", (), ("5", "7")),
+    ],
+)
+def test_only_a_key_that_is_not_pending_is_skipped(tried, answer, verdict, skipped, waiting):
+    cluster = Cluster(Program(), Program(second for second in WITHOUT_5 if second != 7))
+    cluster.is_passed, cluster.pending = True, answer
+    assert tried(cluster, resume_s=10).startswith(verdict)
+    assert (cluster.result.figures.never_handled, cluster.result.figures.pending) == (skipped, waiting)
+
+
+@pytest.mark.parametrize("fault", ["kill:consumer", "partition:isolate-consumer"])
+def test_a_fault_may_name_the_consumer_on_a_system_whose_own_load_has_none(monkeypatch, fault):
+    system = str(Path(__file__).parents[3] / "live" / "consuming_system.py")
+    options = ["--system", system, "--nemesis", fault, "--consumer", "true", "--handled", "x"]
+    result, calls = command_line(monkeypatch, *options)
+    assert [list(written.nemesis.faults) for *_, written in calls] == [[fault]], result.output
+
+
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        (["--consumer", "true"], "--handled PATTERN is needed"),
+        (["--handled", "x", "--consumer", "echo 'a"], "No closing quotation"),
+        (["--handled", "x", "--consumer", " "], "the command is empty"),
+        (["--resume-within", "0s"], "above 0"),
+    ],
+)
+def test_options_that_cannot_work_are_refused(monkeypatch, options, words):
+    result, calls = command_line(monkeypatch, *options)
+    assert (result.exit_code, words in result.output, calls) == (2, True, [])
+
+
+@pytest.mark.parametrize(
+    ("removes", "late", "verdict", "named"),
+    [
+        (False, {}, "valid", []),
+        (True, {}, "unknown", ["f1", "f2"]),
+        (True, {2: 3, 8: 9}, "unknown", ["f1", "f2"]),  # the consumer was at work on these
+        (True, {8: 12}, "valid", ["f1"]),
+        (True, {2: 6, 8: 12}, "valid", []),
+    ],
+)
+def test_a_fault_that_met_an_empty_queue_is_not_survived(tried, removes, late, verdict, named):
+    on_time = [second for second in range(NEVER) if second not in late]
+    cluster = Cluster(Program(), Program(on_time, late=[(at, str(key)) for key, at in late.items()]))
+    cluster.is_never_complete = removes
+    result = tried(cluster)
+    assert (result.partition(":")[0], [name for name in ("f1", "f2") if name in result]) == (verdict, named)

@@ -1,0 +1,126 @@
+"""The manual is short, its links lead somewhere, and `lab` accepts each command in it. No command is carried out."""
+
+import re
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+
+import click
+import pytest
+
+from lab.commands.cli import main
+from lab.commands.run_and_judge import plan_of
+from lab.plan_checks.options import RunOptions
+from lab.plans.plan_template import new_plan
+
+ROOT = Path(__file__).resolve().parents[4]
+PAGES = [*ROOT.glob("README*.md"), *(ROOT / "docs").glob("*.md")]
+OTHER_FOLDERS = ("docs/*", "checkers", "nodes", "tests", "examples")
+ALL_PAGES = sorted(
+    {*PAGES, *ROOT.glob("*.md"), *(path for name in OTHER_FOLDERS for path in ROOT.glob(f"{name}/**/*.md"))}
+)
+BLOCK = re.compile(r"^```[a-z]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
+TYPED = re.compile(r"(?:^|;) *(?:\$ )?(lab (?:'[^'\n]*'|[^;|\n])+)", re.MULTILINE)
+
+
+def typed(text: str) -> Iterator[str]:
+    """The command lines of a page; what stands behind two blanks explains them."""
+    for block in BLOCK.findall(text):
+        for line in TYPED.findall(block):
+            yield line.strip().split("  ")[0].split(" #")[0]
+
+
+def refusal(line: str) -> str:
+    """Why a command line would not be read, or nothing."""
+    words = shlex.split(line)[1:]
+    command: click.Command = main
+    context = click.Context(main, info_name="lab")
+    try:
+        while isinstance(command, click.Group) and words and not words[0].startswith("-"):
+            name, found, words = command.resolve_command(context, words)
+            assert found is not None
+            command, context = found, click.Context(found, parent=context, info_name=name, **found.context_settings)
+        command.make_parser(context).parse_args(words)
+    except click.UsageError as error:
+        return f"{line}: {error.format_message()}"
+    return ""
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda path: path.name)
+def test_what_readers_are_told_to_type_is_taken(page: Path) -> None:
+    assert [said for line in typed(page.read_text()) if (said := refusal(line))] == []
+
+
+def test_a_wrong_line_is_found() -> None:
+    text = "```\n$ lab rnu demo\nlab run demo --sed 7    again\nlab check; lab open --all\nlab runs | tail -3\n```"
+    assert len(list(typed(text))) == 5
+    assert len([line for line in typed(text) if refusal(line)]) == 3
+
+
+def test_the_fault_of_the_tutorial_stands_in_a_new_plan() -> None:
+    """Readers are told to take the # from before it."""
+    fault = re.findall(r"^```toml\n(.*?)^```", (ROOT / "docs/tutorial.md").read_text(), re.MULTILINE | re.DOTALL)
+    assert len(fault) == 1
+    assert "".join(f"#{line}" for line in fault[0].splitlines(keepends=True)) in new_plan("mine.toml", "mine")
+
+
+def test_the_example_of_a_plan_is_a_plan(tmp_path: Path) -> None:
+    (example,) = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/plans.md").read_text(), re.DOTALL)
+    (tmp_path / "mine.toml").write_text(example)
+    assert plan_of(tmp_path / "mine.toml", RunOptions()).judge.bounds == {"rto_s": 2}
+
+
+def test_code_that_a_chapter_quotes_stands_in_its_source() -> None:
+    """A comment in front of a block names the file. The copy stands in the chapter so that GitHub shows it, too."""
+    quotation = re.compile(r"^<!-- from (\S+\.py) -->\n```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
+    quoted = [found for page in PAGES for found in quotation.findall(page.read_text())]
+    assert len(quoted) >= 4
+    assert [code for source, code in quoted if code not in (ROOT / source).read_text()] == []
+
+
+def anchors(page: Path) -> set[str]:
+    """Return the anchors that GitHub gives to the headings of a page."""
+    headings = re.findall(r"(?m)^#+ (.+)$", BLOCK.sub("", page.read_text()))
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def broken_links(page: Path) -> Iterator[str]:
+    for link in re.findall(r"\]\(([^)\s]+)\)", BLOCK.sub("", page.read_text())):
+        name, _, anchor = link.partition("#")
+        target = page.parent / name if name else page
+        if "://" not in link and not (target.exists() and (not anchor or anchor in anchors(target))):
+            yield f"{page.name}: {link}"
+
+
+def test_every_link_leads_somewhere(tmp_path: Path) -> None:
+    assert [link for page in ALL_PAGES for link in broken_links(page)] == []
+    (tmp_path / "page.md").write_text("# A `heading`\n[good](#a-heading) [bad](#other) [worse](other.md)")
+    assert list(broken_links(tmp_path / "page.md")) == ["page.md: #other", "page.md: other.md"]
+
+
+def test_the_manuals_table_of_contents_is_complete() -> None:
+    chapters = list((ROOT / "docs").glob("*.md"))
+    readme = (ROOT / "README.md").read_text()
+    assert [chapter.name for chapter in chapters if f"(docs/{chapter.name})" not in readme] == []
+
+
+def test_the_pictures_stay_under_a_megabyte() -> None:
+    assert 0 < sum(path.stat().st_size for path in (ROOT / "docs").glob("*.png")) < 1_000_000
+
+
+def test_there_are_lines_to_try() -> None:
+    assert sum(len(list(typed(page.read_text()))) for page in PAGES) > 30
+
+
+def facts(text: str) -> tuple[set[str], set[str], list[str]]:
+    """What a page has in any language: long figures and words of programs, its links, and its commands."""
+    plain = re.sub(r"(?<=\d),(?=\d)", "", text)
+    links = {link for link in re.findall(r"\]\(([^)]+)\)", text) if not link.startswith("README")}
+    commands = [line.split("  ")[0] for block in BLOCK.findall(text) for line in block.splitlines()]
+    return {*re.findall(r"\d{3,}|`[^`\n]+`", plain)}, links, commands
+
+
+def test_the_readme_says_the_same_in_chinese() -> None:
+    ours, theirs = (facts((ROOT / name).read_text()) for name in ("README.md", "README.zh-CN.md"))
+    assert theirs == ours
+    assert all(len(kind) > 5 for kind in ours)

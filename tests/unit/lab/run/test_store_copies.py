@@ -1,0 +1,89 @@
+"""A former master returns with a copy of the store that the promoted slave had when it was stopped."""
+
+import asyncio
+import shutil
+from types import SimpleNamespace
+
+import pytest
+
+from lab.plans.plan import COPIED, Cluster
+from lab.systems.rocketmq.store_copies import copy_store
+from nemesis.world import LeverError, NodeState
+from tests.unit.lab.run.test_returning import operator_of
+
+OLD, NEW = "broker-a-0", "broker-a-1"
+
+
+class Supervisor:
+    """Each node has a store with one file. A node that starts notes what the file holds, and appends to it."""
+
+    def __init__(self, folder, state_of_old):
+        self.folder, self.states = folder, {OLD: state_of_old, NEW: NodeState.RUNNING}
+        self.incarnations, self.started_with = {OLD: 1, NEW: 1}, {}
+        self.state, self.incarnation = self.states.get, self.incarnations.get
+        for node in self.states:
+            self.store(node).mkdir(parents=True)
+            (self.store(node) / "log").write_text(f"log of {node}")
+
+    def store(self, node):
+        return self.folder / node / "store"
+
+    def spec(self, node):
+        return SimpleNamespace(folder=self.folder / node)
+
+    def declare(self, spec):
+        pass
+
+    async def terminate(self, node, grace_s):
+        self.states[node] = NodeState.DEAD
+        return "stopped"
+
+    async def delete_store(self, node):
+        assert self.states[node] is NodeState.DEAD
+        shutil.rmtree(self.store(node))
+        return "deleted"
+
+    async def start(self, node):
+        self.states[node] = NodeState.RUNNING
+        self.incarnations[node] += 1
+        self.started_with[node] = (self.store(node) / "log").read_text()
+        (self.store(node) / "log").write_text(f"{self.started_with[node]}, and more")
+        return "started"
+
+
+def pair(folder, state_of_old):
+    """Return the promotion of a pair, and its cluster."""
+    operator, _, _ = operator_of(Cluster(returns=COPIED, promote_by="restart"), state_of_old)
+    cluster = operator._cluster
+    cluster.supervisor = Supervisor(folder, state_of_old)
+    cluster.system.store_of = cluster.supervisor.store
+    return cluster.system.abilities.promotion, cluster
+
+
+@pytest.mark.parametrize("state", [NodeState.DEAD, NodeState.RUNNING])
+def test_both_brokers_start_from_the_same_files(tmp_path, state):
+    promotion, cluster = pair(tmp_path, state)
+    asyncio.run(promotion.promote(cluster, NEW, lambda: None))
+    asyncio.run(cluster.supervisor.start(OLD) if state is NodeState.DEAD else promotion.demote_replaced(cluster, [OLD]))
+    assert cluster.supervisor.started_with == dict.fromkeys((OLD, NEW), f"log of {NEW}")
+    assert [path.name for path in (tmp_path / OLD).iterdir()] == ["store"]
+
+
+def test_a_master_that_returns_before_the_copy_fails_the_promotion(tmp_path):
+    promotion, cluster = pair(tmp_path, NodeState.DEAD)
+    cluster.supervisor.terminate = lambda node, grace_s: cluster.supervisor.start(OLD)
+    with pytest.raises(LeverError, match="returned before"):
+        asyncio.run(promotion.promote(cluster, NEW, lambda: None))
+
+
+def test_a_copy_has_the_same_bytes_and_keeps_the_holes(tmp_path):
+    (tmp_path / "store" / "commitlog").mkdir(parents=True)
+    original, copy = (tmp_path / name / "commitlog" / "0" for name in ("store", "copy"))
+    with original.open("wb") as file:
+        file.write(b"first")
+        file.seek(1 << 20)
+        file.write(b"second")
+        file.truncate(1 << 22)
+    copy_store(tmp_path / "store", tmp_path / "copy")
+    assert copy.read_bytes() == original.read_bytes()
+    assert copy.stat().st_blocks <= original.stat().st_blocks
