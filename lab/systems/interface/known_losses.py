@@ -1,5 +1,6 @@
-"""A way in which a system is known to lose acknowledged messages, with the versions that have it and its remedies."""
+"""A known loss or other defect of a system, with the versions that have it, its remedies and its reproduction."""
 
+import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
@@ -9,6 +10,7 @@ from checkers.claims import Claims
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace
 from checkers.remedy import Remedy
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.interface.versions import version_numbers
 
 
@@ -55,9 +57,12 @@ class Promise(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class KnownLoss:
-    """One loss that the lab has reproduced.
+    """One loss or other defect that the lab has reproduced.
 
     Its `id` is unique in its system and never changes, since verdicts store it. By default it is the name of its plan.
+
+    An entry that is not by design is a defect. `make track-record` runs it and its control, so it needs `evidence` or a
+    `symptom`. If a release has fixed it, end `affects` before that release, and name it in a `Remedy(version=...)`.
     """
 
     what: str
@@ -69,7 +74,7 @@ class KnownLoss:
     remedies_replicas: int | None = None  # the only size of a group for which they work
     procedure: str = ""  # what an operator can do to avoid it
     mode: str = ""  # the only mode of the system of which the loss and its remedies are known
-    source: str = ""  # the vendor's manual, or numbers in its tracker
+    source: str = ""  # the vendor's manual, or a phrase with numbers in its tracker; by default its `reports`
     events: tuple[str, ...] = ()  # those of an assessment in which the lab has seen it, so that forecasts allow for it
     cause: str = ""  # the name of the `Cause` by which the verdict of such an event shows it
     id: str = ""
@@ -83,13 +88,59 @@ class KnownLoss:
     operation: str = ""  # a clause about the usual step of operators that causes it, of which the audit warns
     least_replicas: int = 1  # smaller groups cannot have the loss
     loses_messages: bool = True
-    """False if the messages stay on the disk, and a repair brings them back. Verdicts name such a defect; audits and
-    assessments, which warn of losses, do not."""
+    """False if it loses nothing (a stall, a redelivery, a node that does not start), or if the messages stay on the
+    disk and a repair brings them back. Audits and assessments only name such a defect, and their results ignore it."""
     needs_new_topic: bool = False  # only a topic that has just been created can have the loss
+    reports: tuple[str, ...] = ()
+    """The numbers of the public reports of this very defect, such as "#3661" or "KAFKA-16814". A defect without any
+    counts as found by the lab, and its `source` must say "no public report known"."""
+    symptom: Symptom | None = None
+    """How a run shows the defect. With `evidence` it is optional, and the verdict must name the defect as well."""
+    control: Control | None = None
+    """By default the plan with the first of `remedies`; see `effective_control`."""
+    tries: int = 3
+    """`make track-record` fails if none of so many runs shows the defect."""
+    frequency: Frequency | None = None
+    """How often `run` has shown the defect; None if nobody has counted."""
+    found_by_search: bool | None = None
+    """Whether `lab search` has found it from the system, release, mode and settings alone; None if it has not tried."""
 
     def __post_init__(self) -> None:
+        if not self.source:
+            object.__setattr__(self, "source", ", ".join(self.reports))
         if not self.id:
             object.__setattr__(self, "id", self.run.split()[0].rpartition("/")[2])
+
+    @property
+    def is_defect(self) -> bool:
+        """Whether it is a mistake of the system, and not its intended behaviour."""
+        return not self.affects.is_by_design
+
+    @property
+    def is_found_by_lab(self) -> bool:
+        """Whether it is a defect of which no public report is known."""
+        return self.is_defect and not self.reports
+
+    @property
+    def first_fixed(self) -> str:
+        """The first release with a fix, which is the remedy's version after `affects`; empty if none is known."""
+        return next((each.version for each in self.remedies if _is_before(self.affects.last, each.version)), "")
+
+    @property
+    def effective_control(self) -> Control:
+        """The `control`, or else the plan with the first remedy, or else the statement that there is none."""
+        if self.control is not None:
+            return self.control
+        if not self.remedies:
+            return Control(ControlKind.NONE, reason="No fix and no remedy is known.")
+        remedy = self.remedies[0]
+        return Control(ControlKind.RELEASE if remedy.version else ControlKind.REMEDY, shlex.join(remedy.arguments()))
+
+    @property
+    def control_run(self) -> str:
+        """The arguments of `lab run` for the control; empty if there is none."""
+        control = self.effective_control
+        return "" if control.kind is ControlKind.NONE else f"{control.run or self.run} {control.options}".strip()
 
     @property
     def threatens_topics_in_use(self) -> bool:

@@ -1,0 +1,71 @@
+"""How a known defect is reproduced: what a run that shows it has, how often a run does, and the run that must not."""
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+
+@dataclass(frozen=True, slots=True)
+class Symptom:
+    """What a run has if it shows a defect: an invalid check, and every further part that is given.
+
+    `Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, cause="taken-over")`. Give enough parts to tell the defect from the other
+    ways in which its plan may fail.
+    """
+
+    check: str
+    """The `CheckCode` of the check that is invalid."""
+    figure: str = ""
+    """The name of a count or a metric of that check that is above zero, as in `records` of verdict.json."""
+    cause: str = ""
+    """The name of one of the verdict's `causes`."""
+    after_crash: str = ""
+    """The `finding` of one of the verdict's `crashes`, such as "failed-start"."""
+    logged: str = ""
+    """A regular expression that a line in the log of some node contains."""
+
+
+@dataclass(frozen=True, slots=True)
+class Frequency:
+    """In how many of some real runs a plan has shown its defect. Count only runs of the plan as it is shipped."""
+
+    shown: int
+    runs: int
+
+
+class ControlKind(StrEnum):
+    """Why the run of a control does not show the defect."""
+
+    RELEASE = "release"  # one with the fix, or one from before a regression
+    REMEDY = "remedy"  # other settings, or another client
+    PROCEDURE = "safe procedure"
+    NONE = "none"
+
+
+@dataclass(frozen=True, slots=True)
+class Control:
+    """The run that must not show a defect. It proves that the plan fails for the defect, and not for every cluster.
+
+    `Control(ControlKind.RELEASE, "--version 2.12.1")`
+    `Control(ControlKind.PROCEDURE, run="rocketmq/failover-by-hand")`
+    `Control(ControlKind.NONE, reason="No release has a fix, and no setting avoids it.")`
+
+    A control passes if its faults happened and the check of the defect's `Symptom` is valid. For a defect without a
+    symptom, its whole verdict must be valid.
+    """
+
+    kind: ControlKind
+    options: str = ""
+    """Options of `lab run` that follow the defect's own arguments, and so override them."""
+    run: str = ""
+    """The arguments of `lab run` in place of the defect's own, if the control needs another plan."""
+    reason: str = ""
+    """A sentence that says why there is no control. Beside a control, it may say what that one does differently."""
+    tolerates: tuple[str, ...] = ()
+    """Names of causes and ids of other known defects. The control also passes if these explain all that it loses,
+    such as the unreplicated tail that a fixed release still loses."""
+
+    def __post_init__(self) -> None:
+        if (self.kind is ControlKind.NONE) == bool(self.options or self.run):
+            raise ValueError("a control has `options` or `run`, unless its kind is NONE")
+        if self.kind is ControlKind.NONE and not self.reason:
+            raise ValueError("a control of the kind NONE needs a `reason`")
