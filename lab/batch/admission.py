@@ -13,6 +13,8 @@ USABLE_SHARE: Final = 0.9
 """Of the CPUs. The rest is for the nodes that a run starts again."""
 SECOND_RUN_SHARE: Final = 0.5
 """So much of its average must be free for a second run. The one works while the other waits for a timer."""
+DRAIN_SHARE: Final = 0.5
+"""So much of the average of a run that drains counts as free. Most drains end before the next run's load begins."""
 WINDOW_S: Final = 1.0
 """The use of CPUs is the mean over at least so long."""
 WARM_UP_S: Final = 8.0
@@ -29,6 +31,7 @@ class Demand:
     start_cpus: float = 0.7
     start_s: float = 1.0  # after this time the measurement shows its start
     least_cpus: float = 0.0  # counted for it however little it uses, so that a node which it restarts finds a CPU
+    is_draining: bool = False  # its load has ended
 
     def after(self, earlier: Sequence[Phases]) -> "Demand":
         """Return the demand with the CPU time that earlier runs of the same cluster have used, if there are any.
@@ -76,13 +79,15 @@ class Admission:
         """Runs that all wait for a timer seem to need nothing, so the averages of more than two must fit, too."""
         (first_s, first), (last_s, last) = self._samples[0], self._samples[-1]
         is_second = len(running) == 1
-        averages_fit = sum(each.cpus for each in (demand, *running)) <= USABLE_SHARE * last.cpus
+        under_load = [each for each in (demand, *running) if not each.is_draining]
+        averages_fit = sum(each.cpus for each in under_load) <= USABLE_SHARE * last.cpus
         if last_s - first_s < WINDOW_S or not (averages_fit or is_second):
             return False
         free = min(
             USABLE_SHARE * budget.cpus - (budget.used_s - first.budgets.get(name, budget).used_s) / (last_s - first_s)
             for name, budget in last.budgets.items()
         )
+        free += DRAIN_SHARE * sum(each.cpus for each in running if each.is_draining)
         warming = (each for began_s, each in self._starts if each.start_s <= self._now() - began_s < WARM_UP_S)
         needed = demand.cpus if averages_fit else SECOND_RUN_SHARE * demand.cpus
         return free >= needed + sum(each.start_cpus for each in starting) + sum(each.cpus for each in warming)

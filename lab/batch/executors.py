@@ -15,6 +15,7 @@ from lab.batch.process import RunProcess, end_runs
 from lab.errors import SetupError
 from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
+from lab.recording.phases import Phase
 
 CONNECT: Final = "20s"
 REPORTS: Final = "suite"
@@ -46,26 +47,31 @@ class LocalExecutor:
         self._examine = examine
         self._out = out
         self._threads = ThreadPoolExecutor(jobs)
-        self._running: set[RunProcess] = set()
+        self._running: dict[RunProcess, str] = {}  # with their names
         self._lock = threading.Lock()
         self._is_closed = False
 
     def submit(self, plan: Plan, name: str) -> "Future[Outcome]":
         """Start a run."""
-        return self._threads.submit(self._carry_out, plan)
+        return self._threads.submit(self._carry_out, plan, name)
 
-    def _carry_out(self, plan: Plan) -> Outcome:
+    def has_ended(self, name: str, phase: Phase) -> bool:
+        """Return whether the run of this name still goes on, and has left this phase behind."""
+        with self._lock:
+            return any(process.has_ended(phase) for process, its_name in self._running.items() if its_name == name)
+
+    def _carry_out(self, plan: Plan, name: str) -> Outcome:
         with self._lock:
             if self._is_closed:
                 raise SetupError("the batch ended before this run started")
             process = RunProcess(plan, self._out)
-            self._running.add(process)
+            self._running[process] = name
         with process:
             try:
                 return self._examine(process.outcome())
             finally:
                 with self._lock:
-                    self._running.remove(process)
+                    del self._running[process]
 
     def __enter__(self) -> Self:
         return self

@@ -21,7 +21,7 @@ from lab.finished_runs.outcome import REFUSAL, Outcome, read_outcome
 from lab.interpreter import python_command
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
-from lab.recording.phases import read_phases
+from lab.recording.phases import ENDED_PHASES, Phase, read_phases
 from lab.recording.rundir import RunDir
 
 PROGRAM: Final = "lab.commands.run_process"
@@ -70,6 +70,8 @@ class RunProcess:
         folder = Path(self._folder.name)
         self._result = folder / "result"
         self._errors = folder / "stderr"
+        self._ended_phases = folder / ENDED_PHASES
+        self._ended_phases.mkdir()
         arguments = [_plan_file(plan, folder), str(out), str(self._result), str(os.getpid())]
         with self._errors.open("wb") as errors:
             self._process = subprocess.Popen(
@@ -78,6 +80,10 @@ class RunProcess:
                 stderr=errors,
                 start_new_session=True,  # Ctrl-C reaches only the caller, which then ends the run in order
             )
+
+    def has_ended(self, phase: Phase) -> bool:
+        """Return whether the run has left this phase behind."""
+        return (self._ended_phases / phase).exists()
 
     def verdict(self) -> Verdict:
         """Wait for the verdict. Raises the LabError that the run ended with."""

@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, Final, Protocol, Self
@@ -20,7 +20,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from lab.batch.admission import Admission
+from lab.batch.admission import Admission, Demand
 from lab.batch.executors import DaskExecutor, Examine, Executor, LocalExecutor, cores, run_on_worker, unchanged
 from lab.batch.forking_executor import ForkingExecutor
 from lab.batch.result_file import ResultFile
@@ -29,6 +29,7 @@ from lab.batch.suite_table import render_outcome
 from lab.errors import PlanError
 from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
+from lab.recording.phases import Phase
 from lab.run.runner import RunResult
 from lab.show import Live, Show
 
@@ -210,6 +211,24 @@ class _Running:
     seed: int
     rate: int
     had_company: bool = False
+    ended_phases: set[Phase] = field(default_factory=set)
+
+    @property
+    def name(self) -> str:
+        """The name of the run, which is unique in its table and can be part of a file name."""
+        cell = self.cell
+        parts = (cell.scenario, cell.configuration, cell.fingerprint[:8], str(self.seed))
+        return quote("-".join(filter(None, parts)), safe="")
+
+    @property
+    def is_under_load(self) -> bool:
+        """Whether its load is still to end. After that, other runs cannot lengthen its downtimes."""
+        return Phase.RECOVERY not in self.ended_phases
+
+    @property
+    def needs_machine(self) -> bool:
+        """Whether no other run may start now."""
+        return self.cell.is_alone and self.cell.alone_through not in self.ended_phases
 
     def ended(self, outcome: Outcome) -> CellRun:
         return CellRun(
@@ -242,10 +261,13 @@ def carry_out_suite(
     while True:
         if admission is not None:
             admission.sample()
+        if admission is not None and isinstance(executor, LocalExecutor):
+            for going in running.values():
+                going.ended_phases |= {phase for phase in Phase if executor.has_ended(going.name, phase)}
         while len(running) < executor.slots and (run := _next(cells, results, repeat, running.values(), admission)):
-            running[_started(executor, plan_of_cell, run.cell, run.seed, run.rate)] = run
+            running[_started(executor, plan_of_cell, run)] = run
         for run in running.values():
-            run.had_company |= len(running) > 1 and not isinstance(executor, DaskExecutor)
+            run.had_company |= len(running) > 1 and run.is_under_load and not isinstance(executor, DaskExecutor)
         if agenda is not None:
             agenda.note_running([run.cell for run in running.values()])
         if not running:
@@ -271,14 +293,33 @@ def _next(
     admission: Admission | None,
 ) -> _Running | None:
     """Return the first run that is due and may start now."""
-    if any(run.cell.is_alone for run in running):
+    if any(run.needs_machine for run in running):
         return None
-    demands = [expected_demand(run.cell, results.results) for run in running]
-    for cell in (cell for cell in cells if not (cell.is_alone and running)):
+    demands = [_present_demand(run, results) for run in running]
+    for cell in cells:
         due = _due(cell, results, repeat, running)
-        if due and (admission is None or admission.admit(expected_demand(cell, results.results), demands)):
+        if not due or (cell.is_alone and not _leave_machine_to(cell, running)):
+            continue
+        if admission is None or admission.admit(expected_demand(cell, results.results), demands):
             return _Running(cell, *due)
+        if cell.is_alone:  # a later cell would take the machine from it
+            return None
     return None
+
+
+def _leave_machine_to(cell: Cell, running: Collection[_Running]) -> bool:
+    """Return whether a cell that runs alone may start beside these runs, none of which `needs_machine`.
+
+    If it is alone only during its faults, it may follow others of its kind. They have restarted their nodes, and just
+    wait for timers.
+    """
+    cells = (cell, *(run.cell for run in running))
+    return not running or all(each.is_alone and each.alone_through is Phase.FAULTS for each in cells)
+
+
+def _present_demand(run: _Running, results: ResultFile[CellRun]) -> Demand:
+    """Return the demand of a run that goes on, which says whether the run has reached its drain."""
+    return replace(expected_demand(run.cell, results.results), is_draining=not run.is_under_load)
 
 
 def _to_go_text(cells: Sequence[Cell], results: ResultFile[CellRun], repeat: int | None) -> str:
@@ -290,15 +331,14 @@ def _name(cell: Cell) -> str:
     return f"{cell.scenario} {cell.configuration}" if cell.configuration else cell.text
 
 
-def _started(executor: Executor, plan_of_cell: CellPlan, cell: Cell, seed: int, rate: int) -> "Future[Outcome]":
+def _started(executor: Executor, plan_of_cell: CellPlan, run: _Running) -> "Future[Outcome]":
     try:
-        plan = plan_of_cell(cell, seed, rate)
+        plan = plan_of_cell(run.cell, run.seed, run.rate)
     except PlanError as error:
         refused: Future[Outcome] = Future()
         refused.set_exception(error)
         return refused
-    name = "-".join(filter(None, (cell.scenario, cell.configuration, cell.fingerprint[:8], str(seed))))
-    return executor.submit(plan, quote(name, safe=""))
+    return executor.submit(plan, run.name)
 
 
 def _ended(executor: Executor, running: Collection["Future[Outcome]"]) -> "list[Future[Outcome]]":

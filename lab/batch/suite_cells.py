@@ -12,6 +12,7 @@ from checkers.reasons import SentenceKind
 from checkers.verdict import Validity
 from lab.batch.admission import Demand
 from lab.finished_runs.outcome import Outcome
+from lab.recording.phases import Phase
 
 VALID: Final = Validity.VALID.word
 INVALID: Final = Validity.INVALID.word
@@ -45,7 +46,8 @@ class Cell:
     cluster: str = ""
     """Cells with the same name here use the machine alike. If it is empty, each of the cell's runs has its `demand`."""
     is_alone: bool = False
-    """No other run goes on beside its runs."""
+    """No other run goes on beside its runs, up to the end of the phase `alone_through`."""
+    alone_through: Phase = Phase.RECOVERY
 
     @property
     def key(self) -> tuple[str, str]:
@@ -66,7 +68,7 @@ class CellRun(msgspec.Struct, frozen=True, kw_only=True):
     rate: int
     outcome: Outcome
     fingerprint: str = ""
-    had_company: bool = False  # other runs of the table went on at the same time on its machine
+    had_company: bool = False  # other runs of the table went on on its machine before its load had ended
     cluster: str = ""  # that of its cell
 
     @property

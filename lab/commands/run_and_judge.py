@@ -32,6 +32,7 @@ from lab.plans.shipped_plans import find_plan
 from lab.plans.synonyms import did_you_mean, meant_word
 from lab.plans.toml_reader import read_source
 from lab.recording.merge import merge_again
+from lab.recording.phases import OnPhaseEnd
 from lab.recording.rundir import RunDir
 from lab.run.runner import RunResult, run_plan
 from lab.show import Show, show_for
@@ -137,12 +138,17 @@ def carry_out(plan: Plan, out: Path, *, show: Show | None = None, began: float |
 
 
 def carry_out_checked(
-    checked: CheckedPlan, out: Path, *, show: Show | None = None, began: float | None = None
+    checked: CheckedPlan,
+    out: Path,
+    *,
+    show: Show | None = None,
+    began: float | None = None,
+    on_phase_end: OnPhaseEnd | None = None,
 ) -> RunResult:
     """Run a plan that was checked. If the machine refuses something, the SetupError says what."""
     refuse_lacking(checked.plan)
     try:
-        return run_plan(checked, out, show, began=began)
+        return run_plan(checked, out, show, began=began, on_phase_end=on_phase_end)
     except SetupError as error:  # it may quote a server, which may have printed its configuration
         error.args = (masked_text(str(error), secrets_in(plan_tables(checked.plan))),)
         raise

@@ -1,6 +1,7 @@
 """The program that `lab.batch.process` starts for one run."""
 
 import atexit
+import contextlib
 import ctypes
 import gc
 import os
@@ -8,6 +9,7 @@ import pickle
 import signal
 import sys
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from checkers.verdict import Verdict
@@ -16,6 +18,7 @@ from lab.commands.run_and_judge import carry_out_checked, tables_of
 from lab.errors import LabError
 from lab.plan_checks.checked_plan import check_tables
 from lab.plan_checks.options import RunOptions
+from lab.recording.phases import ENDED_PHASES, Phase
 from lab.workers.worker import PR_SET_PDEATHSIG
 
 
@@ -28,6 +31,7 @@ def main() -> None:
     gc.freeze()  # the imported modules stay, so no collection here or in a forked worker needs to search them
     atexit.register(gc.freeze)
     plan, out, result, caller, *flags = sys.argv[1:]
+    report_phase = partial(_report_phase, Path(result).with_name(ENDED_PHASES))
     result_or_error: Verdict | LabError
     try:
         tables, source = tables_of(Path(plan), RunOptions(simulated="--simulated" in flags))
@@ -37,11 +41,17 @@ def main() -> None:
             ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
         if os.getppid() != int(caller):
             return  # the parent ended before the death signal was set: nobody needs a verdict
-        run_result = carry_out_checked(check_tables(tables, source), Path(out))
+        run_result = carry_out_checked(check_tables(tables, source), Path(out), on_phase_end=report_phase)
         result_or_error = replace(run_result.verdict, folder=str(run_result.folder.path))
     except LabError as error:
         result_or_error = error
     Path(result).write_bytes(pickle.dumps(result_or_error))
+
+
+def _report_phase(folder: Path, phase: Phase) -> None:
+    """Tell the parent that a phase has ended. If that fails, the parent only starts its next run later."""
+    with contextlib.suppress(OSError):
+        (folder / phase).touch()
 
 
 if __name__ == "__main__":

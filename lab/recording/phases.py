@@ -2,8 +2,10 @@
 
 import contextlib
 import time
+from collections.abc import Callable
 from enum import StrEnum, auto
 from pathlib import Path
+from typing import Final
 
 import msgspec
 import psutil
@@ -38,6 +40,9 @@ class Use(msgspec.Struct, frozen=True):
 
 
 Phases = dict[Phase, Use]
+OnPhaseEnd = Callable[[Phase], None]
+ENDED_PHASES: Final = "ended-phases"
+"""The folder in which the child process of a batch creates an empty file for each phase that has ended."""
 
 
 def own_cpu_s() -> float:
@@ -51,10 +56,14 @@ def own_cpu_s() -> float:
 
 
 class PhaseMeter:
-    """Measures the phases of the run in this process. The first one began at the monotonic time `began_s`."""
+    """Measures the phases of the run in this process, and tells `on_end` of each that ends.
 
-    def __init__(self, began_s: float) -> None:
+    The first one began at the monotonic time `began_s`.
+    """
+
+    def __init__(self, began_s: float, on_end: OnPhaseEnd | None = None) -> None:
         self.phases: Phases = {}
+        self._on_end = on_end
         self._last_s, self._last_cpu_s = began_s, own_cpu_s()
 
     def end(self, phase: Phase) -> None:
@@ -66,6 +75,8 @@ class PhaseMeter:
         use = self.phases.get(phase, Use()) + Use(now_s - self._last_s, max(0.0, cpu_s - self._last_cpu_s))
         self.phases[phase] = Use(round(use.s, 2), round(use.cpu_s, 2))
         self._last_s, self._last_cpu_s = now_s, cpu_s
+        if self._on_end is not None:
+            self._on_end(phase)
 
 
 def read_phases(path: Path) -> Phases:

@@ -16,7 +16,7 @@ from lab.generator.faults import fault_schedule, with_leader
 from lab.infrastructure import Infrastructure
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.planfile import write_plan
-from lab.recording.phases import Phase, PhaseMeter
+from lab.recording.phases import OnPhaseEnd, Phase, PhaseMeter
 from lab.recording.rundir import RunDir
 from lab.run.drain_phase import drain_run
 from lab.run.fault_scheduler import FaultRecorder, FaultScheduler
@@ -64,6 +64,7 @@ class Run:
         infrastructure: Infrastructure | None = None,
         pool: WorkerPool | None = None,
         before_end: Callable[[], None] = lambda: None,
+        on_phase_end: OnPhaseEnd | None = None,
     ) -> None:
         self.plan = plan = checked.plan
         self.folder = folder
@@ -71,7 +72,7 @@ class Run:
         self.timings = Timings()
         self._began = began
         self._before_end = before_end
-        self._meter = None if plan.simulated else PhaseMeter(began)
+        self._meter = None if plan.simulated else PhaseMeter(began, on_phase_end)
         self._faults = fault_schedule(plan, checked.seed)
         self.cluster = cluster = TestCluster(checked, folder, infrastructure=infrastructure)
         self.recording = RunRecording(cluster, awaits_meta=True)

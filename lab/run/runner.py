@@ -15,6 +15,7 @@ from lab.infrastructure import Infrastructure
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
+from lab.recording.phases import OnPhaseEnd
 from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
 from lab.run.judging_phase import judge_recording
@@ -45,13 +46,14 @@ def run_plan(
     *,
     began: float | None = None,
     infrastructure_of: Callable[[CheckedPlan, RunDir], Infrastructure] | None = None,
+    on_phase_end: OnPhaseEnd | None = None,
 ) -> RunResult:
     """Carry out a plan. Raises SetupError if the cluster does not come up.
 
     The run stands on what `infrastructure_of` returns for its plan and folder, and on this machine without it.
     """
     began = time.monotonic() if began is None else began
-    run = record_plan(checked, out, show, began=began, infrastructure_of=infrastructure_of)
+    run = record_plan(checked, out, show, began=began, infrastructure_of=infrastructure_of, on_phase_end=on_phase_end)
     plan, folder = checked.plan, run.folder
     from lab.finished_runs.index_page import write_index  # imported late, because the templates would delay the start
 
@@ -72,6 +74,7 @@ def record_plan(
     began: float = 0.0,
     infrastructure_of: Callable[[CheckedPlan, RunDir], Infrastructure] | None = None,
     keeps_stores: bool = True,
+    on_phase_end: OnPhaseEnd | None = None,
 ) -> Run:
     """Do what `run_plan` does before it merges the journals and judges; return the run, which has ended. Without
     ``keeps_stores``, a simulation does not write its disks to the run's folder."""
@@ -89,7 +92,7 @@ def record_plan(
         run = _simulated_run(checked, folder, show, began, keeps_stores=keeps_stores)
     else:
         infrastructure = None if infrastructure_of is None else infrastructure_of(checked, folder)
-        run = Run(checked, folder, show, began, infrastructure)
+        run = Run(checked, folder, show, began, infrastructure, on_phase_end=on_phase_end)
     try:
         run.go()
     finally:

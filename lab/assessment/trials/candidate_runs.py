@@ -52,6 +52,7 @@ from lab.plan_checks.upgrade import first_version
 from lab.plans.aging_table import ROLLED_FILE
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
+from lab.recording.phases import Phase
 from lab.settings.assignments import role_and_key
 from lab.systems.config_parsing.configuration import Configuration, Location
 from lab.systems.registry import product_named, product_of
@@ -329,7 +330,7 @@ class CandidateRuns:
         cluster = f"{self.name}: {variant.checked.topology.size_text()}"
         only_tests_for_loss = bool(variant.changes) and not self._method.is_thorough
         is_alone = needs_all_cpus(variant, event, self._method.cpus) and not only_tests_for_loss
-        cell = replace(cell, demand=demand_of(variant), cluster=cluster, is_alone=is_alone)
+        cell = replace(cell, demand=demand_of(variant), cluster=cluster, is_alone=is_alone, alone_through=Phase.FAULTS)
         try:
             plan = _plan_for_this_machine(event, variant) if self._is_local else variant.plan_of(event)
         except NotApplicableError as error:

@@ -15,6 +15,7 @@ from lab.errors import SetupError
 from lab.events import Event
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_short_plan
+from lab.recording.phases import Phase
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,8 +38,8 @@ class EventCell:
     @property
     def alone(self) -> "EventCell":
         """The cell for one more run of this plan, beside which no other goes on."""
-        cell = replace(self.cell, configuration=f"{self.cell.configuration}, alone", more_runs=0, is_alone=True)
-        return replace(self, cell=cell)
+        cell = replace(self.cell, configuration=f"{self.cell.configuration}, alone", more_runs=0)
+        return replace(self, cell=replace(cell, is_alone=True, alone_through=Phase.RECOVERY))
 
     def key_of_further(self, name: str) -> tuple[str, str]:
         """Return the key of the cell for the row's further run of this name."""

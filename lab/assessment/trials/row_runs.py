@@ -28,6 +28,7 @@ from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import CellRun, suggests_failure, worst_run
 from lab.events.timers import MOST_SAMPLES
 from lab.finished_runs.outcome import Outcome
+from lab.recording.phases import Phase
 
 _REPEATED: Final = (
     "A node waited for a CPU while other runs went on, so the downtime is from a second run, made alone, unless the "
@@ -167,7 +168,7 @@ class RowRuns:
         cell = self.sample_cell(self.own, SampleRun(len(ended) + 1, faults))
         if cell.plan is None:
             return None
-        return replace(cell, cell=replace(cell.cell, is_alone=True)) if failed else cell
+        return replace(cell, cell=replace(cell.cell, is_alone=True, alone_through=Phase.RECOVERY)) if failed else cell
 
     @cached_property
     def _sample_runs(self) -> list[_EndedSampleRun]:
