@@ -86,7 +86,7 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         tuple[str, ...] | None,
         key_doc(
             "kind command: the program and its arguments, in which ${NAME} stands for a "
-            "[variable](../plans.md#an-operators-command)",
+            "[variable](../operations.md#an-operators-command)",
             ["valkey-cli", "-h", "${TARGET_HOST}", "BGSAVE"],
             without="a command needs it",
         ),

@@ -18,7 +18,7 @@ PAGES: Final[Mapping[str, tuple[str, Callable[[], Iterable[Table]]]]] = {
     "broker-settings.md": ("Settings that the lab reasons about", broker_settings.tables),
     "flaws.md": ("Planted flaws", flaws.tables),
     "requests.md": ("Requests that our nodes serve", nodes.request_tables),
-    "settings.md": ("Settings of our nodes", nodes.setting_tables),
+    "node-settings.md": ("Settings of our nodes", nodes.setting_tables),
     "monitor.md": ("Settings, rules and metrics of `lab monitor`", monitor.tables),
 }
 """The title of each page and the function that returns its tables, by the name of its file."""

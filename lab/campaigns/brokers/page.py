@@ -12,11 +12,11 @@ from lab.campaigns.brokers.stalls import EVENTS, Stall, Stalls
 from lab.campaigns.forecast_fit import Fit
 from lab.finished_runs.formatting import NOTHING
 
-HEAD: Final = """# What each broker survives
+HEAD: Final = """# The brokers compared
 
 Each broker was [assessed](../assess.md) *as shipped*, with its vendor's defaults; *as the vendor recommends*; and with
-[the lab's advice](../advice.md) for the shipped cluster. Step 1 of the advice protects against the failure of one node
-or zone, and step 2 against a power cut of all nodes.
+[the lab's advice](../assess.md#the-advice) for the shipped cluster. Step 1 of the advice protects against the failure
+of one node or zone, and step 2 against a power cut of all nodes.
 
 **Each result is one run**, so *no loss* is no proof. The number of lost messages follows from the load and the length
 of the fault, and does not rank the brokers. Vendors choose defaults for speed, so a loss need not be a defect."""
@@ -38,15 +38,12 @@ STALLS_COMMAND: Final = "`make brokers ARGS=--stalls`"
 METHOD: Final = """\
 `make brokers` writes this page; do not edit it. Each [event](../assess.md#the-events) ran under a light load, with the
 topic on all brokers of a group, except for RabbitMQ's classic queue. The producers always wait for an acknowledgement,
-and Kafka's client is librdkafka. With the advice, [only some events](../advice.md) ran again, each with the step that
-concerns it. The advice can lengthen stalls: with an fsync for each message, a slow disk may stop all sends.
+and Kafka's client is librdkafka. With the advice, [only some events](../assess.md#the-advice) ran again, each with the
+step that concerns it. The advice can lengthen stalls: with an fsync for each message, a slow disk may stop all sends.
 
 The runs for the verdicts shared their machine, so this page shows none of their stalls. `brokers.json`, beside this
 page, has the date, machine, load and assumptions of each assessment, and the cause of each loss."""
-REPEATED: Final = (
-    "After a change to an event, `--event` repeats it without the advice. The cells with the advice are therefore "
-    "older than the others for {events}."
-)
+REPEATED: Final = "With the advice, the cells of {events} show an older form of the event."
 OLDER_MARK: Final = "(brokerlab 0.3.0)"
 NOT_ANNOUNCED: Final = "We know of no passage in the manual that announces this loss."
 _MARKS: Final = {Result.PROMISED: "✓", Result.UNPROMISED: "~", Result.AT_RISK: "~ at risk"}

@@ -8,7 +8,7 @@ from lab.campaigns.libraries.catalogue import Defaults, Library, Setting
 from lab.campaigns.libraries.results import Result
 
 INTRODUCTION: Final = """\
-# What does each client library do in a failover?
+# Client libraries in a failover
 
 Small [example programs](../../examples/libraries) send and handle orders, first with their library's defaults and then
 with its safe options. The leader fails twice: once it is cut off from the other nodes while clients still reach it, and
