@@ -70,7 +70,7 @@ def _failed_start(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) 
     has_lost_power = _has_lost_power(facts, since)
     repair = next((one for one in claims.repairs if one.fits(failure.line, has_lost_power=has_lost_power)), None)
     excuse = None
-    if any(fault.has(*DAMAGES_STORE) and failure.node in fault.targets for fault in _faults_by(facts, failure.time)):
+    if _has_damaged_store(facts, failure):
         excuse = Excuse.PLAN
     elif repair is not None:
         excuse = Excuse.REPAIR
@@ -85,6 +85,20 @@ def _failed_start(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) 
         repair=repair,
         earlier=tuple(since[:-1]),
     )
+
+
+def _has_damaged_store(facts: Facts, failure: FailedStart) -> bool:
+    """Return whether the plan may have left a node a store with which it cannot start.
+
+    Changed bytes, failed writes and a removal from the group can stay unnoticed for several starts. An emptied store
+    explains a failed start only until the node has served with its new one.
+    """
+    own_faults = [fault for fault in _faults_by(facts, failure.time) if failure.node in fault.targets]
+    if any(fault.has(Effect.CORRUPTS_STORE, Effect.FAILS_DISK, Effect.REMOVES_MEMBER) for fault in own_faults):
+        return True
+    statuses = facts.answers.statuses(failure.node, -1, failure.time)
+    last_served = max((status.asked for status in statuses if status.ready), default=-1)
+    return any(fault.has(Effect.LOSES_STORE) and last_served <= fault.inject_end for fault in own_faults)
 
 
 def _unrecovered_crashes(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> list[Crash]:

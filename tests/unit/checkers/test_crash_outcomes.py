@@ -91,13 +91,14 @@ def test_a_failed_start_is_a_violation_unless_it_has_an_excuse(claims, kinds, li
     assert findings(story) == {"failed-start": Severity.UNDECIDED if excuse else Severity.VIOLATION}
 
 
-def test_a_power_cut_from_which_the_node_has_recovered_excuses_nothing():
+@pytest.mark.parametrize(("kind", "excuse"), [("power", None), ("destroy", None), ("corrupt", Excuse.PLAN)])
+def test_only_changed_bytes_excuse_a_node_that_has_served_since(kind, excuse):
     story = story_with({})
-    fault(story, "power")
+    fault(story, kind)
     status = {"node": NODE, "answered": True, "role": "leader", "ready": True, "t_asked": story.now}
     story.add("lab", "info", "status", status)
     fail_to_start(story, fault(story, "kill"))
-    assert excuses(story) == [None]
+    assert excuses(story) == [excuse]
 
 
 def test_the_damaged_disk_of_another_node_excuses_no_failed_start():
