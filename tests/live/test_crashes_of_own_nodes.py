@@ -18,9 +18,11 @@ pytestmark = pytest.mark.live("file-filter")
 ANY_OPERATION = "when=file:create|rename|truncate|delete|sync|write:*,nth=new"
 FIRST_CRASHES = 75
 PLAIN_TARGETS = ("broker-a/all", "broker-a-0", "broker-a-1")
-LEFT_MOST = 3
-"""Some kinds come only by chance, such as the deletion of a log file that holds nothing but uncommitted entries."""
-RUNS_MOST = 4
+LEFT_MOST = 1
+"""A kind that comes only by chance may first be seen in the last run."""
+RUNS_MOST = 8
+DELETION_OF_LOG_FILE = "broker delete:/commitlog/#"
+LOAD = {"rate": 60, "consumers": 1, "queues": 1, "poll_pause": "100ms"}
 OPERATOR = """for n in $(seq "$0"); do
     mqadmin updateKvConfig -s lab -k key -v "$n"
     mqadmin updateTopic -c DefaultCluster -t "other-$n"
@@ -46,13 +48,20 @@ def chain_of(crash, crashes, targets):
 
 
 def aimed_at(crash, kinds):
-    """Return a crash for each kind, which waits from the beginning. A temporary file is only truncated if an earlier
-    crash has left it behind, so that gets one at its sync, too."""
-    causes = {kind.replace(" truncate:", " sync:") for kind in kinds if kind.endswith(".tmp")}
-    faults = []
-    for role, moment in (kind.split() for kind in sorted(kinds | causes)):
+    """Return a crash for each kind, which waits from before the first message on, and the faults that cause rare kinds.
+
+    A temporary file is only truncated if a kill has left it behind. A log file is only deleted if it holds nothing but
+    entries that an isolated leader could not commit.
+    """
+    causes = {kind.replace(" truncate:", " sync:") for kind in kinds if " truncate:" in kind and kind.endswith(".tmp")}
+    crashes = dict.fromkeys(sorted(causes), "kill") | dict.fromkeys(sorted(kinds), crash)
+    faults = [{"kind": "idle", "at": "0s", "for": "1s"}] if kinds else []
+    for kind, fault in crashes.items():
+        role, moment = kind.split()
         nodes = "namesrv-1" if role == "namesrv" else "broker-a"
-        faults.append({"kind": f"{crash},when=file:{moment},of={nodes},within=12s", "at": "0s", "for": "100ms"})
+        faults.append({"kind": f"{fault},when=file:{moment},of={nodes},within=15s", "at": "0s", "for": "100ms"})
+    if DELETION_OF_LOG_FILE in kinds:
+        faults.append({"kind": "partition:isolate-leader,clients=free", "at": "8s", "for": "4s"})
     return faults
 
 
@@ -72,7 +81,7 @@ def plan_text(mode, faults, crashed_at, flaws):
         "flaws": list(flaws),
         "cluster": {"mode": mode, "namesrvs": 1, "groups": 1, **MODES[mode]["cluster"]},
         "broker": {"flushDiskType": "SYNC_FLUSH", "flushConsumerOffsetInterval": 500, **SMALL_FILES},
-        "load": {"rate": 60, "consumers": 1, "queues": 1, "poll_pause": "100ms"},
+        "load": LOAD | ({"message_bytes": 3000, "bodies": "noise"} if crashed_at else {}),
         "nemesis": {"skip_missed": True, "crashed_at": sorted(crashed_at)},
         "judge": {"gates": {"attempts_per_fault": 0, "warm_send_ok": 0}},
         "drain": {"ready_for": "500ms"},

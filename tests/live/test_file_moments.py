@@ -11,6 +11,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+import brokerlab
 from lab.cluster.file_calls.gate import FileGate
 from lab.cluster.kernel.netns import is_machine_root
 from lab.infrastructure import NodeSpec
@@ -151,3 +152,16 @@ def test_our_nodes_survive_a_crash_at_a_sync_and_another_during_the_recovery(tmp
     (first_healing,) = (record for record in records if (record["id"], record["action"]) == ("first", "heal"))
     assert "ended_again" in first_healing["evidence"]["broker-a-1"]
     assert json.loads((judged.run / "file-operations.json").read_text())[first["kind"]]["crashes"] >= 1
+
+
+def test_a_program_arms_a_kill_at_a_file_operation(tmp_path: Path):
+    with brokerlab.cluster(proxies=0, file_moments=True, out=tmp_path / "runs") as cluster:
+        follower = cluster.node("follower")
+        with cluster.load(rate=100) as load:
+            with cluster.arm(f"kill,when=file:write:commitlog/#,of={follower},within=120s") as armed:
+                assert armed.node == follower.name
+            load.wait(acknowledged=20, timeout=120)
+            verdict = cluster.judge()
+    assert verdict, verdict.why
+    operations = json.loads((cluster.folder / "file-operations.json").read_text())
+    assert [kind for kind, counts in operations.items() if counts["crashes"]] == ["broker write:/commitlog/#"]
