@@ -8,7 +8,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
 from importlib import import_module
 from pathlib import Path
-from typing import Any, Final, Protocol, Self
+from typing import Any, Final, Protocol, Self, runtime_checkable
 
 from checkers.safe_files import read_regular, replace_file
 from lab.batch.process import RunProcess, end_runs
@@ -34,6 +34,15 @@ class Executor(Protocol):
         ...
 
 
+@runtime_checkable
+class ReportsPhases(Protocol):
+    """An executor that can tell how far its runs have come."""
+
+    def has_ended(self, name: str, phase: Phase) -> bool:
+        """Return whether the run of this name still goes on, and has left this phase behind."""
+        ...
+
+
 def unchanged(outcome: Outcome) -> Outcome:
     """Return the outcome: the `Examine` that adds nothing."""
     return outcome
@@ -56,7 +65,7 @@ class LocalExecutor:
         return self._threads.submit(self._carry_out, plan, name)
 
     def has_ended(self, name: str, phase: Phase) -> bool:
-        """Return whether the run of this name still goes on, and has left this phase behind."""
+        """See `ReportsPhases`."""
         with self._lock:
             return any(process.has_ended(phase) for process, its_name in self._running.items() if its_name == name)
 

@@ -21,7 +21,16 @@ from urllib.parse import quote
 import msgspec
 
 from lab.batch.admission import Admission, Demand
-from lab.batch.executors import DaskExecutor, Examine, Executor, LocalExecutor, cores, run_on_worker, unchanged
+from lab.batch.executors import (
+    DaskExecutor,
+    Examine,
+    Executor,
+    LocalExecutor,
+    ReportsPhases,
+    cores,
+    run_on_worker,
+    unchanged,
+)
 from lab.batch.forking_executor import ForkingExecutor
 from lab.batch.result_file import ResultFile
 from lab.batch.suite_cells import INVALID, Cell, CellRun, expected_demand, next_run
@@ -261,7 +270,7 @@ def carry_out_suite(
     while True:
         if admission is not None:
             admission.sample()
-        if admission is not None and isinstance(executor, LocalExecutor):
+        if admission is not None and isinstance(executor, ReportsPhases):
             for going in running.values():
                 going.ended_phases |= {phase for phase in Phase if executor.has_ended(going.name, phase)}
         while len(running) < executor.slots and (run := _next(cells, results, repeat, running.values(), admission)):
