@@ -268,8 +268,15 @@ def carry_out_assessment(
     programs = _program_runs(candidates, folder, request)
     cpus = machine_load().cpus if request.execution.is_admitted else math.inf
     with_latency = request.with_advice and request.with_latency
+    method = Method(
+        with_advice=request.with_advice,
+        with_latency_runs=with_latency and request.is_thorough,
+        is_thorough=request.is_thorough,
+        cpus=cpus,
+        with_skipped_procedures=request.is_thorough or bool(request.only),
+    )
     for candidate in candidates:
-        candidate.prepare(Method(request.with_advice, with_latency and request.is_thorough, request.is_thorough, cpus))
+        candidate.prepare(method)
         _announce(candidate, show, with_events=on_progress is None)
     with TableRuns(
         folder / ASSESSMENT_RUNS, "assessment", request.out, request.execution, show, _examination(candidates)

@@ -25,7 +25,7 @@ from lab.assessment.conclusions.tradeoff import (
 from lab.assessment.rendering import programs, steps, summary
 from lab.assessment.rendering.downtimes import wait_text
 from lab.assessment.rendering.phrases import NAMED, named_events, when
-from lab.assessment.result import CONSUMERS, PRODUCERS, AdviceStep, Assessment, Candidate, Row, Worse
+from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, VALID, AdviceStep, Assessment, Candidate, Row, Worse
 from lab.finished_runs.formatting import cell, count
 from lab.finished_runs.spread import Difference, milliseconds
 
@@ -88,6 +88,8 @@ def _harms(risks: Risks) -> Iterator[str]:
         yield summary.losses_text(table)
     if unprepared := [row for row in table.rows if row.without_procedure and row.without_procedure.lost]:
         yield f"Without the manual's procedure, messages were lost {named_events(unprepared)}."
+    if untried := [row for row in table.rows if _is_safe_only_by_procedure(row)]:
+        yield f"Without the manual's procedure, known defects lose messages {named_events(untried)}."
     if table.at_risk and table.failures:
         yield f"Messages were also at risk {named_events(table.at_risk)}."
     yield from (sentence(f"{_some_events(rows)}, {_STOPS[stop]}") for stop, rows in risks.stops.items())
@@ -102,6 +104,11 @@ def _harms(risks: Risks) -> Iterator[str]:
     if delayed := [row for row in named if row.processor_wait_s]:
         waits = named_events(delayed, lambda row: f" ({cell(row.processor_wait_s, ' s')})")
         yield f"The test machine's lack of CPUs added to the downtime {waits}."
+
+
+def _is_safe_only_by_procedure(row: Row) -> bool:
+    """Return whether an event was survived with the manual's procedure for operators, and was not run without it."""
+    return row.verdict == VALID and row.without_procedure is not None and row.without_procedure.verdict == NOT_TRIED
 
 
 def _some_events(rows: Sequence[Row]) -> str:

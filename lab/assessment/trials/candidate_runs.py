@@ -83,6 +83,7 @@ class Method:
     with_latency_runs: bool = False
     is_thorough: bool = False
     cpus: float = math.inf  # of this machine, if its load decides how many runs go on
+    with_skipped_procedures: bool = False  # repeat an event without the manual's procedure, which shows a known defect
 
 
 class CandidateRuns:
@@ -178,6 +179,8 @@ class CandidateRuns:
         only if the procedure is promised to avoid a loss."""
         event, claims = own.event, self.users.claims
         if own.variant is not self.users or event.without_procedure is None or own.plan is None:
+            return None
+        if not self._method.with_skipped_procedures:
             return None
         if event.name not in self._cells_without_procedure:
             is_telling = claims.return_procedure is not None and event.is_promised(claims)

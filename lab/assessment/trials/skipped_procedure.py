@@ -14,7 +14,9 @@ def without_procedure(procedure: ReturnProcedure, found: RowRun | None) -> Witho
     """Return the result of the run without the procedure, if there was one. A run without a loss may be luck, so the
     known risk is then told, too."""
     if found is None or not found.run.outcome.ran:
-        return WithoutProcedure(f"It was not run without the manual's procedure. {procedure.risk}")
+        return WithoutProcedure(
+            f"Only the manual's procedure was run; --only or --thorough also tries it without. {procedure.risk}"
+        )
     outcome = found.run.outcome
     if lost := lost_in(outcome):
         defects = listed([f"`{name}`" for name in outcome.known_losses])

@@ -52,6 +52,14 @@ def test_a_loss_without_the_procedure_is_told_and_changes_no_exit_code(pair):
     assert row.without_procedure.text in " ".join(" ".join(events_table([row], 80, folds=True)).split())
 
 
+def test_a_whole_assessment_names_the_known_defects_in_place_of_a_run_without_the_procedure(pair):
+    assessment, row, plans = pair(lambda _: SURVIVED, only=())
+    assert ([plan.name for plan in plans], row.without_procedure.verdict) == ([NAME], "not tried")
+    assert "returning-slave-ahead" in row.without_procedure.text
+    risk, *_ = three_lines(assessment, assessment.candidates[0])
+    assert "Without the manual's procedure" in risk.text
+
+
 def test_a_loss_with_the_procedure_fails_and_gets_no_further_run(pair):
     assessment, row, plans = pair(lambda plan: losing(3, {}) if plan.name == NAME else SURVIVED, only=())
     assert (assessment.exit_code, row.gate, len(plans)) == (1, "invalid", 1)
