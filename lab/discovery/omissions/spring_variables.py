@@ -71,7 +71,7 @@ def _filled_placeholders(
     for name, default in dict.fromkeys(pair for value in values for pair in spring.PLACEHOLDER.findall(value)):
         for place, value in variables.assignments(name):
             if value != default:
-                what = f"the variable {name}, which gives clients a deciding value, is not read"
+                what = f"the variable {name}, which sets a client option that affects safety, is not read"
                 step = "make its value the default of the placeholder"
                 yield Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest_of(name, value))
 
@@ -90,7 +90,7 @@ def _chosen_profiles(documents: Sequence[spring.Document], variables: _Variables
         differing = [document for document in deciding if (document in active) != (document in judged)]
         if differing:
             settings = sorted(str(_deciding_values(document, signs)) for document in differing)
-            what = "a variable chooses other profiles of Spring than the files, with other deciding values"
+            what = "a variable chooses other profiles of Spring than the files, with options that affect safety"
             step = f"name the deployed profiles in {_ACTIVE}"
             yield Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest_of(value, *settings))
 

@@ -108,7 +108,7 @@ def client_settings(word: str, keys: str, cues: tuple[str, ...]) -> tuple[Mentio
             r"(?<![\w{$.-])(?:[\w.-]{0,60}?[._-])??"  # a whole name, and not the placeholder that refers to it
             rf"""(?:{word})(?:[._][\w.-]{{0,60}}?)?[._](?:{keys})["']?[ \t]*(?:[:=]|$|,\s*"?value)""",
             Extent.VALUE,
-            "a variable that gives clients a deciding value is not read",
+            "a variable with a client option that affects safety is not read",
             cues=cues,
         ),
         Mention(

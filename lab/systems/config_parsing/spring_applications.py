@@ -97,7 +97,7 @@ def _note_inactive(reading: Reading, document: Document, signs: Signs) -> None:
     if _is_for_development(document.condition):
         weight = Weight.DEVELOPMENT
     first = next(iter(deciding or properties.values()))
-    does = "gives clients a deciding value" if deciding else f"configures {signs.title}"
+    does = "sets a client option that affects safety" if deciding else f"configures {signs.title}"
     what = f"Spring's profile {document.condition} {does}, and is not active in the files"
     place = first.file.place(first.line)
     reading.inventory.omissions.append(
