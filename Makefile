@@ -121,7 +121,7 @@ pins: tools ## write constraints.txt after a change of the dependencies; UPGRADE
 	.venv/uv/bin/uv pip compile --quiet --universal --python-version 3.11 --extra dev --extra docs --no-annotate \
 		--custom-compile-command 'make pins' $(if $(UPGRADE),--upgrade) --output-file constraints.txt pyproject.toml
 
-compared: install ## the same faults on our nodes and on Apache's releases, side by side: docs/measured/compared.md (two hours; goes on where it was)
+compared: install ## the same faults on our nodes and on Apache's releases, side by side: runs/compared.md (two hours; goes on where it was)
 	$(BIN)/python -m lab.campaigns.compared $(ARGS)
 
 brokers: install ## assess each shipped broker, and write one page about all (as root; hours; goes on where it was)

@@ -24,15 +24,27 @@ class RiskGap(StrEnum):
     """Why a fault could not have shown a loss."""
 
     NOTHING_SENT = "nothing-sent"
+    """The fault ended before the first send, and not in idle time that a load followed. The other gates decide whether
+    that may pass."""
     NO_REPLICA = "no-replica"
+    """The fault hit only brokers without a replica of the topic."""
     EMPTY_QUEUE = "empty-queue"
+    """Consuming removes messages, and none had waited for 0.1 s."""
     REMOVED_BY_DELIVERY = "removed-by-delivery"
+    """A delivery removes the message, so a backlog may be in the client library and not in the queue."""
     IDLE_WINDOW = "idle-window"
+    """No send was due to be acknowledged in the window before the fault."""
     STUCK_WINDOW = "stuck-window"
+    """A message was in flight when the lab blocked the fsyncs of several nodes. Later sends may have waited for that
+    message, and not for their own fsync. Lower `--rate`."""
     NO_SEND_HELD = "no-send-held"
+    """The connections of a `hold` carried no send."""
     IDLE_CONSUMER = "idle-consumer"
+    """A consumer was killed while it held no message. Only the event `kill-consumer` is then unknown."""
     NO_SPACE_NEEDED = "no-space-needed"
+    """A disk without FUSE was full, but its node logged no lack of space, and no send to its group failed or waited."""
     ALL_EXCUSED = "all-excused"
+    """All messages at stake are gone, as a command's `may_remove` allows."""
 
 
 class Hit(Enum):

@@ -17,7 +17,7 @@ Interval = tuple[float, float | None]
 
 
 class ExitCode(IntEnum):
-    """The exit codes of the commands that judge a history (docs/results.md)."""
+    """The exit codes of the commands that judge a history (docs/exit-codes.md)."""
 
     VALID = 0
     INVALID = 1
@@ -169,42 +169,73 @@ class Way:
 class Summary:
     """The result of a run. A value that does not apply is None, never 0.
 
-    `lost` counts acknowledged messages that are proven to be lost, `undecided` those that may be. `rto_s` is the
-    longest recovery time after a fault, as a lower and an upper bound in seconds; an upper bound of None means that no
-    recovery was seen. `why` has sentences, the most important first; `advice` has commands to copy.
-
-    `never_handled` counts acknowledged messages that are in the log and that a consumer group is proven never to have
-    handled, `redelivered` the deliveries after a message's first, and `second_copies` the messages that are stored more
-    than once. `consumer_rto_s` is like `rto_s`, for consumers; `timer_lateness_s` is that of the latest timer message.
+    Its fields are the keys of `--json`, and docs/reference/verdicts.md publishes their docstrings.
     """
 
     verdict: str
+    """`valid`, `invalid` or `unknown`."""
     passed: bool
+    """True only for `valid`."""
     acknowledged: int | None = None
+    """The number of acknowledged messages."""
     lost: int | None = None
+    """Those of them that are proven to be lost."""
     undecided: int | None = None
+    """Those of them that may be lost."""
     rto_s: Interval | None = None
+    """The longest outage after a fault, as a lower and an upper bound in seconds. There is no upper bound if the
+    service did not return before the load ended."""
     why: tuple[str, ...] = ()
+    """The reason in sentences, the most important first. Their wording may change; programs should read `sentences`."""
     advice: tuple[str, ...] = ()
+    """Commands that avoid the loss."""
     seed: Any = None
+    """The seed of the run."""
     folder: str | None = None
+    """The folder of the run."""
     report: str | None = None
+    """The path of its report."""
     replay: str | None = None
+    """The command that repeats the run."""
     never_handled: int | None = None
+    """The number of acknowledged messages that are in the log, and that a consumer group is proven never to have
+    handled."""
     redelivered: int | None = None
+    """The number of repeated deliveries of a message to the same group. Each is attributed to the last fault before it,
+    unless a handler had refused the message."""
     consumer_rto_s: Interval | None = None
+    """Like `rto_s`, for consumers."""
     timer_lateness_s: Interval | None = None
+    """The longest time from when a timer message was due until a consumer first received it, or the load ended. It is
+    an interval, since timers are set in whole seconds."""
     second_copies: int | None = None
-    edits: tuple[str, ...] = ()  # sentences with the lines to add to the user's files, before `advice` is tried
-    causes: tuple[Cause, ...] = ()  # of the messages that are lost or were never handled
-    consumer_standstill_s: Interval | None = None  # the longest stall of consumers that began with no fault
-    ways: tuple[Way, ...] = ()  # an answer for each change of the version
-    interrupted: bool = False  # the verdict then covers only the time before
-    undecided_checks: tuple[str, ...] = ()  # by name; without those that only a proven loss has left undecided
-    sentences: tuple[Sentence, ...] = ()  # `why` with the kind of each sentence
-    known_losses: tuple[str, ...] = ()  # the ids of the system's known defects that the evidence of a loss matches
-    logged: tuple[LoggedKind, ...] = ()  # evidence first, then warnings
-    crashes: tuple[CrashReport, ...] = ()  # those after which a node did not start, or lacked a topic or a group
+    """The number of messages that are stored more than once."""
+    edits: tuple[str, ...] = ()
+    """Sentences with the lines to add to the user's files, before `advice` is tried."""
+    causes: tuple[Cause, ...] = ()
+    """For each cause of lost or unhandled messages: its `name`, `outcome`, `messages`, `faults`, `age_s` at the last
+    fault, `during_fault`, and the `settings` that avoid it. A name is a word such as `power-lost`, `taken-over`,
+    `beginning-not-copied` or `follower-ahead`. If no cause is proven it is `unknown`, or `known-defect` if the servers'
+    logs show one."""
+    consumer_standstill_s: Interval | None = None
+    """The longest stall of consumers that began with no fault. It has no bound."""
+    ways: tuple[Way, ...] = ()
+    """For each rolling restart to another version: `direction`, `previous`, `version`, `verdict` and `unsupported`."""
+    interrupted: bool = False
+    """Whether the run was interrupted. The verdict then covers only the time before."""
+    undecided_checks: tuple[str, ...] = ()
+    """The names of the checks that could not decide, without those that only a proven loss has left undecided."""
+    sentences: tuple[Sentence, ...] = ()
+    """Each `text` of `why` with its `kind`, such as `loss` or `not-recovered`. The kind `check` comes with the `check`
+    and its `finding`."""
+    known_losses: tuple[str, ...] = ()
+    """The ids of the system's known defects that the evidence of a loss matches."""
+    logged: tuple[LoggedKind, ...] = ()
+    """Each unusual kind of log line: `node`, `text`, `count`, `first_s`, `is_warning`, and `is_evidence` if it shows
+    such a defect. Evidence comes first, then warnings."""
+    crashes: tuple[CrashReport, ...] = ()
+    """For each node that a crash has damaged: `finding`, `node`, `fault`, `operation`, `files` with `path` and `size`,
+    the `earlier` crashes from which it had not recovered, and `last_lines`."""
 
     def __post_init__(self) -> None:
         """Keep `sentences` in step with `why`, which a caller may give or replace alone."""

@@ -35,11 +35,17 @@ class Reported:
 class Handover(StrEnum):
     """Whether the leadership was moved before a node was stopped; each step of a roll records it as evidence."""
 
-    NONE = "none"  # the node only got its stop signal
+    NONE = "none"
+    """The lab asked for no transfer, and the node only got its stop signal."""
     DONE = "done"
-    DRAINED = "drained"  # the node got its vendor's signal for planned restarts, at which it hands over by itself
-    IMPOSSIBLE = "impossible"  # the node lost its store and still leads, so it came before its followers
-    FAILED = "failed"  # it was requested, and no other node was seen to take over
+    """The lab asked for the transfer, and another node took over."""
+    DRAINED = "drained"
+    """The node got its vendor's signal for planned restarts, such as that for NATS' lame duck mode, at which it hands
+    over by itself."""
+    IMPOSSIBLE = "impossible"
+    """The node lost its store in the restart and still leads, so it was restarted before its followers."""
+    FAILED = "failed"
+    """The lab asked for the transfer, and no other node was seen to take over."""
 
 
 class Restarts(Protocol):

@@ -2,6 +2,9 @@
 
 On one machine a copy or an fsync takes a fraction of a millisecond. Without a window, a fault would hardly ever fall
 between an early acknowledgement and the step that makes its message safe.
+
+Without the lab's own load, as in `lab try`, a window always lasts its longest time. If nothing is acknowledged while
+the fsyncs of several nodes are blocked, a second window confirms that.
 """
 
 from __future__ import annotations

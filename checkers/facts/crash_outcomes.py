@@ -1,6 +1,11 @@
 """Finds what went wrong after crashes: nodes that did not start, and topics and consumer groups that vanished.
 
 Each has an `Excuse` if the plan or the system's claims account for it. A run without events ``crash`` has none.
+
+A start has failed if the node exits; under a supervisor, if it does so three times in a row while all others run. A
+topic has vanished if the node still denies it when the healed cluster has had its time to recover, or if a send has
+made a RocketMQ broker create it again. Only NATS and Valkey report consumer groups. Kafka and RocketMQ create a group
+with its first request, so there only its offsets count.
 """
 
 from __future__ import annotations
@@ -26,10 +31,19 @@ MOVES_TOPICS: Final = (Effect.ADDS_MEMBER, Effect.REMOVES_GROUP)
 class Excuse(StrEnum):
     """Why something that went wrong after a crash is no finding."""
 
-    PLAN = "plan"  # it has damaged, filled or emptied a disk, changed the members, or run a command that may delete
-    REPAIR = "repair"  # the vendor documents that an operator must repair the node
-    NO_SYNC = "no-sync"  # the power was cut, and the settings promise no sync
-    NOT_DURABLE = "not-durable"  # the settings let the system forget the topic or the group
+    PLAN = "plan"
+    """An earlier fault has damaged, filled or emptied a disk, or removed a node. For a failed start it must be this
+    node's, and an emptied disk counts only until the node has served again. A topic or a group may also vanish if the
+    plan has added a member, removed a group of brokers, or run a command that may delete it."""
+    REPAIR = "repair"
+    """A node does not start, and the vendor documents a repair, as Valkey does for its append-only file after a power
+    cut."""
+    NO_SYNC = "no-sync"
+    """The power was cut, and the settings promise no sync. Our own nodes always sync what they need to start. Apache
+    RocketMQ's `SYNC_FLUSH` covers only messages, so a topic or a group may vanish in spite of it."""
+    NOT_DURABLE = "not-durable"
+    """A topic or a group has vanished, and the topic is not durable: a kill or a failover may lose acknowledged
+    messages, or the server may evict or expire it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,6 +1,6 @@
 """Decides for which queues a missing message is proven to be lost, by what the drain phase did and read.
 
-That holds only where the drain kept its rules (docs/results.md): every fault healed and proven so (D2),
+That holds only where the drain kept its rules (`DrainRule`): every fault healed and proven so (D2),
 everything running (D3), replicas equal (D4), a sentinel acknowledged after all of it (D5), the queue read twice up to
 that sentinel with one result (D6), and no retention (D10). What the lab reports about a step is checked against the
 history wherever the history can tell.

@@ -2,6 +2,26 @@
 
 Such a step is no fault. Nobody asks for the service meanwhile, so idle time counts neither as downtime nor as uptime.
 All times are nanoseconds.
+
+docs/reference/verdicts.md publishes what follows from that:
+
+* The load is idle during a step `idle`, and in an experiment before and after `cluster.load()`. The run is unknown if
+  such a step is missing or not proven, or if sends began during it. The charts show idle time as a grey band.
+* Only the observed downtime can exceed `rto_s` or `consumer_rto_s`. The bound is undecided if that time and the idle
+  time (`idle_s` in `verdict.json`) together do. Time in which a send waits for its answer, or a message for a consumer,
+  is observed.
+* For the progress of sends, the grace period and the window stand still. A stall before and after an idle span is one
+  stall.
+* Consumers must work off their backlog. After a fault of the cluster they also get the time of a redelivery.
+* Overload and the steadiness of nodes are measured under load only.
+* The gate `warm_send_ok` applies to the first fault under load. If all faults precede or overlap the first message, it
+  counts all sends.
+* The gate `attempts_per_fault` does not apply to a fault that lies in idle time, apart from less than a second.
+* The gate `recovered_send_ok` does not apply if less than a second of load follows the last fault. Only the final read
+  then shows the recovery, as the verdict says.
+* The other gates stay, so a run still needs acknowledged sends and its final read.
+* A fault in idle time puts the stored messages at risk, or nothing if the consumers have emptied the queue. A fault
+  before the first message tests whether the cluster takes and keeps the later ones.
 """
 
 from __future__ import annotations

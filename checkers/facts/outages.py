@@ -1,7 +1,33 @@
 """Finds the outages in a sequence of operations, and tells which of them belong to a fault.
 
-docs/results.md states the rule under "Downtime". The outages are found without regard to the
-faults' ends, so that one outage has one length, however many faults overlap it. All times are nanoseconds.
+The outages are found without regard to the faults' ends, so that one outage has one length, however many faults
+overlap it. All times are nanoseconds. docs/reference/verdicts.md publishes these rules:
+
+* A send is *unserved* if it is refused or gets no answer, or if it waits for half a second while nothing is
+  acknowledged.
+* An *outage* is a gap between two acknowledgements in which an unserved send began. Healing the fault does not end it.
+  Outages are found for each queue, and for all sends together.
+* Its length is an interval. The lower end runs from the first unserved send to the last one, including that send's
+  wait. The upper end runs from acknowledgement to acknowledgement.
+* An outage belongs to each fault that it overlaps, and to a fault that it follows before the next injection or healing;
+  after a command, within 30 s. A fault that is never healed, such as `destroy`, lasts half a second here.
+* Where groups share no node, a fault does not get the outage of a group that only another fault has hit. A fault of a
+  name server or a client counts as hitting every group.
+* The downtime of a fault is its longest outage. The upper end also covers the longest time without any acknowledgement
+  during the fault. The bound `rto_s` is exceeded if the lower end is above it, and undecided if only the upper end is.
+* If sends fail, one is acknowledged, and another fails within five seconds, that is one outage, unless a new fault came
+  in between.
+* If a fault hits the cluster between the last acknowledgement and the first unserved send, the lower end counts from
+  that fault. So does the upper end, if no other fault was active.
+* A send with a status that promises nothing, such as `FLUSH_SLAVE_TIMEOUT`, counts as failed only next to another
+  failed send.
+* If a send is in flight when a fault is injected or the load ends, its waiting time counts, but its failure does not.
+* If only the last send or transaction fails, after the recovery from all faults, it does not count.
+* The wait of a send in the window before a fault counts from that fault.
+* For consumers, a read with a new message takes the place of an acknowledgement, and a read that waits is not unserved.
+* With a system file, with `load.handling` and with faults of clients, consumers instead count as stalled if a message
+  waits for half a second while nothing in its queue is handled. With gRPC, all queues count as one. Such a stall
+  belongs to a fault only if it began with that fault.
 """
 
 from __future__ import annotations

@@ -3,6 +3,11 @@
 With `max_msgs=100`, the final read of 400 messages may lack the first 300. If it lacks 350, then 50 are lost, and so is
 one that it lacks between two others. A message counts as removed only if no older one has stayed, and if a limit was
 reached for it before anything showed that it was gone.
+
+A message is undecided if its removal depends on sends without an answer, or on a fault of a clock that made it look old
+enough. So is one that RocketMQ's cleanup may have taken, since a disk had a fault or came within 5 points of
+`diskSpaceCleanForciblyRatio`. Any other missing message is lost, including the beginning of a log which a replica
+started empty and never copied.
 """
 
 from __future__ import annotations

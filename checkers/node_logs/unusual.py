@@ -3,6 +3,10 @@
 One run has no others to compare with, so its own beginning shows what is usual: a kind of line is unusual if no node of
 the group logged it before the first fault. Below the level of a warning, the unaffected nodes must not have logged it
 at all, which leaves out periodic figures and the coming and going of clients.
+
+A node is affected if it acknowledged the lost messages, was hit by a fault of the loss, or has a wrong index for them.
+Its lines count from the first of those faults or sends until ten seconds after the healing; for a wrong index, until
+the end. Of lines without a time, only warnings are quoted.
 """
 
 from __future__ import annotations

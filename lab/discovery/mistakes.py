@@ -1,4 +1,11 @@
-"""Gives the lab's cluster the mistakes of the user's, and refuses to assess a cluster whose mistake it would repair."""
+"""Gives the lab's cluster the mistakes of the user's, and refuses to assess a cluster whose mistake it would repair.
+
+The lab builds a repeated `sentinel myid`, NATS `server_name` or id of Kafka brokers that do not vote; Kafka brokers
+that look for separate controllers on the loopback; Valkey's passwords, protected mode and renamed commands; and NATS'
+route passwords and missing routes. It runs without `force_boot` and a delayed exchange, and then promises nothing for
+their events. RabbitMQ nodes without any cookie get one, which is listed as an assumption. All other mistakes are
+refused, except in a folder with a compose.yaml, whose containers then run.
+"""
 
 from typing import Final
 

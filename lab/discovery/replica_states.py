@@ -1,4 +1,10 @@
-"""Relates what a dump shows about replicas to the topics and the zones that a reader has found."""
+"""Relates what a dump shows about replicas to the topics and the zones that a reader has found.
+
+A cluster is degraded if a Kafka partition has no leader or a replica outside of its ISR, if clusterList lacks a
+RocketMQ broker, or if a RabbitMQ member is stopped or partitioned. For NATS, a stream or the metadata has no leader, or
+a replica is offline or was not heard for 10 s. For Valkey, fewer replicas are connected than the Sentinels know, a link
+is broken, or a Sentinel calls a node down.
+"""
 
 from lab.settings.deployment import Deployment
 from lab.systems.config_parsing.inventory import Inventory, ReplicaZones

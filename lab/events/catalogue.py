@@ -107,6 +107,13 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         title="The leader crashes and is restarted at once",
         help="the leader gets SIGKILL, and is started again before any failover, under at least 100 sends a second; "
         "first the lab waits for a checkpoint, if one is due within a minute",
+        details="""
+            The leader is started again after 0.3 s, about as soon as systemd or Docker would. The row is undecided if
+            another node takes over.
+
+            With Raft and Kafka every crash causes an election, so there the restart only has to come before a new
+            leader is reported.
+        """,
         awaits_checkpoint=True,
         least_load=faults.RESTART_LOAD,
         faults=faults.quick_restart,
@@ -132,6 +139,13 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         failures=(Failure.BROKER_DOWN, Failure.FOLLOWER_DOWN, Failure.FROZEN),
         title="A follower freezes",
         help="a node that does not lead freezes, preferably the consumers' coordinator",
+        details="""
+            The freeze lasts until clients are served without the node, and the leader's timeout for followers has run
+            out.
+
+            For Kafka and NATS, the row says whether the node was the consumers' coordinator. If every broker leads a
+            partition, a leader has to be paused.
+        """,
         faults=faults.frozen_follower,
         promise=promises.on_follower(faults.PAUSE),
         notes=notes.of_frozen_follower,
@@ -191,6 +205,14 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         failures=(Failure.BROKER_DOWN, Failure.DISK_FULL),
         title="The leader's disk is full",
         help="the leader's disk is full until it has needed space, under at least 50 sends a second",
+        details="""
+            The lab fills a real ext4 without FUSE, and waits up to 90 s for sends to stop or for a new leader.
+
+            The fault also counts as effective if each queue accepts 256 more messages while the leader logs a lack of
+            space.
+
+            If Valkey has no append-only file, the lab triggers a snapshot.
+        """,
         least_group_rate=50,  # a small index must need a new block before the broker's periodic check of its disk
         may_hang_leader=True,
         notes=notes.of_full_disk,
@@ -206,6 +228,12 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         failures=(Failure.DISK_SLOW,),
         title="The leader's disk is slow",
         help="each fsync of the leader takes a second, and the node stays alive",
+        details="""
+            The fault lasts ten seconds from the leader's first write or fsync, and the row is undecided if there is
+            none. If Valkey has no append-only file, the lab triggers a snapshot.
+
+            Writes to the page cache stay fast. The row gives the number of slow fsyncs and the remaining throughput.
+        """,
         faults=faults.slow_disk,
         promise=promises.on_one_node(faults.SLOW_DISK),
         notes=notes.of_slow_disk,
@@ -228,6 +256,9 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         failures=(Failure.CONSUMER_DOWN,),
         title="A consumer is killed at work",
         help="a consumer is killed while it works off a backlog",
+        details="""
+            The event has a single consumer, and so at most 100 sends a second.
+        """,
         faults=faults.killed_consumer,
         promise=promises.with_late_acknowledgement,
         evidence=(evidence.consumer_held_messages,),
@@ -262,6 +293,22 @@ CATALOGUE: Final[tuple[Event | Family, ...]] = (
         failures=_OF_ROLL,
         title="All nodes are restarted, one after the other",
         help="all nodes are restarted in turn, the leaders last; a pod with ephemeral storage returns empty",
+        details="""
+            Before it stops a leader, the lab transfers the leadership, if the broker has a command for that and does
+            not do it by itself. It applies the pod settings of the brokers to all roles.
+
+            A node gets SIGKILL after `terminationGracePeriodSeconds` or `stop_grace_period`, and after two minutes at
+            the latest.
+
+            The next node is stopped as soon as the port is open, without a handover, if the pods have no readiness
+            probe or one that says no more than that: a probe of the clients' port, Valkey's `ping`, RabbitMQ's
+            `check_running`, or NATS' `js-server-only`.
+
+            With `initialDelaySeconds` or `minReadySeconds`, the lab then waits up to that much longer for the replicas.
+
+            With NATS' plain `/healthz`, it waits for the replicas. It also does so with any other probe, an operator, a
+            `preStop` hook or `OnDelete`, and then says that your rollout may not.
+        """,
         faults=faults.rolling_restart,
         fit=as_rolled_out,
         promise=promises.on_all_nodes(faults.ROLL),

@@ -145,6 +145,21 @@ CONSUMER_AWAY: Final = Event(
     failures=(Failure.CONSUMER_DOWN,),
     title="Consumers stay away for a long time",
     help="consumers stay away beyond a limit that the audit warns of, which the lab may scale down",
+    details="""
+        Retention of a day or more, the size of a log, and limits with a dead-letter queue are only notes of the audit.
+        If there are only notes, the event is skipped, unless `--only` names it.
+
+        A limit of the age, and NATS' `inactive_threshold`, become 8 s; Kafka also gets segments of one second.
+        RabbitMQ's `x-expires` becomes 20 s, and RocketMQ's `fileReservedTime` 0 hours, with small files. Kafka's
+        `offsets.retention.minutes` is not scaled down.
+
+        A limit of the length becomes 100 messages, and one of the size 30,000 bytes. Valkey's `maxmemory` becomes 8
+        MiB, with larger messages.
+
+        Even a loss changes the exit code only if `--only` names the event, or if the audit calls the limit an error:
+        eviction, or an age or idle time of five minutes or less. What a killed consumer loses without a limit counts in
+        `kill-consumer`.
+    """,
     faults=_without_limit,
     faults_if_named=lambda target: _away_for(faults.BRIEF_S + BEYOND_S, target),
     promise=_promised,

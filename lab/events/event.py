@@ -44,6 +44,7 @@ class Event:
     name: str  # as --only and --accept take it
     title: str  # of its row; it must also read well after "when"
     help: str  # what happens, for --help and the manual
+    details: str = ""  # how the lab carries it out; each paragraph is a row in docs/reference/events.md
     faults: Callable[[Target], Sequence[Step]]
     promise: PromiseRule
     evidence: tuple[Proof, ...]

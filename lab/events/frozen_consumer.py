@@ -74,6 +74,22 @@ PAUSE_CONSUMER: Final = Event(
     title="A consumer freezes beyond its timer",
     help="one of two consumers freezes at work until the other has got its messages; if your timer makes that longer "
     "than a minute, only with --only",
+    details="""
+        The busier of two consumers is frozen until 4 s after its timer. The row counts the duplicates, and is undecided
+        if no message went to the other consumer.
+
+        The timer is Kafka's `session.timeout.ms`, NATS' `ack_wait`, or Valkey's `min-idle-time`. With the defaults, the
+        freeze takes 55 s, 35 s and 10 s.
+
+        RabbitMQ's timer is three times `heartbeat`, or without heartbeats `consumer_timeout`. RocketMQ's is
+        `channelExpiredTimeout` and the next rebalance. With the defaults, the freeze takes 184 s and 154 s.
+
+        If it would take more than a minute, the row says *not tried* and does not change the exit code. `--only
+        pause-consumer` runs it for up to 15 minutes.
+
+        A frozen process sends no heartbeats, so the event does not test a handler that is only slow, which Kafka limits
+        with `max.poll.interval.ms`.
+    """,
     faults=partial(_freeze, LONGEST_UNNAMED_S),
     faults_if_named=partial(_freeze, LONGEST_NAMED_S),
     promise=_promised,

@@ -119,6 +119,15 @@ RESTART_ALL: Final = Event(
     failures=(Failure.ALL_DOWN, Failure.PROCESS_ENDS, Failure.REPLACEMENT),
     title="The whole cluster is stopped and started",
     help="all nodes are stopped cleanly, and started as the deployment would start them",
+    details="""
+        The brokers are stopped before the roles that they depend on, with the same grace period as in `restart`.
+
+        The nodes start all together. With `OrderedReady` and a probe that the lab knows, each starts when the port of
+        the one before is open.
+
+        If a node of an ordered start opens no port for 45 s, the lab starts the others. The row is invalid if all then
+        answer within 30 s, since the first one must have waited for them, and otherwise unknown.
+    """,
     faults=lambda _: [faults.first_step(faults.ROLL, FULL_STOP)],
     promise=promises.on_all_nodes(faults.ROLL),
     forecast=_forecast,

@@ -125,6 +125,31 @@ OLD_MASTER_RETURNS: Final = Event(
     title="The old leader returns after a promotion and then the new one fails",
     help="where an operator promotes: the leader dies with a tail that was never replicated, returns as a follower by "
     "the manual's procedure, and takes over again when its successor is killed; the store is aged",
+    details="""
+        The event exists for RocketMQ's masters and slaves, Valkey without Sentinels, and a system file with `promote`.
+
+        First the load fills the log until every replica has a second file. For that the lab makes the files small and
+        the messages large. If it cannot see a file roll, it waits for four seconds of messages.
+
+        The replication is cut, and the leader is killed with a tail that no follower has. That takes 2 s, or 16 s if it
+        will keep its store and sends wait for a follower.
+
+        The lab promotes a follower, and starts the former leader as a follower. Apache RocketMQ's gets a copy of the
+        promoted slave's store; in other systems it keeps its own. The row is undecided if it does not catch up.
+
+        When all replicas are level, the new leader is killed and the former one is promoted. Among several slaves of
+        RocketMQ, the one with the longest log is.
+
+        The lab acts without an operator's delays, and clients ask for routes every second, so `--downtime` does not
+        judge this event.
+
+        With `--only` or `--thorough`, Apache RocketMQ gets a second run in which the former master keeps its store, if
+        the settings promise to survive the event and nothing was lost. The return with an empty store takes minutes,
+        and is left to `lab run rocketmq/emptied-slave-lacks-files`.
+
+        With asynchronous replication, the first promotion already loses the tail, so `--accept lag-then-lose-leader`
+        accepts this event, too. It gets one run with the advice, and only if that adds the promise.
+    """,
     faults=partial(_failover_and_failback, is_prepared=True),
     promise=promises.with_lagging_followers,
     evidence=(evidence.tail_was_left, evidence.former_leader_caught_up, evidence.queue_had_messages),

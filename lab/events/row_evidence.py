@@ -12,15 +12,26 @@ from checkers.text.formatting import many
 class EvidenceKind(StrEnum):
     """What `Evidence.count` counts."""
 
-    NO_FOLLOWER = "no-follower"  # the sends that began in a window without replication
-    NO_FSYNC = "no-fsync"  # the same without fsyncs
-    NO_OUTSIDE_COPY = "no-outside-copy"  # the same without replication out of a zone
-    LAG = "lag"  # the sends that began while followers fell behind
-    BETWEEN_FAILOVERS = "between-failovers"  # the acknowledgements between the kills of two leaders
-    DURING_FAULT = "during-fault"  # the sends that began while the faults of the event lasted
-    LATE_SENDS = "late-sends"  # the sends that waited in held connections
-    REDELIVERIES = "redeliveries"  # the deliveries that were repeated after a consumer's end
-    TAKEN_OVER = "taken-over"  # the deliveries that were repeated since a consumer was frozen
+    NO_FOLLOWER = "no-follower"
+    """The sends that began while the leader's replication was cut, before it was killed, frozen, or lost its power or
+    its disk."""
+    NO_FSYNC = "no-fsync"
+    """The sends that began while fsyncs were held: in `power-all`, and in `power-leader` if no other replica can take
+    over."""
+    NO_OUTSIDE_COPY = "no-outside-copy"
+    """The sends that began while the replication out of a zone with several replicas was cut, in `lose-zone`."""
+    LAG = "lag"
+    """The sends that began while no follower could copy: in `lag-then-lose-leader`, unless a majority must confirm."""
+    BETWEEN_FAILOVERS = "between-failovers"
+    """The acknowledgements between the two kills of `old-master-returns`."""
+    DURING_FAULT = "during-fault"
+    """The sends that began while the faults lasted, in any event that has no other kind."""
+    LATE_SENDS = "late-sends"
+    """The sends that waited in the held connections of `late-requests`."""
+    REDELIVERIES = "redeliveries"
+    """The deliveries that were repeated after `kill-consumer`."""
+    TAKEN_OVER = "taken-over"
+    """The deliveries that were repeated in `pause-consumer`, without those of messages that are stored twice."""
 
 
 WINDOWS: Final = {

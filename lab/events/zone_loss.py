@@ -84,6 +84,26 @@ LOSE_ZONE: Final = Event(
     failures=_OF_SOME,
     title="An availability zone loses power",
     help="the worst zone or shared host loses power, if the files or --zones give a placement",
+    details="""
+        The placement comes from `--zones`, a plan's `sites.hosts`, or the files: `broker.rack`, NATS' tags `az:` and
+        `zone:`, or Valkey's `availability-zone`, if every broker has one.
+
+        Nodes share a host if routes, voters, node names, `brokerIP1` or `namesrvAddr` name the same one, or if they are
+        services of one compose file.
+
+        In Kubernetes, `nodeName` counts, or the zones that selectors and affinities list. Without a list, three zones
+        are assumed for a rule that spreads pods.
+
+        The worst zone is one with several replicas of a group, else one without which another role has no quorum, else
+        one with a master.
+
+        With more brokers than replicas, the lab assumes the worst choice of brokers, unless a dump lists the replicas,
+        or the system spreads them by `broker.rack` or `unique_tag`.
+
+        Nodes without a known place, including those that advice adds, go to the emptiest of at least three zones, or
+        get their own hosts. If one zone has all brokers, further nodes join it, and `--accept power-all` also accepts
+        this event.
+    """,
     faults=_without_placement,
     promise=promises.on_one_node(faults.POWER),
     evidence=(evidence.queue_had_messages,),

@@ -1,6 +1,9 @@
 """Draws the episodes of an adaptive run whose faults all wait for a file operation. Pure and seeded.
 
 Each episode waits for all new kinds of operations at once, so a run needs no list of them and crashes at many.
+
+A kind is a role, a call, and a path without its numbers and generated names. One node crashes after the other, at times
+again during the recovery. A crash in a run without a verdict does not count, and its kind is tried once more.
 """
 
 from collections.abc import Sequence

@@ -2,6 +2,9 @@
 
 An operation that has gone wrong seldom loses a message at once: it leaves fewer copies than the system believes. So
 each is followed by the failure that makes clients depend on its result.
+
+Before a second failover, an emptied slave of Apache RocketMQ gets another 65 s to copy the topic. If the cluster never
+looks safe, the remaining steps are left out.
 """
 
 from typing import Final

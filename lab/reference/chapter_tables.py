@@ -1,4 +1,4 @@
-"""The tables in the manual's chapters that follow from the code: events, modes, and each broker's known losses."""
+"""The tables in the manual's chapters that follow from the code: the modes, and each broker's known losses."""
 
 import re
 from collections.abc import Sequence
@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Final
 
 from checkers.text.tables import render_markdown
-from lab.events import CATALOGUE
 from lab.plans.system_names import ENTRIES
 from lab.reference.pages import FOLDER
 from lab.systems.interface.known_loss_texts import remedies_text, versions_text
@@ -18,9 +17,7 @@ _HEAD: Final = ("what is lost", "versions", "`lab run …`", "avoided by", "sour
 
 def updated_chapters() -> dict[Path, str]:
     """Return the text of each such chapter with an up-to-date table. Raises ValueError if one has no place for it."""
-    events = [(f"`{entry.name}`", entry.help) for entry in CATALOGUE]
-    tables = {FOLDER.parent / "assess.md": render_markdown(("event", "what happens"), events)}
-    tables[FOLDER.parent / "settings.md"] = _modes_table()
+    tables = {FOLDER.parent / "settings.md": _modes_table()}
     for name in ENTRIES:
         if losses := product_named(name).known_losses():
             tables[FOLDER.parent / f"{name}.md"] = _losses_table(losses)

@@ -4,7 +4,19 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
-from lab.reference import audit_rules, broker_settings, checks, faults, flaws, monitor, nodes, plan_keys, system_files
+from lab.reference import (
+    audit_rules,
+    broker_settings,
+    checks,
+    events,
+    faults,
+    flaws,
+    monitor,
+    nodes,
+    plan_keys,
+    system_files,
+    verdicts,
+)
 from lab.reference.table import Table
 
 FOLDER: Final = Path(__file__).resolve().parents[2] / "docs" / "reference"
@@ -13,6 +25,8 @@ PAGES: Final[Mapping[str, tuple[str, Callable[[], Iterable[Table]]]]] = {
     "plan-keys.md": ("Keys of a plan", plan_keys.tables),
     "faults.md": ("Faults", faults.tables),
     "checks.md": ("Checks and findings", checks.tables),
+    "verdicts.md": ("Rules and keys of a verdict", verdicts.tables),
+    "events.md": ("Events of `lab assess`", events.tables),
     "audit-rules.md": ("Rules of `lab audit`", audit_rules.tables),
     "system-files.md": ("System files", system_files.tables),
     "broker-settings.md": ("Settings that the lab reasons about", broker_settings.tables),

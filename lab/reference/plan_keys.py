@@ -18,7 +18,7 @@ BOUNDS: Final = {
     "rpo_count": "acknowledged messages that are lost",
     "rpo_s": "seconds from the oldest lost acknowledgement to the fault",
     "detect_s": "seconds until the monitoring reports a fault; alerts without a cause count then, too",
-    "lost_weak": "lost messages that had a weaker answer than an acknowledgement",
+    "lost_weak": "lost messages whose send got a status that promises nothing, such as FLUSH_SLAVE_TIMEOUT",
     "never_handled": "acknowledged messages that a consumer group never handled; 0 unless it is set",
     "redelivered": "deliveries of a message to a consumer group that had received it before",
     "timer_lateness_s": "seconds from the time of a timer message to its first delivery",

@@ -2,6 +2,7 @@
 
 import ast
 import inspect
+import re
 from enum import Enum
 from itertools import pairwise
 from pathlib import Path
@@ -21,6 +22,22 @@ def attribute_docstrings(kind: type) -> dict[str, str]:
             ):
                 docstrings[name] = " ".join(text.split())
     return docstrings
+
+
+def value_meanings(kind: type) -> dict[str, str]:
+    """Return the docstring of each constant of a class or an enumeration, by the constant's value as text.
+
+    Raises KeyError for a constant without a docstring, so that no table lacks one.
+    """
+    docstrings = attribute_docstrings(kind)
+    members = kind.__members__ if issubclass(kind, Enum) else vars(kind)
+    return {str(value): docstrings[name] for name, value in members.items() if name.isupper()}
+
+
+def docstring_items(module: ModuleType) -> list[str]:
+    """Return the items of the lists in a module's docstring, each in a single line."""
+    items = re.findall(r"^\* (.*(?:\n  .*)*)", module.__doc__ or "", re.MULTILINE)
+    return [" ".join(item.split()) for item in items]
 
 
 def dictionary_keys(package: ModuleType, enumeration: type[Enum]) -> set[str]:

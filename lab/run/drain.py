@@ -1,4 +1,4 @@
-"""The drain phase: the rules D1 to D10, which make loss decidable (docs/results.md), for the surviving configuration.
+"""The drain phase: the rules D1 to D10, which make loss decidable (`DrainRule`), for the surviving configuration.
 
 Only nodes that the plan destroyed or removed are excluded, and each of them is listed by name. Each rule records a
 ``drain-step`` event that says whether it was kept.

@@ -1,1 +1,1 @@
-"""`make compared`: runs the same faults on our nodes and on Apache's releases, and writes docs/measured/compared.md."""
+"""`make compared`: runs the same faults on our nodes and on Apache's releases, and writes runs/compared.md."""

@@ -2,6 +2,7 @@
 
 import sys
 from pathlib import Path
+from typing import Final
 
 import click
 
@@ -10,6 +11,9 @@ from lab.campaigns.compared.page import page, result_text
 from lab.campaigns.compared.results import read_machine, read_results, run_cell, write_results
 from lab.campaigns.machine import machine
 from lab.errors import ExitCode, LabError
+
+RESULTS: Final = Path("docs/measured/compared.json")
+"""The stored results, which docs/own-nodes.md summarizes."""
 
 
 @click.command()
@@ -24,24 +28,31 @@ from lab.errors import ExitCode, LabError
 )
 @click.option("--again", is_flag=True, help="Run cells again that have a result, and replace it.")
 @click.option("--list", "listed", is_flag=True, help="Print the commands of the cells and run nothing.")
-@click.option("--page", "path", default="docs/measured/compared.md", show_default=True, type=click.Path(path_type=Path))
+@click.option(
+    "--page",
+    "path",
+    type=click.Path(path_type=Path),
+    help=f"The page, with its results in a JSON file beside it. By default OUT/compared.md, from {RESULTS}.",
+)
 @click.option("--out", default="runs", show_default=True, type=click.Path(path_type=Path), help="Folder of the runs.")
-def main(only: tuple[str, ...], runs: int, again: bool, listed: bool, path: Path, out: Path) -> None:
-    """Compare our nodes with Apache's releases. Results are stored in a JSON file beside the page and are reused."""
+def main(only: tuple[str, ...], runs: int, again: bool, listed: bool, path: Path | None, out: Path) -> None:
+    """Compare our nodes with Apache's releases. Results are stored in a JSON file and are reused."""
+    results_file = path.with_suffix(".json") if path else RESULTS
     try:
-        _compare(only, runs, again, listed, path, out)
+        _compare(only, runs, again, listed, path or out / "compared.md", results_file, out)
     except LabError as error:
         click.echo(f"compared: {error}", err=True)
         sys.exit(error.exit_code)
 
 
-def _compare(only: tuple[str, ...], runs: int, repeat_all: bool, listed: bool, path: Path, out: Path) -> None:
+def _compare(
+    only: tuple[str, ...], runs: int, repeat_all: bool, listed: bool, path: Path, results_file: Path, out: Path
+) -> None:
     comparison = read_cells()
     cells = comparison.matching(only)
     if listed:
         click.echo("\n".join(cell.command() for cell in cells))
         return
-    results_file = path.with_suffix(".json")
     results = list(read_results(results_file))
     path.parent.mkdir(parents=True, exist_ok=True)
     order = {cell.name: number for number, cell in enumerate(comparison.cells)}

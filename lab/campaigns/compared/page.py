@@ -16,7 +16,7 @@ HEAD: Final = """# Compared with Apache RocketMQ
 The same fault, seed, schedule, load and client on our nodes and on Apache's releases. The fault hits the node that
 takes the writes, once. A table has the rows in which the systems differ, and each of its cells has
 
-- the verdict: whether every promise was kept ([checks](../results.md#the-checks));
+- the verdict: whether every promise was kept;
 - if it was measured, how long sends failed from the fault on, between a proven lower and an upper bound;
 - how many acknowledged messages were lost.
 

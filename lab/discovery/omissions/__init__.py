@@ -6,6 +6,11 @@
 * `spring_variables`: variables that fill in placeholders or choose profiles
 * `scripted`: the topics of scripts that cannot work on the cluster
 * `unknown_brokers`: products that the lab does not know
+
+An omission keeps the audit from passing if it may deploy servers, create a topic or give a deciding value, unless a
+dump covers it. A reassignment of Kafka's replicas does so if a partition gets fewer than three, and a client's file
+that cannot be judged always does. A command that deletes data, and a manifest that its kustomization does not list,
+count only when a baseline shows that they have changed.
 """
 
 import posixpath

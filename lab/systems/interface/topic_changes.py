@@ -1,4 +1,9 @@
-"""The refusals of those changes of topics that a system lacks, or that cannot work with a plan."""
+"""The refusals of those changes of topics that a system lacks, or that cannot work with a plan.
+
+A change must leave alone what the run tests. So `limit` is refused if the plan sets that limit itself, and `partitions`
+if RocketMQ's client library chooses the queue. A run keeps the promise of its start, so `replicas` is refused where
+further replicas would weaken it, as for a single Kafka replica with `acks=1`.
+"""
 
 from collections.abc import Mapping
 

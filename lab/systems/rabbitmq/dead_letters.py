@@ -1,4 +1,8 @@
-"""Tells the audit whether the dead-letter exchange of a queue leads to another queue."""
+"""Tells the audit whether the dead-letter exchange of a queue leads to another queue.
+
+If so, a limit of the queue is only a note. Routing keys, bindings and alternate exchanges are followed, and a binding
+to an undeclared queue is ignored. If the definitions list neither exchanges nor bindings, such a queue is assumed.
+"""
 
 from collections.abc import Hashable, Sequence
 from typing import Final

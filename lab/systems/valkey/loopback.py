@@ -1,4 +1,7 @@
-"""Finds the replicas and Sentinels that look for their master on the loopback, although it runs on another host."""
+"""Finds the replicas and Sentinels that look for their master on the loopback, although it runs on another host.
+
+If one sentinel.conf stands for all and no file shows the hosts, the question is listed as not judged.
+"""
 
 import re
 from collections import Counter

@@ -1,6 +1,6 @@
 """The outages of random histories, with faults that overlap or follow each other closely, against two oracles.
 
-One follows the rule in docs/results.md send by send. The other knows when the simulated service was down. Times are
+One follows the rules of outages.py send by send. The other knows when the simulated service was down. Times are
 milliseconds.
 """
 

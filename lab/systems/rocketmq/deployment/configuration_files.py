@@ -1,6 +1,10 @@
 """Builds a cluster from the files of its brokers, which `lab.discovery` has unwrapped from manifests and dumps.
 
 No node is contacted, and no name is looked up.
+
+Hosts may share one compose file, with `network_mode: host` and a profile for each; Swarm's `node.hostname` constraint
+names a broker's host. A script that mounts `$NAME.conf` starts one broker for each file that fits. Equal copies of a
+file that several containers mount, and with which none starts, count as RocketMQ's samples.
 """
 
 from collections import Counter

@@ -1,4 +1,9 @@
-"""Makes the lines with which Bitnami's images start a server or a Sentinel, from their variables and mounted files."""
+"""Makes the lines with which Bitnami's images start a server or a Sentinel, from their variables and mounted files.
+
+The passwords in the variables are compared with overrides.conf and the ACL file, unless a file of variables is missing.
+A whole file in mounted-etc replaces the variables, also REPLICATION_MODE. A node with such a file elsewhere is not
+judged.
+"""
 
 import json
 import re

@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 import pytest
 
+from checkers.summary import ExitCode
 from lab.commands.cli import main
 from lab.commands.run_and_judge import plan_of
 from lab.plan_checks.options import RunOptions
@@ -64,6 +65,12 @@ def test_the_fault_of_the_tutorial_stands_in_a_new_plan() -> None:
     assert "".join(f"#{line}" for line in fault[0].splitlines(keepends=True)) in new_plan("mine.toml", "mine")
 
 
+def test_the_plan_of_the_experiment_is_a_plan(tmp_path: Path) -> None:
+    (example,) = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/experiments.md").read_text(), re.DOTALL)
+    (tmp_path / "mine.toml").write_text(example)
+    assert len(plan_of(tmp_path / "mine.toml", RunOptions()).fault) == 3
+
+
 def test_the_example_of_a_plan_is_a_plan(tmp_path: Path) -> None:
     (example,) = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/plans.md").read_text(), re.DOTALL)
     (tmp_path / "mine.toml").write_text(example)
@@ -102,6 +109,17 @@ def test_the_manuals_table_of_contents_is_complete() -> None:
     chapters = list((ROOT / "docs").glob("*.md"))
     readme = (ROOT / "README.md").read_text()
     assert [chapter.name for chapter in chapters if f"(docs/{chapter.name})" not in readme] == []
+
+
+def test_no_two_pages_share_a_name_and_no_heading_is_a_question() -> None:
+    pages = list((ROOT / "docs").rglob("*.md"))
+    assert len({page.name for page in pages}) == len(pages)
+    assert [line for page in pages for line in re.findall(r"(?m)^#+ .*\?$", BLOCK.sub("", page.read_text()))] == []
+
+
+def test_the_table_of_exit_codes_is_complete() -> None:
+    listed = re.findall(r"(?m)^\| (\d+) \|", (ROOT / "docs/exit-codes.md").read_text())
+    assert list(map(int, listed)) == list(ExitCode)
 
 
 def test_the_pictures_stay_under_a_megabyte() -> None:

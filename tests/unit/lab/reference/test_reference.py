@@ -2,17 +2,22 @@
 
 import ast
 import asyncio
+import dataclasses
 import re
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 
 import brokerlab.system
 from checkers.check_descriptions import DESCRIPTIONS, meaning_of
 from checkers.check_names import NAMES
+from checkers.drain_rules import DrainRule
+from checkers.summary import ExitCode, Summary
 from lab.reference import system_files
 from lab.reference.nodes import served_requests
 from lab.reference.pages import FOLDER, MARK, PAGES, render_page
+from lab.reference.source_code import attribute_docstrings, docstring_items, value_meanings
 from lab.systems.system_files.system_file import (
     CLIENT_METHODS,
     CONSUMER_METHODS,
@@ -46,6 +51,21 @@ def test_the_reference_has_generated_tables_only():
     for name in PAGES:
         lines = (FOLDER / name).read_text().splitlines()
         assert [line for line in lines if line not in ("", MARK) and line[0] not in "#|"] == []
+
+
+def test_a_constant_without_a_docstring_stops_its_table():
+    assert value_meanings(DrainRule)["D7"] == "The log of every replica is read."
+    with pytest.raises(KeyError, match="VALID"):
+        value_meanings(ExitCode)
+
+
+def test_the_items_of_a_docstring_become_single_lines():
+    module = ModuleType("rules", "A summary with 2 * 3.\n\n* The first\n  rule.\n* The second.\n\nA further paragraph.")
+    assert docstring_items(module) == ["The first rule.", "The second."]
+
+
+def test_the_reference_explains_every_key_of_a_verdict():
+    assert list(attribute_docstrings(Summary)) == [field.name for field in dataclasses.fields(Summary)]
 
 
 def test_every_check_has_system_file():
