@@ -18,7 +18,7 @@ MARKED :=
 # writing mypy's cache takes a third of its time, so only `make lint` makes one
 MYPY_CACHE := $(if $(wildcard .mypy_cache),,MYPY_OPTIONS=--cache-dir=/dev/null)
 
-.PHONY: model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers libraries forecasts reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
+.PHONY: model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
@@ -55,7 +55,7 @@ test-clusters: bytecode
 test-others: bytecode
 	$(LOW_PRIORITY) env $(PYTEST) -n 4 -m '$(MARKED)' $(OTHERS)
 
-test-headlines: tools ## one real run each of NATS, Kafka, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut; four draws of make forecasts
+test-headlines: tools ## one real run each of NATS, Kafka, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut; four draws of make forecasts, and one pair of make track-record
 	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 -m headline $(CLUSTERS)
 
 coverage: tools ## the lines and branches that the tests without clusters reach, in build/coverage/index.html; TESTS=… picks others
@@ -132,6 +132,9 @@ libraries: install ## client libraries in a failover, with defaults and safe opt
 
 forecasts: install ## compare the audit's forecasts with real servers on drawn deployments (as root; an hour; goes on where it was)
 	$(BIN)/python -m lab.campaigns.forecasts $(ARGS)
+
+track-record: install ## run every known defect until it shows, and then its control (as root; an hour; goes on where it was); ARGS="--only nats" or --list
+	$(BIN)/python -m lab.campaigns.track_record $(ARGS)
 
 wheels: ## wheels with compiled nodes in dist/, one for each of Python 3.11 to 3.13 (PYTHONS="python3.12 ..." names others)
 	@sh bin/wheels $(PYTHONS)

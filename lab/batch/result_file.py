@@ -11,6 +11,7 @@ from typing import Any, Final, Generic, Self, TypeVar
 
 import msgspec
 
+from checkers.safe_files import read_regular
 from lab.errors import PlanError, SetupError
 from lab.show import Show
 
@@ -45,10 +46,20 @@ class ResultFile(Generic[Result]):
     """The results of one batch as JSON lines. The first line describes the batch.
 
     If the file belongs to another batch or to a finished one, or if other code of brokerlab wrote it, its results are
-    dropped and this batch starts over. Only one process at a time can have the file open.
+    dropped and this batch starts over; `keeps_other_code` excuses the last. Only one process at a time can have the
+    file open.
     """
 
-    def __init__(self, path: Path, batch: Any, kind: type[Result], show: Show, *, fresh: bool = False) -> None:
+    def __init__(
+        self,
+        path: Path,
+        batch: Any,
+        kind: type[Result],
+        show: Show,
+        *,
+        fresh: bool = False,
+        keeps_other_code: bool = False,
+    ) -> None:
         self._path = path
         self._decoder = msgspec.json.Decoder(kind)
         self.results: list[Result] = []
@@ -70,7 +81,7 @@ class ResultFile(Generic[Result]):
                 f"another batch is running in {path.parent}; wait until it ends, or choose another folder"
             ) from None
         if not fresh:
-            self._read(head, show)
+            self._read(head, show, keeps_other_code=keeps_other_code)
         if not self.results:
             self._file.truncate(0)
             self._write(head)
@@ -94,14 +105,16 @@ class ResultFile(Generic[Result]):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _read(self, head: bytes, show: Show) -> None:
+    def _read(self, head: bytes, show: Show, *, keeps_other_code: bool) -> None:
         """Read the results, and cut off a last line that is incomplete because the machine went down."""
         self._file.seek(0)
         lines = [line for line in self._file.read().splitlines(keepends=True) if line.endswith(b"\n")]
         if not lines or lines[-1] == END:
             return
+        stored = _head_of(lines[0])
+        if keeps_other_code:
+            head = head.replace(code_digest().encode(), stored.code.encode())
         if lines[0] != head:
-            stored = _head_of(lines[0])
             if stored.format != FORMAT:
                 show.line(f"{self._path} was written by another release; the batch starts over")
             elif stored.code != code_digest():
@@ -120,6 +133,15 @@ class ResultFile(Generic[Result]):
         self._file.write(line)
         self._file.flush()
         os.fsync(self._file.fileno())
+
+
+def has_runs_of_other_code(path: Path) -> bool:
+    """Return whether a file has results of an unfinished batch that other code of brokerlab has written."""
+    try:
+        lines = read_regular(path, path.parent).splitlines(keepends=True)
+    except OSError:
+        return False
+    return len(lines) > 1 and lines[-1] != END and _head_of(lines[0]).code != code_digest()
 
 
 def _head_of(line: bytes) -> _Head:

@@ -82,6 +82,8 @@ class Execution:
     fresh: bool = False
     simulate: Callable[[Plan, Path], RunResult] | None = None
     """Only if all plans are simulated: carries one out in a forked process, which starts sooner than a new one."""
+    keeps_other_code: bool = False
+    """The runs of an earlier call count even if the lab's code has changed since."""
 
     @property
     def is_admitted(self) -> bool:
@@ -117,7 +119,10 @@ class TableRuns:
         self._show = show
         self._examine = examine
         self._resources = ExitStack()
-        self._results = self._resources.enter_context(ResultFile(path, batch, CellRun, show, fresh=execution.fresh))
+        results = ResultFile(
+            path, batch, CellRun, show, fresh=execution.fresh, keeps_other_code=execution.keeps_other_code
+        )
+        self._results = self._resources.enter_context(results)
         # what the machine refused or Ctrl-C ended in an earlier call says nothing about its cell, and is tried again
         self._results.results = [run for run in self._results.results if run.outcome.ran or run.outcome.refusal]
         self._earlier = tuple(self._results.results)

@@ -294,5 +294,5 @@ def _claimed(configuration: Configuration) -> tuple[Claims, list[str], list[bool
     product = product_named(plan.cluster.system)
     claims = product.stated_claims(plan, product.resolved_settings(plan))
     claims = msgspec.structs.replace(claims, return_procedure=None)  # how the lab tests a return is no promise
-    losses = [plan.cluster.version in loss.affects for loss in product.known_losses()]
+    losses = [plan.cluster.version in loss.affects for loss in product.known_losses() if loss.loses_messages]
     return claims, [setting.assignment for setting in configuration.deciding_settings], losses

@@ -1,4 +1,4 @@
-"""The tables in the manual's chapters that follow from the code: the modes, and each broker's known losses."""
+"""The tables in the manual's chapters that follow from the code: the modes, and each broker's losses by design."""
 
 import re
 from collections.abc import Sequence
@@ -19,7 +19,7 @@ def updated_chapters() -> dict[Path, str]:
     """Return the text of each such chapter with an up-to-date table. Raises ValueError if one has no place for it."""
     tables = {FOLDER.parent / "settings.md": _modes_table()}
     for name in ENTRIES:
-        if losses := product_named(name).known_losses():
+        if losses := [loss for loss in product_named(name).known_losses() if not loss.is_defect]:
             tables[FOLDER.parent / f"{name}.md"] = _losses_table(losses)
     return {path: _with_table(path, table) for path, table in tables.items()}
 

@@ -9,9 +9,11 @@ from lab.assessment.cluster_variant import Variant
 from lab.batch.admission import USABLE_SHARE, Demand
 from lab.events import Event, Victim
 from lab.events.faults import CONSUMER, ROLL
+from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.aging_table import CHECKPOINT
 from lab.plans.fault_tables import DISK_IN_USE, DISK_USE, FAILOVER, NO_SPACE, SERVICE, FaultStep
 from lab.plans.plan import Plan
+from lab.systems.registry import product_of
 from nemesis.catalogue import kind_of
 
 COSTLY_NODE: Final = Demand(cpus=0.19, memory_bytes=450 << 20, start_cpus=0.8, start_s=4.0)
@@ -33,15 +35,20 @@ LONGEST_REDELIVERY_S: Final = 60.0  # a broker with a longer timer notices the c
 
 def demand_of(variant: Variant) -> Demand:
     """Return what a run of this cluster is expected to need."""
-    usual = _usual_demand(variant)
-    return replace(usual, cpus=max(usual.cpus, variant.plan.load.rate * CPU_S_OF_MESSAGE))
+    return demand_of_plan(variant.checked)
 
 
-def _usual_demand(variant: Variant) -> Demand:
-    if not variant.has_costly_start:
+def demand_of_plan(checked: CheckedPlan) -> Demand:
+    """Return what a run of this plan is expected to need."""
+    usual = _usual_demand(checked)
+    return replace(usual, cpus=max(usual.cpus, checked.plan.load.rate * CPU_S_OF_MESSAGE))
+
+
+def _usual_demand(checked: CheckedPlan) -> Demand:
+    if not product_of(checked.plan).has_costly_start:
         return Demand()
-    nodes = len(variant.checked.topology.nodes)
-    node_cpus = COSTLY_NODE.cpus if variant.plan.cluster.timer_slack is None else CPUS_WITH_TIMER_SLACK
+    nodes = len(checked.topology.nodes)
+    node_cpus = COSTLY_NODE.cpus if checked.plan.cluster.timer_slack is None else CPUS_WITH_TIMER_SLACK
     return Demand(
         cpus=max(nodes * node_cpus, LEAST_CPUS_OF_COSTLY_RUN),
         memory_bytes=nodes * COSTLY_NODE.memory_bytes,

@@ -37,11 +37,11 @@ def ending_of(outcome: Outcome, failure: Failure) -> Ending:
     ending = failure.ending(outcome)
     is_unknown = outcome.verdict == "unknown" or outcome.undecided_checks or outcome.interrupted
     lacks_messages = outcome.lost or outcome.undecided or outcome.never_handled
-    proves_nothing = is_unknown or lacks_messages or _omission(outcome)
+    proves_nothing = is_unknown or lacks_messages or omission_of(outcome)
     return Ending.OTHERWISE if ending is Ending.PASSES and proves_nothing else ending
 
 
-def _omission(outcome: Outcome) -> str:
+def omission_of(outcome: Outcome) -> str:
     """Return what `nemesis.skip_missed` has excused in a run; empty if nothing. Another release may never log the line
     for which a fault waits."""
     counts = outcome.check(CheckCode.FAULTS_PROVEN).counts
@@ -150,7 +150,7 @@ class ReleaseRuns:
 
 
 def _verdict_text(outcome: Outcome) -> str:
-    if outcome.verdict == "valid" and (omission := _omission(outcome)):
+    if outcome.verdict == "valid" and (omission := omission_of(outcome)):
         return f"valid, but {omission}"
     return f"{outcome.verdict}: {_first_line(outcome.reason)}"
 

@@ -33,6 +33,8 @@ class Versions:
 BY_DESIGN: Final = Versions(is_by_design=True)
 UNBOUNDED: Final = Versions()
 """Of a defect of which neither the beginning nor a fix is known."""
+UNREPORTED: Final = "no public report known"
+"""Part of the `source` of a defect without `reports`."""
 
 
 class Promise(StrEnum):
@@ -94,6 +96,8 @@ class KnownLoss:
     reports: tuple[str, ...] = ()
     """The numbers of the public reports of this very defect, such as "#3661" or "KAFKA-16814". A defect without any
     counts as found by the lab, and its `source` must say "no public report known"."""
+    same_as: str = ""
+    """The id of the entry whose defect this one shows with another plan. Totals and lists count the two once."""
     symptom: Symptom | None = None
     """How a run shows the defect. With `evidence` it is optional, and the verdict must name the defect as well."""
     control: Control | None = None

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 @dataclass(frozen=True, slots=True)
 class Symptom:
-    """What a run has if it shows a defect: an invalid check, and every further part that is given.
+    """What a run has if it shows a defect: by default an invalid check, and every further part that is given.
 
     `Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, cause="taken-over")`. Give enough parts to tell the defect from the other
     ways in which its plan may fail.
@@ -15,13 +15,21 @@ class Symptom:
     check: str
     """The `CheckCode` of the check that is invalid."""
     figure: str = ""
-    """The name of a count or a metric of that check that is above zero, as in `records` of verdict.json."""
+    """The name of a count or a metric of that check that is `above` a limit, as in `records` of verdict.json."""
     cause: str = ""
     """The name of one of the verdict's `causes`."""
     after_crash: str = ""
     """The `finding` of one of the verdict's `crashes`, such as "failed-start"."""
     logged: str = ""
     """A regular expression that a line in the log of some node contains."""
+    above: float = 0.0
+    """The limit of the `figure`. Of an interval, the lower end counts."""
+    fails_check: bool = True
+    """False if the defect breaks no promise, so that the check stays valid, and only `figure` or `logged` shows it."""
+
+    def __post_init__(self) -> None:
+        if not (self.fails_check or self.figure or self.logged):
+            raise ValueError("a symptom that fails no check needs a `figure` or `logged`")
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,12 +1,14 @@
-"""The known losses of Kafka. `make reference` writes their table in docs/kafka.md."""
+"""The known losses of Kafka. `make reference` writes them into docs/kafka.md and docs/reference/defects.md."""
 
 from collections.abc import Sequence
 from typing import Final
 
+from checkers.check_names import CheckCode
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss
+from lab.systems.interface.reproductions import Symptom
 
 
 def _torn_by_late_request(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -64,6 +66,8 @@ KNOWN_LOSSES: Final = (
         remedies_from="4.0",
         source="KAFKA-17754, KIP-890, librdkafka #5423",
         evidence=_torn_by_late_request,
+        reports=("KAFKA-17754",),
+        tries=4,
     ),
     KnownLoss(
         "the guarantee of a pipeline: after a late commit it processes inputs twice",
@@ -72,6 +76,9 @@ KNOWN_LOSSES: Final = (
         affects=UNBOUNDED,
         remedies=(Remedy(client="java"),),
         remedies_from="4.0",
-        source="KAFKA-17754",
+        reports=("KAFKA-17754",),
+        same_as="kafka-late-commit",
+        symptom=Symptom(CheckCode.TRANSACTIONS_HOLD, figure="processed-twice"),
+        tries=4,
     ),
 )

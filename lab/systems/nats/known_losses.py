@@ -1,9 +1,10 @@
-"""The known losses of NATS. `make reference` writes their table in docs/nats.md."""
+"""The known losses of NATS. `make reference` writes them into docs/nats.md and docs/reference/defects.md."""
 
 import re
 from collections.abc import Sequence
 from typing import Final
 
+from checkers.check_names import CheckCode
 from checkers.facts.crashes import Missing
 from checkers.facts.fault_effects import TAKES_STORE, Effect
 from checkers.node_logs.reading import LogEntry
@@ -11,11 +12,14 @@ from checkers.node_logs.traces import UNREACHABLE, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Promise, Versions
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 
 _CHECKSUM_DIFFERS: Final = re.compile(r"Stream metafile .*checksums do not match")
 _ORPHANED: Final = re.compile(r"Detected orphaned stream '\S+ > (?!brokerlab-other-)")  # the lab deletes those itself
 _METADATA_SNAPSHOT_NS: Final = 65_000_000_000
 """A server that has run for this long has replaced its metadata log by a snapshot."""
+_LOSS: Final = Symptom(CheckCode.ACKNOWLEDGED_SURVIVE)
+_ON_2_12_1: Final = Control(ControlKind.RELEASE, "--version 2.12.1")
 
 
 def _flip_on_one_node(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -105,16 +109,20 @@ KNOWN_LOSSES: Final = (
         affects=UNBOUNDED,
         remedies=(Remedy({"sync_interval": "always"}),),
         remedies_from="2.10.23",
-        source="#7567",
+        reports=("#7567",),
+        symptom=_LOSS,
+        tries=6,
+        frequency=Frequency(2, 4),
     ),
     KnownLoss(
         "the messages in the rest of a data file, after one flipped bit on one node",
         "nats-bit-flip",
         seen_in=("2.12.1", "2.15.3", "2.15.4"),
         affects=UNBOUNDED,
-        source="#7549",
+        reports=("#7549",),
         breaks=Promise.COPIED,
         evidence=_flip_on_one_node,
+        found_by_search=True,
     ),
     KnownLoss(
         "the messages in the rest of a data file, when one node loses power while catching up",
@@ -125,9 +133,11 @@ KNOWN_LOSSES: Final = (
         source="no public report known; probably caused by #8447",
         breaks=Promise.COPIED,
         evidence=_gap_while_catching_up,
+        control=_ON_2_12_1,
+        frequency=Frequency(2, 2),
     ),
     KnownLoss(
-        "access to a stream, when a single server is killed during the stream's update.",
+        "A single server that is killed during a stream's update starts without that stream.",
         "nats-hidden-stream",
         seen_in=("2.12.1",),
         affects=Versions(last="2.15.3"),
@@ -150,6 +160,8 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.WRITTEN,
         evidence=_update_hid_creation,
         needs_new_topic=True,
+        reports=("#7540",),
+        control=Control(ControlKind.RELEASE, "--version 2.15.4"),
     ),
     KnownLoss(
         "the whole stream, after repeated kills",
@@ -157,8 +169,11 @@ KNOWN_LOSSES: Final = (
         seen_in=("2.10.22",),
         affects=Versions(last="2.10.22"),
         remedies=(Remedy(version="2.10.23"),),
-        source="#6888",
+        reports=("#6888",),
         breaks=Promise.WRITTEN,
+        symptom=_LOSS,
+        control=_ON_2_12_1,
+        tries=6,
     ),
     KnownLoss(
         "the whole stream, after repeated kills",
@@ -166,10 +181,14 @@ KNOWN_LOSSES: Final = (
         seen_in=("2.9.25",),
         affects=Versions(last="2.10.22"),
         remedies=(Remedy(version="2.10.23"),),
-        source="#4410, #6188",
+        reports=("#4410", "#6188"),
         id="nats-kills-2.9",
         released_id="nats-kills",
         breaks=Promise.WRITTEN,
+        symptom=_LOSS,
+        control=_ON_2_12_1,
+        tries=4,
+        frequency=Frequency(3, 4),
     ),
     KnownLoss(
         "what a killed consumer held, with the ack policy `none`",

@@ -1,9 +1,11 @@
-"""The known losses of Valkey. `make reference` writes their table in docs/valkey.md."""
+"""The known losses of Valkey. `make reference` writes them into docs/valkey.md and docs/reference/defects.md."""
 
 from typing import Final
 
+from checkers.check_names import CheckCode
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import BY_DESIGN, KnownLoss
+from lab.systems.interface.known_losses import BY_DESIGN, KnownLoss, Versions
+from lab.systems.interface.reproductions import Control, ControlKind, Symptom
 from lab.systems.valkey.modes import WITH_SENTINELS
 
 KNOWN_LOSSES: Final = (
@@ -71,5 +73,18 @@ KNOWN_LOSSES: Final = (
         affects=BY_DESIGN,
         remedies=(Remedy({"client.receive": "blmove"}), Remedy({"client.receive": "xreadgroup"})),
         source="Redis' manual, `LMOVE`",
+    ),
+    KnownLoss(
+        "After a failover, a rollback to 9.0 does not start.",
+        "valkey-rollback",
+        seen_in=("9.1.0",),
+        affects=Versions(first="9.1.0", last="9.1.0"),
+        remedies=(Remedy(version="9.1.1"),),
+        mode=WITH_SENTINELS,
+        mechanism="The server rewrites its configuration with the ACL rule `alldbs`, which 9.0 cannot read.",
+        loses_messages=False,
+        reports=("valkey #3915",),
+        symptom=Symptom(CheckCode.PROCESSES_HEALTHY, logged="Error in user declaration"),
+        control=Control(ControlKind.RELEASE, run="--system valkey --version 9.0.3 --upgrade-to 9.1.1"),
     ),
 )

@@ -1,12 +1,14 @@
-"""The known losses of RocketMQ. `make reference` writes their table in docs/rocketmq.md."""
+"""The known losses of RocketMQ. `make reference` writes them into docs/rocketmq.md and docs/reference/defects.md."""
 
 from typing import Final
 
+from checkers.check_names import CheckCode
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Promise, Versions
+from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, UNREPORTED, KnownLoss, Promise, Versions
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache import controller_defects, slave_defects, store_defects
+from lab.systems.rocketmq.apache.defects_without_loss import DEFECTS_WITHOUT_LOSS
 
-_UNREPORTED: Final = "no public report known"
 _AFTER_FULL_DISK: Final = (
     "Give the store a volume of its own, and alert well below 90%; after a full disk, rebuild the consume queues and "
     "reconcile with the producers. `putConsumeQueueDataByFileChannel=false` loses more on ext4."
@@ -15,6 +17,7 @@ _RETURN_OF_MASTER: Final = "a former master may return with its store, or empty"
 _COPY_STORE: Final = (
     'give a returning master a copy of the promoted slave\'s store (docs/rocketmq.md, "Failover and failback by hand")'
 )
+_WITH_COPIED_STORE: Final = Control(ControlKind.PROCEDURE, run="rocketmq/failover-by-hand")
 KNOWN_LOSSES: Final = (
     KnownLoss(
         "SYNC_MASTER waits for no slave.",
@@ -57,6 +60,8 @@ KNOWN_LOSSES: Final = (
         affects=UNBOUNDED,
         source="#2706, #5235, #9713; #9714 in 5.3.4 may fix it",
         breaks=Promise.SYNCED,
+        reports=("#2706", "#5235", "#9713"),
+        symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, logged="when force data to disk"),
     ),
     KnownLoss(
         "A former master returns with its old file and serves beside the new one.",
@@ -81,6 +86,9 @@ KNOWN_LOSSES: Final = (
         "confirmation of all sends below it.",
         breaks=Promise.COPIED,
         evidence=slave_defects.slave_ahead,
+        reports=("#3015",),
+        control=_WITH_COPIED_STORE,
+        found_by_search=True,
     ),
     KnownLoss(
         "A slave that starts with an empty store never gets the older messages, and the next failover loses them, even "
@@ -92,10 +100,12 @@ KNOWN_LOSSES: Final = (
         procedure=_COPY_STORE,
         mode="master-slave",
         least_replicas=2,
-        source="#3661, #9580",
         mechanism="A master sends an empty slave only the newest file of its commit log.",
         breaks=Promise.COPIED,
         evidence=slave_defects.older_files_not_copied,
+        reports=("#3661", "#9580"),
+        control=_WITH_COPIED_STORE,
+        found_by_search=True,
     ),
     KnownLoss(
         "With controllers, a master that loses its slaves' connections acknowledges and delivers messages alone, and a "
@@ -105,13 +115,14 @@ KNOWN_LOSSES: Final = (
         affects=Versions(first="5.4.0"),
         remedies=(Remedy(version="5.3.4", drawback="That version may delete topics on slaves (#9984)."),),
         mode="controller",
-        source=f"caused by #9897, which undoes #5663; {_UNREPORTED}",
+        source=f"caused by #9897, which undoes #5663; {UNREPORTED}",
         events=("isolate-leader",),
         released_id="controller-unconfirmed-read",
         mechanism="The master shrinks its in-sync set before the controllers agree, even in a planned transfer.",
         mitigation="A long `haHousekeepingInterval` helps against silent partitions, not against closed connections.",
         breaks=Promise.ALL_IN_SYNC,
         evidence=controller_defects.unapproved_shrink,
+        control=Control(ControlKind.RELEASE, "--version 5.3.3"),
     ),
     KnownLoss(
         "With controllers, a master whose slaves have dropped out confirms the waiting sends alone in spite of "
@@ -122,10 +133,15 @@ KNOWN_LOSSES: Final = (
         remedies=(Remedy({"inSyncReplicas": "2", "allAckInSyncStateSet": "false"}),),
         remedies_replicas=2,
         mode="controller",
-        source=_UNREPORTED,
+        source=UNREPORTED,
         events=("lag-then-lose-leader",),
         mechanism="`minInSyncReplicas` is checked only when a send arrives.",
         evidence=controller_defects.waiting_sends_confirmed,
+        control=Control(
+            ControlKind.NONE,
+            reason="The remedy keeps the messages in the slave's log, but leaves the group without a master, so that "
+            "its run is unknown.",
+        ),
     ),
     KnownLoss(
         "After a power cut, controllers may appoint a slave that had not synced, even with `SYNC_FLUSH`.",
@@ -133,20 +149,24 @@ KNOWN_LOSSES: Final = (
         seen_in=("5.5.1",),
         affects=Versions(first="5.0"),
         mode="controller",
-        source=_UNREPORTED,
+        source=UNREPORTED,
+        symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE),
+        tries=12,
+        frequency=Frequency(1, 5),
     ),
     KnownLoss(
         "A master whose disk is suddenly full leaves messages out of its consume queues.",
         "rocketmq/full-disk",
         seen_in=("5.5.1",),
         affects=Versions(first="5.3.1"),
-        source=f"possible since #8403; {_UNREPORTED}",
+        source=f"possible since #8403; {UNREPORTED}",
         events=("disk-full",),
         cause="past-the-index",
         mechanism="A queue counts an entry before it writes it, and so skips the retry of a failed write.",
         mitigation=_AFTER_FULL_DISK,
         breaks=Promise.STORED,
         evidence=store_defects.skipped_queue_write,
+        control=Control(ControlKind.RELEASE, "--version 5.1.4"),
     ),
     KnownLoss(
         "A master whose ext4 volume is suddenly full acknowledges messages that never reach its commit log, and may "
@@ -154,7 +174,7 @@ KNOWN_LOSSES: Final = (
         "rocketmq/full-ext4",
         seen_in=("5.5.1",),
         affects=UNBOUNDED,
-        source=_UNREPORTED,
+        source=UNREPORTED,
         events=("disk-full",),
         mechanism="The write to the mapped file fails, and Java 17 reports that too late, at times in place of "
         "releasing the log's lock.",
@@ -168,8 +188,9 @@ KNOWN_LOSSES: Final = (
         "rocketmq/damaged-tail",
         seen_in=("4.9.7",),
         affects=UNBOUNDED,
-        source=_UNREPORTED,
+        source=UNREPORTED,
         breaks=Promise.SYNCED,
+        symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="index-mismatch"),
     ),
     KnownLoss(
         "A killed DLedger member drops the newest messages from its consume queues, 9% of its log file with bodies of "
@@ -185,6 +206,7 @@ KNOWN_LOSSES: Final = (
         mechanism="Recovery omits the 48-byte header of each entry, and cuts the queues back to that false end.",
         breaks=Promise.WRITTEN,
         evidence=store_defects.miscounted_log,
+        reports=("#9084",),
     ),
     KnownLoss(
         "A killed DLedger member keeps uncommitted entries in its consume queues. Once it leads, consumers miss the "
@@ -195,12 +217,13 @@ KNOWN_LOSSES: Final = (
         procedure="set `recheckReputOffsetFromCq=true`, and delete the store's file `abort` before a killed member "
         "starts",
         mode="dledger",
-        source=f"caused by #7599; {_UNREPORTED}",
+        source=f"caused by #7599; {UNREPORTED}",
         events=("kill-leader", "bounce-leader", "power-leader"),
         released_id="dledger-kill",
         mechanism="Recovery indexes the whole log, and the queues are not cut back with it.",
         breaks=Promise.WRITTEN,
         evidence=store_defects.indexed_uncommitted,
+        control=Control(ControlKind.RELEASE, "--version 5.1.4"),
     ),
     KnownLoss(
         "A DLedger member that is killed between creating a log file and sizing it does not start again. In a group "
@@ -209,7 +232,7 @@ KNOWN_LOSSES: Final = (
         seen_in=("5.5.1",),
         affects=UNBOUNDED,
         mode="dledger",
-        source=f"{_UNREPORTED}; #6904 fixed the same in the other modes",
+        source=f"{UNREPORTED}; #6904 fixed the same in the other modes",
         mechanism="`MmapFileList.doLoad` refuses the empty file.",
         mitigation="No message is destroyed: delete the empty file, and start the member.",
         evidence=store_defects.empty_log_file,
@@ -221,9 +244,11 @@ KNOWN_LOSSES: Final = (
         seen_in=("4.9.7", "5.5.1"),
         affects=UNBOUNDED,
         mode="dledger",
-        source="#1397, #7355",
         id="dledger-power-cut",
         released_id="power-loss",
         mitigation="#7355 reports that deleting `consumequeue` before the start repairs a member.",
+        reports=("#1397", "#7355"),
+        symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="index-mismatch"),
     ),
+    *DEFECTS_WITHOUT_LOSS,
 )

@@ -78,7 +78,9 @@ def test_the_commands_of_a_chapter_pass_as_dry_runs(page: Path, readers_folder):
 
 @pytest.mark.parametrize("system", ENTRIES)
 def test_the_commands_of_the_known_losses_pass_as_dry_runs(system, readers_folder):
-    assert failures(f"lab run {loss.run}" for loss in product_named(system).known_losses()) == []
+    losses = product_named(system).known_losses()
+    runs = [*(loss.run for loss in losses), *(loss.control_run for loss in losses if loss.is_defect)]
+    assert failures(f"lab run {arguments}" for arguments in runs if arguments) == []
 
 
 @pytest.mark.parametrize("command", ["lab check ", "lab audit "])

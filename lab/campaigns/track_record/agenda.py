@@ -1,0 +1,136 @@
+"""The runs of the defects and their controls, as the agenda of a table in which each run is a cell.
+
+A defect's first try has timer slack, which saves most of the CPU time of idle JVMs. Slack may hide a race, so further
+tries have none, and a control has it only if the defect has shown with it.
+"""
+
+import itertools
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Final
+
+from lab.batch.same_failure import Ending
+from lab.batch.suite import Execution, TableRuns
+from lab.batch.suite_cells import Cell
+from lab.campaigns.track_record.endings import ending_of_control, ending_of_try
+from lab.campaigns.track_record.prepared_runs import PreparedRun, prepared_run
+from lab.campaigns.track_record.results import DefectResult, JudgedRun, Standing
+from lab.finished_runs.outcome import Outcome
+from lab.plans.plan import Plan
+from lab.show import Show
+from lab.systems.interface.known_losses import KnownLoss
+
+FILE: Final = "track-record.jsonl"
+_TRY: Final = "try"
+_CONTROL: Final = "control"
+
+
+def results_of(
+    defects: Sequence[KnownLoss], out: Path, execution: Execution, show: Show, *, is_whole_table: bool = False
+) -> list[DefectResult]:
+    """Carry out the runs that earlier calls have left, and return the result of each defect, also after Ctrl-C.
+
+    The next call starts over only if this one `is_whole_table`, and all of it holds. Raises PlanError and SetupError.
+    """
+    runs = TableRuns(out / FILE, "track record", out / "runs", execution, show)
+    agenda = _DefectRuns(defects, runs)
+    with runs:
+        agenda.carry_out()
+        if is_whole_table and all(result.standing is Standing.HOLDS for result in agenda.results()):
+            runs.finish()
+    return agenda.results()
+
+
+class _DefectRuns:
+    """All its state follows from the stored `runs`. They belong to a plan and not to a defect, so that defects share a
+    control, and a corrected symptom needs no new run."""
+
+    def __init__(self, defects: Sequence[KnownLoss], runs: TableRuns) -> None:
+        self._defects = defects
+        self._runs = runs
+        self._running: Sequence[Cell] = ()
+        self._purposes: dict[tuple[str, str], tuple[KnownLoss, PreparedRun]] = {}  # by the key of each cell
+
+    def carry_out(self) -> None:
+        """Carry out runs until none is due. All downloads come first, since a build would disturb the runs."""
+        for defect in (result.defect for result in self.results() if result.needs_run):
+            for arguments in filter(None, (defect.run, defect.control_run)):
+                prepared_run(arguments, saves_cpu=False).fetch()
+        self._runs.carry_out(self, self._plan_of, describe=self._described)
+
+    def results(self) -> list[DefectResult]:
+        """Return each defect with the runs that have ended."""
+        return [self._result(defect) for defect in self._defects]
+
+    def cells(self) -> Sequence[Cell]:
+        """See `Agenda`. Each plan has at most one. Rare defects come first, since their runs follow each other."""
+        by_plan = {cell.fingerprint: cell for cell in self._running if not self._runs.of(cell)}
+        due = [result for result in self.results() if result.needs_run]
+        for result in sorted(due, key=lambda result: -result.defect.tries):
+            prepared = _next_run(result)
+            if prepared.fingerprint not in by_plan:
+                by_plan[prepared.fingerprint] = self._new_cell(result, prepared)
+        return [*by_plan.values()]
+
+    def note_running(self, running: Sequence[Cell]) -> None:
+        """See `Agenda`."""
+        self._running = running
+
+    def _result(self, defect: KnownLoss) -> DefectResult:
+        plans = [prepared_run(defect.run, saves_cpu=saves_cpu) for saves_cpu in (True, False)]
+        result = DefectResult(defect, self._judged(defect, plans, ending_of_try), ())
+        if result.showing_try is None or not defect.control_run:
+            return result
+        return DefectResult(defect, result.tries, self._judged(defect, [_next_run(result)], ending_of_control))
+
+    def _judged(
+        self, defect: KnownLoss, plans: Sequence[PreparedRun], ending_of: Callable[[KnownLoss, Outcome], Ending]
+    ) -> list[JudgedRun]:
+        """Return the stored runs of these plans, in their order."""
+        by_fingerprint = {prepared.fingerprint: prepared for prepared in plans}
+        return [
+            JudgedRun(
+                run.outcome,
+                ending_of(defect, run.outcome),
+                has_timer_slack=by_fingerprint[run.fingerprint].has_timer_slack,
+                is_earlier=self._runs.is_earlier(run),
+            )
+            for run in self._runs.ended
+            if run.fingerprint in by_fingerprint
+        ]
+
+    def _new_cell(self, result: DefectResult, prepared: PreparedRun) -> Cell:
+        """The seed and the rate of a cell are not used; every run has those of its plan."""
+        name, kind = result.defect.id, _TRY if result.showing_try is None else _CONTROL
+        taken = {run.key for run in self._runs.ended if run.fingerprint == prepared.fingerprint}
+        keys = ((name, f"{kind} {number}") for number in itertools.count(len(result.open_series) + 1))
+        key = next(key for key in keys if key not in taken)
+        self._purposes[key] = result.defect, prepared
+        return Cell(
+            name,
+            name,
+            key[1],
+            None,
+            seed=1,
+            rate=0,
+            more_runs=0,
+            fingerprint=prepared.fingerprint,
+            demand=prepared.demand,
+        )
+
+    def _plan_of(self, cell: Cell, _seed: int, _rate: int) -> Plan:
+        _, prepared = self._purposes[cell.key]
+        return prepared.plan
+
+    def _described(self, cell: Cell, outcome: Outcome) -> str:
+        defect, _ = self._purposes[cell.key]
+        ending_of = ending_of_try if cell.configuration.startswith(_TRY) else ending_of_control
+        return f"{defect.id} {cell.configuration}: {JudgedRun(outcome, ending_of(defect, outcome)).text}"
+
+
+def _next_run(result: DefectResult) -> PreparedRun:
+    """Return the next try, or the control once the defect has shown."""
+    defect = result.defect
+    if (showing := result.showing_try) is not None:
+        return prepared_run(defect.control_run, saves_cpu=showing.has_timer_slack)
+    return prepared_run(defect.run, saves_cpu=not result.tries and defect.tries > 1)

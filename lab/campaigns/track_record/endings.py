@@ -1,0 +1,109 @@
+"""Decides whether one run has shown a known defect, is free of it, or proves nothing."""
+
+import functools
+import math
+import re
+from collections.abc import Collection
+from pathlib import Path
+from typing import Final
+
+from checkers.check_names import CheckCode
+from checkers.explanation.loss_explanations import KNOWN_DEFECT
+from checkers.node_logs.reading import first_lines, log_files
+from lab.batch.bisection.release_runs import omission_of
+from lab.batch.same_failure import Ending
+from lab.batch.suite_cells import INVALID, VALID
+from lab.finished_runs.outcome import SURVIVAL, Outcome
+from lab.systems.interface.known_losses import KnownLoss
+from lab.systems.interface.reproductions import ControlKind, Symptom
+
+_PROOFS: Final = (CheckCode.HISTORY_SOUND, CheckCode.FAULTS_PROVEN)
+
+
+def ending_of_try(defect: KnownLoss, outcome: Outcome) -> Ending:
+    """Classify a run of the defect's own plan. It FAILS if it has the symptom, and its verdict names the defect; an
+    entry may ask for only one of the two."""
+    if not _is_decided(outcome):
+        return Ending.OTHERWISE
+    is_named = defect.id in outcome.known_losses
+    if defect.symptom is None:
+        has_shown = is_named
+    else:
+        has_shown = _has_symptom(outcome, defect.symptom) and (is_named or defect.evidence is None)
+    if has_shown:
+        return Ending.FAILS
+    return Ending.PASSES if _is_free_of(defect.symptom, outcome, ()) else Ending.OTHERWISE
+
+
+def ending_of_control(defect: KnownLoss, outcome: Outcome) -> Ending:
+    """Classify a run of the defect's control.
+
+    No verdict names a defect in a release that is known to lack it. So a missing name never lets a control pass, and
+    on another release the symptom alone makes it fail.
+    """
+    if not _is_decided(outcome):
+        return Ending.OTHERWISE
+    control, symptom = defect.effective_control, defect.symptom
+    if defect.id in outcome.known_losses:
+        return Ending.FAILS
+    symptom_decides = defect.evidence is None or control.kind is ControlKind.RELEASE
+    if symptom is not None and symptom_decides and _has_symptom(outcome, symptom):
+        is_any_loss = symptom.check == SURVIVAL and not (symptom.cause or symptom.logged)
+        if not (is_any_loss and _are_losses_tolerated(outcome, control.tolerates)):
+            return Ending.FAILS
+    return Ending.PASSES if _is_free_of(symptom, outcome, control.tolerates) else Ending.OTHERWISE
+
+
+def _is_decided(outcome: Outcome) -> bool:
+    return outcome.verdict in (VALID, INVALID) and not outcome.interrupted
+
+
+def _has_symptom(outcome: Outcome, symptom: Symptom) -> bool:
+    if symptom.fails_check and outcome.check(symptom.check).word != INVALID:
+        return False
+    if symptom.figure and _bounds_of_figure(outcome, symptom)[0] <= symptom.above:
+        return False
+    if symptom.cause and symptom.cause not in {cause.name for cause in outcome.causes}:
+        return False
+    if symptom.after_crash and symptom.after_crash not in {crash.finding for crash in outcome.crashes}:
+        return False
+    return not symptom.logged or _is_logged(outcome.folder, symptom.logged) is True
+
+
+def _is_free_of(symptom: Symptom | None, outcome: Outcome, tolerated: Collection[str]) -> bool:
+    """Return whether a run proves that it lacks a symptom: all its faults happened, and the check has decided."""
+    if omission_of(outcome) or any(outcome.check(proof).word != VALID for proof in _PROOFS):
+        return False
+    if symptom is None or (symptom.check == SURVIVAL and symptom.fails_check):
+        is_valid = (outcome.verdict if symptom is None else outcome.check(SURVIVAL).word) == VALID
+        lacks_messages = outcome.lost or outcome.undecided or outcome.never_handled
+        return _are_losses_tolerated(outcome, tolerated) if lacks_messages else is_valid
+    if outcome.check(symptom.check).word != VALID:
+        return False
+    if symptom.fails_check:
+        return True
+    is_below = bool(symptom.figure) and _bounds_of_figure(outcome, symptom)[1] <= symptom.above
+    return is_below or (bool(symptom.logged) and _is_logged(outcome.folder, symptom.logged) is False)
+
+
+def _are_losses_tolerated(outcome: Outcome, tolerated: Collection[str]) -> bool:
+    """Return whether the run lacks messages, and only for these causes and known defects."""
+    causes = {cause.name for cause in outcome.causes}
+    reasons = (causes - {KNOWN_DEFECT}) | set(outcome.known_losses)
+    return bool(causes and reasons) and reasons <= set(tolerated) and not outcome.undecided
+
+
+def _bounds_of_figure(outcome: Outcome, symptom: Symptom) -> tuple[float, float]:
+    """Return the lower and the upper bound of the symptom's figure. One that the run lacks may have any size."""
+    figure = outcome.check(symptom.check).figure(symptom.figure)
+    lower, upper = figure if isinstance(figure, list | tuple) else (figure, figure)
+    return lower or 0.0, math.inf if upper is None else upper
+
+
+@functools.cache
+def _is_logged(folder: str | None, pattern: str) -> bool | None:
+    """Return whether a node of the run in a folder has logged such a line; None if its logs are gone."""
+    if folder is None or not (logs := [*log_files(Path(folder, "nodes"))]):
+        return None
+    search = re.compile(pattern).search
+    return any(search(line) for log in logs for line in first_lines(log, Path(folder)))

@@ -1,0 +1,86 @@
+"""Turns the arguments of `lab run` into a plan for a batch."""
+
+import contextlib
+import functools
+import hashlib
+import shlex
+from dataclasses import dataclass, fields, replace
+from typing import Any
+
+import msgspec
+
+from lab.assessment.trials.costs import demand_of_plan
+from lab.batch.admission import Demand
+from lab.commands.run_and_judge import tables_to_run
+from lab.commands.run_commands import run
+from lab.errors import PlanError, SetupError
+from lab.plan_checks.checked_plan import check_plan, check_tables, plan_of_tables
+from lab.plan_checks.cpu_savings import cpu_savings
+from lab.plan_checks.options import RunOptions
+from lab.plans.mistakes import Source
+from lab.plans.plan import Plan
+from lab.plans.planfile import write_plan
+from lab.systems.fetching import fetch_missing
+from lab.systems.interface.changes import changes_of
+from lab.systems.registry import product_of
+
+
+@dataclass(frozen=True)
+class PreparedRun:
+    """What `lab run` does with some arguments, without the features of the servers that its load does not use."""
+
+    arguments: str
+    fingerprint: str  # equal for equal plans and releases, whatever arguments have led to them
+    has_timer_slack: bool = False  # the servers' timers may fire late, which saves CPU time
+
+    def fetch(self) -> None:
+        """Download what the run needs, if downloads are allowed. `plan` reports a failure."""
+        with contextlib.suppress(PlanError, SetupError):
+            fetch_missing(plan_of_tables(*_tables_of(self.arguments)))
+
+    @functools.cached_property
+    def plan(self) -> Plan:
+        """The checked plan, whose seed is not drawn yet. Raises PlanError, also if a server is missing."""
+        try:
+            tables, source = _tables_of(self.arguments)
+            fetch_missing(plan_of_tables(tables, source))
+            checked = check_tables(tables, source)
+        except SetupError as error:
+            raise PlanError(str(error)) from None
+        is_upgraded = any(change.version for _, change in changes_of(checked.plan))
+        savings = cpu_savings(checked.plan, checked.settings, is_upgraded=is_upgraded)
+        savings = replace(savings, load_keys={}, cluster_keys=savings.cluster_keys if self.has_timer_slack else {})
+        return plan_of_tables(savings.apply(tables), source)
+
+    @functools.cached_property
+    def demand(self) -> Demand:
+        """What the run is expected to need of the machine."""
+        try:
+            return demand_of_plan(check_plan(self.plan))
+        except (PlanError, SetupError):
+            return Demand()
+
+
+@functools.cache
+def prepared_run(arguments: str, *, saves_cpu: bool) -> PreparedRun:
+    """Return the run for these arguments of `lab run`. With `saves_cpu`, it has the timer slack of its system's
+    assessments, if they have one. It needs no server."""
+    try:
+        plan = plan_of_tables(*_tables_of(arguments))
+    except PlanError:  # `PreparedRun.plan` raises it again, so that the other defects still get their runs
+        return PreparedRun(arguments, _digest(arguments))
+    product = product_of(plan)
+    has_timer_slack = saves_cpu and product.timer_slack is not None and plan.cluster.timer_slack is None
+    without_description = write_plan(msgspec.structs.replace(plan, text=""))
+    fingerprint = _digest(f"{has_timer_slack} {product.version(plan)} {without_description}")
+    return PreparedRun(arguments, fingerprint, has_timer_slack)
+
+
+def _tables_of(arguments: str) -> tuple[dict[str, Any], Source]:
+    given = run.make_context("run", shlex.split(arguments)).params
+    options = {field.name: given[field.name] for field in fields(RunOptions) if field.name in given}
+    return tables_to_run(given["plan"], RunOptions(**options))
+
+
+def _digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:16]

@@ -1,0 +1,19 @@
+"""One defect of `make track-record` and its control, on real servers."""
+
+import pytest
+
+from lab.batch.suite import Execution
+from lab.campaigns.track_record.agenda import results_of
+from lab.campaigns.track_record.defects import selected_defects
+from lab.campaigns.track_record.results import Standing, report_lines
+from lab.show import Silent
+from tests.servers import server_or_skip
+
+pytestmark = [pytest.mark.live, pytest.mark.thorough, pytest.mark.headline]
+
+
+def test_a_defect_shows_and_its_control_passes(tmp_path):
+    server_or_skip("rocketmq", "4.9.7")
+    (result,) = results_of(selected_defects(["enable-lmq"]), tmp_path, Execution(), Silent())
+    assert result.standing is Standing.HOLDS, "\n".join(report_lines([result]))
+    assert result.controls

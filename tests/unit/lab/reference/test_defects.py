@@ -1,0 +1,55 @@
+"""Each known defect can be run and judged by `make track-record`, and the READMEs give the true totals."""
+
+import re
+
+import pytest
+
+from checkers.check_names import NAMES
+from lab.campaigns.track_record.defects import defects_by_system, selected_defects
+from lab.reference.defects import totals
+from lab.reference.pages import render_page
+from lab.systems.interface.known_losses import UNREPORTED
+from tests.unit.lab.reference.test_documents import ROOT
+
+DEFECTS = selected_defects(())
+
+
+def test_a_run_can_tell_each_defect():
+    assert [defect.id for defect in DEFECTS if defect.symptom is None and defect.evidence is None] == []
+    assert [defect.id for defect in DEFECTS if defect.symptom and defect.symptom.check not in NAMES] == []
+    assert len({defect.id for defect in DEFECTS}) == len(DEFECTS)
+
+
+def test_no_defect_counts_as_found_because_its_reports_were_forgotten():
+    assert [defect.id for defect in DEFECTS if defect.is_found_by_lab != (UNREPORTED in defect.source)] == []
+
+
+def test_another_plan_for_a_defect_names_the_first_one():
+    for defects in defects_by_system().values():
+        assert {defect.same_as for defect in defects} - {"", *(one.id for one in defects if not one.same_as)} == set()
+
+
+def test_the_tries_show_each_counted_defect_nine_times_in_ten():
+    misses = {one.id: (1 - one.frequency.shown / one.frequency.runs) ** one.tries for one in DEFECTS if one.frequency}
+    assert [name for name, chance in misses.items() if chance > 0.1] == []
+
+
+def test_the_page_has_each_defect_with_its_control_and_no_loss_by_design():
+    rows = dict(re.findall(r"(?m)^\| `([\w.-]+)`: (.*)$", render_page("defects.md")))
+    assert sorted(rows) == sorted(defect.id for defect in DEFECTS)
+    assert "nats-power" not in rows
+    assert "**fixed in 2.10.23**" in rows["nats-kills"]
+    assert "fixed in" not in rows["nats-catch-up"]  # its remedy is an older release
+    assert ["**found**" in rows[name] for name in ("nats-catch-up", "nats-bit-flip")] == [True, False]
+    assert "| none. " in rows["nats-bit-flip"]
+
+
+@pytest.mark.parametrize("name", ["README.md", "README.zh-CN.md"])
+def test_the_readme_has_the_totals(name):
+    """They are the numbers in the line that links to the page with the words "N defects"."""
+    (line,) = re.findall(r"(?m)^.*\[\d+ [^]]+\]\(docs/reference/defects\.md\).*$", (ROOT / name).read_text())
+    counted = totals()
+    expected = [counted.defects, counted.found, counted.published]
+    assert [*map(int, re.findall(r"\d+", line))] == expected, (
+        f"in both READMEs, write {counted.defects} defects, {counted.found} found and {counted.published} published"
+    )
