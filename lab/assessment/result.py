@@ -18,6 +18,7 @@ from lab.assessment.program_result import ProgramRow, Programs
 from lab.events.claimed_advice import Goal as Goal
 from lab.events.event import Victim
 from lab.events.exposures import Exposure as Exposure
+from lab.events.known_defects import defects_json
 from lab.events.row_evidence import Evidence
 from lab.findings.finding import Finding
 from lab.findings.forecast import Forecast, Service
@@ -477,6 +478,7 @@ class Candidate:
     mode_choice: ModeChoice | None = None
     groups: int = 1  # of brokers, each with its own `replicas` nodes
     programs: Programs | None = None  # None if the user has named none
+    known_defects: tuple[Exposure, ...] = ()  # of its release and topology, also those that lose nothing
 
     @property
     def worse(self) -> dict[str, str]:
@@ -502,6 +504,7 @@ class Candidate:
             "notes": list(self.notes),
             "findings": [finding.to_json() for finding in self.findings],
             "programs": self.programs and self.programs.to_json(),
+            "known_defects": defects_json(self.known_defects),
             "topic_choice": self.topic_choice or None,
             "rows": [row.to_json() for row in self.rows],
             "changes": [change.to_json() for change in self.changes],

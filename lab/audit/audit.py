@@ -15,6 +15,7 @@ from lab.audit.shared_fixes import FixCheck
 from lab.audit.version_rules import version_findings
 from lab.discovery.user_files import UnappliedFiles
 from lab.errors import PlanError
+from lab.events.known_defects import known_defects_of
 from lab.findings.finding import Finding
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.plans.mistakes import Source
@@ -70,8 +71,9 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
     omissions = [*dict.fromkeys((*inventory.omissions, *judge.client_omissions, *unjudged))]
     findings = with_footprints(findings, configuration)
     findings = [*map(fix_check.checked, findings), *omission_findings(omissions)]
-    if not inventory.has_stand_in and not inventory.has_only_clients:
-        findings += version_findings([group.judged.subject for group in groups])
+    has_servers = not inventory.has_stand_in and not inventory.has_only_clients
+    subjects = [group.judged.subject for group in groups] if has_servers else []
+    findings += version_findings(subjects) if subjects else []
     system, version = Path(plan.cluster.system).name, product_of(plan).version(plan)
     size = "" if inventory.has_stand_in else topology_of(plan).size_text()
     if inventory.has_only_clients:
@@ -94,6 +96,7 @@ def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), pla
         judge_topic=judge.judge_topic,
         judge_with=judge.judge_with,
         configuration=configuration,
+        known_defects=known_defects_of(subjects),
     )
 
 

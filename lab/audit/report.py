@@ -51,12 +51,13 @@ def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = Fa
     judged = summary.judged_sentences(audit) if shows_all else [summary.cluster_sentence(audit)]
     assumed = summary.assumed_sentences(audit, shows_all=shows_all)
     folded = [entry for entry in selection.entries if entry.fold is not Fold.NONE]
+    foot = _foot(audit, selection, shows_all=shows_all)
     paragraphs = [
         [*_lines_of(judged), *folded_error_lines(folded)],
         [] if shows_all else wrapped(summary.cache_sentence(audit, selection), hanging=0),
         *entry_paragraphs([entry for entry in selection.entries if entry.fold is Fold.NONE], style),
         *(_full_forecasts(audit) if shows_all else _short_forecast(audit)),
-        [*(wrapped(f"Assumed: {' '.join(assumed)}") if assumed else []), *_lines_of(_foot(audit, selection))],
+        [*(wrapped(f"Assumed: {' '.join(assumed)}") if assumed else []), *_lines_of(foot)],
     ]
     return "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
 
@@ -87,7 +88,7 @@ def audit_markdown(audit: Audit, *, shows_all: bool = False) -> str:
         parts += [render_markdown(("event", "possible loss", "service", "if"), rows)] if rows else []
         if harmless := len(group.judged.forecasts) - len(forecasts):
             parts.append(f"No loss in {many(harmless, 'other event' if rows else 'event')}.")
-    foot = [*_further_groups(audit), *_foot(audit, selection)]
+    foot = [*_further_groups(audit), *_foot(audit, selection, shows_all=shows_all)]
     return "\n\n".join(filter(None, [*parts, *map(marked, foot)]))
 
 
@@ -216,8 +217,8 @@ def _further_groups(audit: Audit) -> Iterator[str]:
         yield f"{many(len(more), 'further group')}, none of them worse: --json lists all, and --topic shows one."
 
 
-def _foot(audit: Audit, selection: Selection) -> Iterator[str]:
-    yield from summary.hidden_sentences(selection)
+def _foot(audit: Audit, selection: Selection, *, shows_all: bool) -> Iterator[str]:
+    yield from summary.hidden_sentences(selection, summary.defects_text(audit, shows_all=shows_all))
     yield from (f"note: {note}" for note in audit.notes)
     yield summary.verdict(audit, selection)
 

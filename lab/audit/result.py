@@ -7,6 +7,8 @@ from typing import Any
 
 from lab.audit.measures import Measures
 from lab.errors import ExitCode
+from lab.events.exposures import Exposure
+from lab.events.known_defects import defects_json
 from lab.events.user_topic import Subject
 from lab.findings.finding import Extent, Finding, Severity, topics_json
 from lab.findings.forecast import Forecast
@@ -103,6 +105,7 @@ class Audit:
     judge_with: Callable[[TopicId | None, Sequence[Client]], Judged] | None = None  # likewise, with only these clients
     configuration: Configuration | None = None  # None if its settings were refused
     paths: Sequence[Path] = ()  # of its files
+    known_defects: tuple[Exposure, ...] = ()  # of its release and topology, also those that lose nothing
 
     def group_of(self, topic: TopicId | None) -> Group | None:
         """Return the group of a topic, or without one that of the defaults; None if it was not judged."""
@@ -150,6 +153,7 @@ class Audit:
             "judged": {"cluster": list(self.overview), "files": list(self.files), "topics": topics},
             "assumed": {"conditions": list(self.conditions), "values": self.assumed_values, "guesses": guesses},
             "not_judged": [omission.to_json() for omission in self.omissions],
+            "known_defects": defects_json(self.known_defects),
         }
 
 

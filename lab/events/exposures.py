@@ -60,6 +60,11 @@ class Exposure:
 
 
 def exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: str = "") -> tuple[Exposure, ...]:
+    """Return those of `all_exposures_of` that threaten the messages of topics in use. Results rest on these alone."""
+    return tuple(each for each in all_exposures_of(users, advice, upgrade_to) if each.loss.threatens_topics_in_use)
+
+
+def all_exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: str = "") -> tuple[Exposure, ...]:
     """Return the known losses of the mode and version of the user's cluster, and of the version after its upgrade.
 
     `users` must not have the settings that the lab adds for its own runs, since these protect no real cluster.
@@ -70,7 +75,7 @@ def exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: str =
         _exposure(loss, users, advice, versions)
         for loss in product_named(product.server_system(plan)).known_losses()
         if loss.fits_mode(_mode_of(users)) and any(version in loss.affects for version in versions)
-        if loss.threatens_topics_in_use and users.claims.replicas >= loss.least_replicas
+        if users.claims.replicas >= loss.least_replicas
     )
 
 

@@ -9,6 +9,7 @@ from lab.assessment.conclusions.known_losses import SharedLoss, added_by_move, a
 from lab.assessment.rendering.phrases import quoted
 from lab.assessment.result import AdviceStep, Assessment, Candidate
 from lab.events.added_defects import defects_phrase
+from lab.events.known_defects import defects_sentence
 from lab.systems.interface.known_loss_texts import remedies_text, versions_text
 
 MEANING: Final = (
@@ -47,6 +48,16 @@ def unavoidable_losses(assessment: Assessment) -> list[str]:
     if texts and has_several:
         texts.append("Not every candidate had these tests, so the number of its known losses does not rank it.")
     return texts
+
+
+def defect_texts(assessment: Assessment) -> list[str]:
+    """Return a sentence with all known defects of each candidate that has any, and its name if there are several."""
+    has_several = len(assessment.candidates) > 1
+    return [
+        (f"{candidate.name}: " if has_several else "") + defects_sentence(candidate.known_defects, names_all=True)
+        for candidate in assessment.candidates
+        if candidate.known_defects
+    ]
 
 
 def upgrade_texts(candidate: Candidate) -> Iterator[str]:

@@ -18,6 +18,7 @@ from lab.assessment.rendering.risk_change_cost import LABELS, three_lines
 from lab.assessment.rendering.screen_table import events_table
 from lab.assessment.rendering.terminal_text import INDENT, screen_width, table_lines, titled_items, wrapped
 from lab.assessment.result import AdviceStep, Assessment, Candidate, Change, Row
+from lab.events.known_defects import defects_sentence
 
 FILES_NAMED: Final = 6
 
@@ -45,6 +46,7 @@ def render_text(assessment: Assessment, width: int | None = None, *, verbose: bo
         blocks += [[*patch_lines(patch, width)] for patch in candidate.patches]
         blocks.append(events_table(candidate.rows, width, candidate.configuration.settings, folds=not verbose))
         blocks.append(programs.screen_lines(candidate, width, verbose=verbose))
+        blocks.append([] if verbose else wrapped(defects_sentence(candidate.known_defects), width))
     blocks.append(titled_items("Note", first_screen.cautions(assessment), width))
     blocks += ([*_three_lines(assessment, candidate, width)] for candidate in candidates)
     blocks.append(titled_items(CHOICE, comparisons(assessment).get(CHOICE, ()), width))

@@ -8,7 +8,7 @@ from lab.assessment.conclusions.advice import AdviceState, advice_state, remedy_
 from lab.assessment.conclusions.downtime import downtime_of
 from lab.assessment.conclusions.table import Harm, Table, harm_of
 from lab.assessment.conclusions.verdict import Ground, Headline, Standing, headline_of, standing_of
-from lab.assessment.rendering.known_losses import unavoidable_losses, upgrade_texts
+from lab.assessment.rendering.known_losses import defect_texts, unavoidable_losses, upgrade_texts
 from lab.assessment.rendering.phrases import named_events, quoted, when
 from lab.assessment.rendering.steps import effect_text
 from lab.assessment.result import (
@@ -178,6 +178,7 @@ def closing_lists(assessment: Assessment) -> dict[str, list[str]]:
     lists = {
         "For all candidates": _shared_notes(assessment),
         "Known losses without a remedy, from other tests of the lab": unavoidable_losses(assessment),
+        "Reproduced by the lab for this release and topology": defect_texts(assessment),
         untried.TITLE: [*untried.UNTRIED],
     }
     return {title: texts for title, texts in lists.items() if texts}

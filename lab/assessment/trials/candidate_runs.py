@@ -44,6 +44,7 @@ from lab.events import Event, NotApplicableError, OnlyIfNamedError, Victim, even
 from lab.events.added_defects import added_defects
 from lab.events.claimed_advice import goal_of, stops_sends
 from lab.events.exposures import defects_after_advice, exposures_of
+from lab.events.known_defects import known_defects_of
 from lab.events.timers import timer_spread_s
 from lab.finished_runs.outcome import Outcome
 from lab.finished_runs.spread import Spread
@@ -270,6 +271,7 @@ class CandidateRuns:
             groups=max(1, len(plan.cluster.nodes)),
             roles=users.checked.topology.role_counts,
             exposures=exposures_of(self._as_given, changes, self._upgrade_to),
+            known_defects=known_defects_of([self._as_given]),
             added_by_modes={
                 mode: added_defects(plan, Remedy(topology={MODE: mode})) for mode in self._compared_modes()
             },

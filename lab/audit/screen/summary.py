@@ -9,6 +9,7 @@ from lab.audit.result import Audit
 from lab.audit.screen.entries import Selection, cache_sign, ids_of
 from lab.audit.version_rules import known_defect
 from lab.errors import ExitCode
+from lab.events.known_defects import defects_sentence
 from lab.findings.finding import Finding, Severity
 from lab.settings.formats.text_files import places_text
 from lab.systems.config_parsing.inventory import Guess
@@ -53,18 +54,28 @@ def cache_sentence(audit: Audit, selection: Selection) -> str:
     return f"{sentence} If it holds messages, see --all; if not, pass --accept {ids_of(errors)}."
 
 
-def hidden_sentences(selection: Selection) -> Iterator[str]:
-    """Yield what the entries leave out, apart from the findings of a cache."""
+def defects_text(audit: Audit, *, shows_all: bool) -> str:
+    """Return the sentence about the known defects. It names at least those of which the audit warns."""
+    warnings = {finding.kind for finding in audit.findings if finding.level == "warning" and not finding.is_accepted}
+    losses = (exposure.loss for exposure in audit.known_defects)
+    warned_of = [loss.id for loss in losses if f"{known_defect.id}-{loss.finding_id}" in warnings]
+    return defects_sentence(audit.known_defects, names_all=shows_all, must_name=warned_of)
+
+
+def hidden_sentences(selection: Selection, defects: str = "") -> Iterator[str]:
+    """Yield what the entries leave out, apart from the findings of a cache. `defects` is from `defects_text`."""
     for kind, count in Counter(finding.kind for finding in selection.surplus).items():
         yield f"{count:,} more of {kind}: --all shows them."
     kinds: dict[str, dict[str, None]] = {}
-    for finding in (finding for finding in selection.folded if finding.level == "warning"):
+    folded = [finding for finding in selection.folded if finding.rule != known_defect.id]
+    for finding in (finding for finding in folded if finding.level == "warning"):
         kinds.setdefault(_folded_as(finding), {})[finding.kind] = None
-    notes = sum(finding.level == "note" for finding in selection.folded)
+    notes = sum(finding.level == "note" for finding in folded)
     parts = [f"{phrase} ({', '.join(ids)})" for phrase, ids in kinds.items()]
     parts += [many(notes, "note")] if notes else []
-    if parts:
-        yield f"Folded, and shown by --all: {listed(parts)}."
+    others = f"Folded, and shown by --all: {listed(parts)}." if parts else ""
+    if defects or others:
+        yield f"{defects} {others}".strip()
     if selection.accepted:
         yield f"accepted: {ids_of(selection.accepted).replace(',', ', ')}"
 
@@ -99,8 +110,6 @@ def _folded_as(warning: Finding) -> str:
     """Return the phrase under which the screen lists the id of a folded warning."""
     if warning.is_chosen:
         return "risks that your files choose"
-    if warning.rule == known_defect.id:
-        return "known defects"
     return (
         "that nodes may be placed together"
         if warning.about == "placement"

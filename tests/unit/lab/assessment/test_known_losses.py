@@ -95,6 +95,15 @@ def test_a_setting_that_the_lab_adds_for_its_runs_is_no_remedy_of_the_user(tmp_p
     assert [each.is_remedied for each in found if each.loss.run == "kafka-offset-reset"] == [False]
 
 
+def test_a_defect_that_loses_nothing_is_named_and_is_no_exposure(tmp_path):
+    tables = {"cluster": {"system": "nats", "version": "2.12.1"}}
+    runs = CandidateRuns(Configuration("conf", tables), "conf", COMMON_LOAD, tmp_path, Gate(), is_local=False)
+    runs.events = []
+    result = runs.result(SimpleNamespace())
+    named, exposed = ({each.loss.id for each in found} for found in (result.known_defects, result.exposures))
+    assert ("nats-hidden-stream" in named - exposed, "nats-power" in exposed - named) == (True, True)
+
+
 @pytest.mark.parametrize(("version", "plans"), [("2.12.1", ["nats-power", "nats-power-one"]), ("2.10.22", [])])
 def test_advice_avoids_the_losses_whose_remedy_it_completes(version, plans):
     found = exposures("nats", version, advice={"sync_interval": "always"})

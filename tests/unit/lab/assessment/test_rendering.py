@@ -1,6 +1,7 @@
 """What the screen, Markdown and the page say about an assessment, and what they keep to themselves."""
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -224,6 +225,16 @@ def test_files_to_forward_have_no_absolute_path_and_no_password(tmp_path, monkey
             "200 sends/s",
         ):
             assert kept in text
+
+
+@pytest.mark.parametrize("render", [render_markdown, page_text, render_text, partial(render_text, verbose=False)])
+def test_the_known_defects_are_named_with_their_fixes_and_change_no_verdict(render):
+    defects = (exposure("nats", "nats-bit-flip"), exposure("nats", "nats-hidden-stream"))
+    result = assessment(candidate(SAFE, known_defects=defects))
+    text = " ".join(render(result).split())
+    assert (text.count("Known defects: "), text.count("nats-hidden-stream (fixed in 2.15.4)")) == (1, 1)
+    assert [each["first_fixed"] for each in result.to_json()["candidates"][0]["known_defects"]] == [None, "2.15.4"]
+    assert result.verdict == "valid"
 
 
 @every_form

@@ -122,3 +122,37 @@ def test_a_patch_has_the_setting_against_a_broken_promise_unless_that_is_accepte
     assert "+recheckReputOffsetFromCq=true" in patch_of_audit(audit, tmp_path / "fixes.patch").path.read_text()
     findings = tuple(replace(finding, is_accepted=is_broken_promise(finding)) for finding in audit.findings)
     assert patch_of_audit(replace(audit, findings=findings), tmp_path / "other.patch", ["known-defect"]).path is None
+
+
+def listed_defects(audit):
+    return {defect["id"]: defect["first_fixed"] for defect in audit.to_json()["known_defects"]}
+
+
+@pytest.mark.parametrize(("version", "has_them"), [("2.12.1", True), ("2.15.4", False)])
+def test_the_defects_of_a_release_are_named_with_their_fixes(version, has_them):
+    audit = audit_of_folder(EXAMPLES / "nats", version)
+    fixes = {("nats-orphaned-stream", "2.12.3"), ("nats-hidden-stream", "2.15.4")}
+    assert fixes & listed_defects(audit).items() == (fixes if has_them else set())
+    assert ("nats-orphaned-stream (fixed in 2.12.3)" in " ".join(audit_text(audit).split())) is has_them
+    assert audit.exit_code == 0
+
+
+def test_only_the_defects_of_the_mode_are_named_and_each_of_them_once(tmp_path):
+    named = listed_defects(audit_of_folder(three_brokers(tmp_path, DLEDGER), "5.3.3"))
+    assert {"dledger-woken-leader", "dledger-miscounted-log"} <= named.keys()
+    assert named.keys().isdisjoint({"dledger-late-registration", "controller-woken-master", "slave-refuses-reads"})
+
+
+@pytest.mark.parametrize("reads", ["true", "false"])
+def test_a_defect_is_not_named_where_the_settings_have_its_remedy(tmp_path, reads):
+    folder = edited(tmp_path / "conf", "rocketmq", ("*", "slaveReadEnable=true", f"slaveReadEnable={reads}"))
+    assert ("slave-refuses-reads" in listed_defects(audit_of_folder(folder, "5.3.3"))) is (reads == "false")
+
+
+def test_the_screen_names_each_warning_and_counts_the_rest_which_all_names():
+    audit = audit_of_folder(EXAMPLES / "rocketmq", "5.3.3")
+    short, full = (" ".join(audit_text(audit, shows_all=shows_all).split()) for shows_all in (False, True))
+    hidden = [name for name in listed_defects(audit) if name not in short.partition("Known defects: ")[2]]
+    assert f" and {len(hidden)} more." in short
+    assert "full-disk" in broken(audit) - set(hidden)
+    assert [name for name in hidden if name not in full.partition("Known defects: ")[2]] == []

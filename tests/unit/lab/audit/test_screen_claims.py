@@ -172,7 +172,7 @@ def test_one_host_is_described_once_with_an_option_that_excuses_all_its_errors(t
 def test_a_defect_that_was_seen_only_in_later_series_is_folded(tmp_path, version, is_shown):
     folder = written(tmp_path, {"k.yaml": NATS.replace("2.12.1", version)})
     assert ("known-defect-nats-kills" in entries_in(folder)) is is_shown
-    assert "known-defect-nats-kills" in screen(folder)
+    assert "nats-kills (fixed in 2.10.23)" in flat(screen(folder))
 
 
 @pytest.mark.parametrize(

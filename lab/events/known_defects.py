@@ -1,0 +1,62 @@
+"""The reproduced defects of a cluster's release and topology, as a sentence and as JSON. They decide no result."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Final
+
+from lab.events.exposures import Configured, Exposure, all_exposures_of
+
+_LINE_CHARS: Final = 80
+
+
+def known_defects_of(subjects: Iterable[Configured]) -> tuple[Exposure, ...]:
+    """Return the defects that any of these topics of one cluster may have, and against which it has no remedy.
+
+    Those that break a promise of the settings come first, then those with a fix, then other losses.
+    """
+    exposures = [each for subject in subjects for each in all_exposures_of(subject, {}) if each.is_open_defect]
+    by_id: dict[str, Exposure] = {}
+    for exposure in sorted(exposures, key=_rank):
+        by_id.setdefault(exposure.loss.same_as or exposure.loss.id, exposure)
+    return tuple(by_id.values())
+
+
+def defects_sentence(defects: Sequence[Exposure], *, names_all: bool = False, must_name: Sequence[str] = ()) -> str:
+    """Return "Known defects: a (fixed in 2.1), b and 3 more.", or nothing without any.
+
+    It names those with a fix and those whose ids are in `must_name`, and further ones as far as one line has room.
+    """
+    if not defects:
+        return ""
+    named = [each for each in defects if names_all or each.loss.first_fixed or each.loss.id in must_name]
+    for further in [each for each in defects if each not in named]:
+        if named and len(_sentence([*named, further], len(defects))) > _LINE_CHARS:
+            break
+        named.append(further)
+    return _sentence(named, len(defects))
+
+
+def defects_json(defects: Sequence[Exposure]) -> list[dict[str, Any]]:
+    """Return the defects as plain JSON values."""
+    return [
+        {
+            "id": loss.id,
+            "what": loss.what,
+            "loses_messages": loss.loses_messages,
+            "reports": list(loss.reports),
+            "first_fixed": loss.first_fixed or None,
+            "command": f"lab run {loss.run}",
+        }
+        for loss in (exposure.loss for exposure in defects)
+    ]
+
+
+def _rank(exposure: Exposure) -> tuple[bool, ...]:
+    loss = exposure.loss
+    return not exposure.breaks_promise, not loss.first_fixed, not loss.loses_messages, bool(loss.same_as)
+
+
+def _sentence(named: Sequence[Exposure], total: int) -> str:
+    losses = [exposure.loss for exposure in named]
+    names = [f"{loss.id} (fixed in {loss.first_fixed})" if loss.first_fixed else loss.id for loss in losses]
+    more = f" and {total - len(named)} more" if total > len(named) else ""
+    return f"Known defects: {', '.join(names)}{more}."
