@@ -73,7 +73,7 @@ def hidden_sentences(selection: Selection, defects: str = "") -> Iterator[str]:
     notes = sum(finding.level == "note" for finding in folded)
     parts = [f"{phrase} ({', '.join(ids)})" for phrase, ids in kinds.items()]
     parts += [many(notes, "note")] if notes else []
-    others = f"Folded, and shown by --all: {listed(parts)}." if parts else ""
+    others = f"Folded (see --all): {listed(parts)}." if parts else ""
     if defects or others:
         yield f"{defects} {others}".strip()
     if selection.accepted:

@@ -110,7 +110,7 @@ KNOWN_LOSSES: Final = (
         remedies=(Remedy({"sync_interval": "always"}),),
         remedies_from="2.10.23",
         reports=("#7567",),
-        symptom=_LOSS,
+        symptom=Symptom(CheckCode.READ_AS_WRITTEN, figure="inconsistent-offsets"),
         tries=6,
         frequency=Frequency(2, 4),
     ),

@@ -85,6 +85,6 @@ KNOWN_LOSSES: Final = (
         loses_messages=False,
         reports=("valkey #3915",),
         symptom=Symptom(CheckCode.PROCESSES_HEALTHY, logged="Error in user declaration"),
-        control=Control(ControlKind.RELEASE, run="--system valkey --version 9.0.3 --upgrade-to 9.1.1"),
+        control=Control(ControlKind.NONE, reason="The lab fetches Valkey from conda-forge, which lacks 9.1.1."),
     ),
 )

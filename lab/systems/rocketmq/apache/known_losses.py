@@ -248,7 +248,7 @@ KNOWN_LOSSES: Final = (
         released_id="power-loss",
         mitigation="#7355 reports that deleting `consumequeue` before the start repairs a member.",
         reports=("#1397", "#7355"),
-        symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="index-mismatch"),
+        symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="stranded"),
     ),
     *DEFECTS_WITHOUT_LOSS,
 )
