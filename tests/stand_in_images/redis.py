@@ -3,7 +3,7 @@
 import tempfile
 from pathlib import Path
 
-from lab.systems.downloads.downloading import fetch_from_conda_forge
+from lab.systems.toolchains.conda import fetch_from_conda_forge
 from tests.stand_in_images import valkey
 
 VERSION = "6.2.6"

@@ -3,7 +3,6 @@ system is made of these."""
 
 import contextlib
 import fcntl
-import importlib
 import os
 import re
 import shutil
@@ -194,13 +193,6 @@ def _report_activity(tool: str, lines: int) -> None:
     """Renew the live line of a terminal. Elsewhere each report would stay as a further line."""
     if isinstance(show := _show.get(), Live):
         show.progress(f"{tool} is working{f' (step {lines:,})' if lines else ''}")
-
-
-def __getattr__(name: str) -> object:
-    """Keep the released path of a function that has moved."""
-    if name == "fetch_from_conda_forge":
-        return getattr(importlib.import_module("lab.systems.toolchains.conda"), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def run_tool(argv: Sequence[str], needs: str, folder: Path, env: Mapping[str, str] | None = None) -> str:
