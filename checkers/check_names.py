@@ -1,6 +1,7 @@
 """The names and the codes of the checks, such as `acknowledged-survive` and C1.
 
 Commands, plans and histories accept both. Records store the code as `checker`, since programs search for it.
+All else is declared in the file of the check. The names stand here so that a record can be read without loading checks.
 """
 
 from __future__ import annotations
@@ -10,10 +11,15 @@ from typing import Final
 
 
 class CheckCode:
-    """The code of each check; that of `delivery` is its name."""
+    """The code of each check, in the order in which the checks run and a verdict lists them.
+
+    The name of a check is that of its constant, in lower case and with hyphens.
+    """
 
     HISTORY_SOUND: Final = "C0"
+    FAULTS_PROVEN: Final = "C19"
     ACKNOWLEDGED_SURVIVE: Final = "C1"
+    INVARIANTS_HOLD: Final = "C25"
     SET_KEEPS_ELEMENTS: Final = "C2"
     SET_ELEMENTS_STAY: Final = "C3"
     FIRST_IN_FIRST_OUT: Final = "C4"
@@ -31,47 +37,23 @@ class CheckCode:
     LOSS_PER_FAULT: Final = "C16"
     LATENCY: Final = "C17"
     ROUTES_LEAD_TO_LEADERS: Final = "C18"
-    FAULTS_PROVEN: Final = "C19"
     PROCESSES_HEALTHY: Final = "C20"
     MONITORING_NOTICES: Final = "C21"
     NODES_STAY_STEADY: Final = "C22"
     TRANSACTIONS_HOLD: Final = "C23"
     RECEIVED_UNTIL_ACKNOWLEDGED: Final = "C24"
-    INVARIANTS_HOLD: Final = "C25"
     PROGRAMS_GO_ON: Final = "C26"
+    DELIVERY: Final = "delivery"
 
+
+_LISTED: Final = {name.lower().replace("_", "-"): code for name, code in vars(CheckCode).items() if name.isupper()}
+
+CODES_IN_ORDER: Final[tuple[str, ...]] = tuple(_LISTED.values())
 
 NAMES: Final[Mapping[str, str]] = {
-    CheckCode.HISTORY_SOUND: "history-sound",
-    CheckCode.ACKNOWLEDGED_SURVIVE: "acknowledged-survive",
-    CheckCode.SET_KEEPS_ELEMENTS: "set-keeps-elements",
-    CheckCode.SET_ELEMENTS_STAY: "set-elements-stay",
-    CheckCode.FIRST_IN_FIRST_OUT: "first-in-first-out",
-    CheckCode.LOG_FOLLOWS_TIME: "log-follows-time",
-    CheckCode.READ_AS_WRITTEN: "read-as-written",
-    CheckCode.REPLICAS_AGREE: "replicas-agree",
-    CheckCode.ONE_LEADER_PER_TERM: "one-leader-per-term",
-    CheckCode.POSITIONS_GO_FORWARD: "positions-go-forward",
-    CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD: "acknowledgement-levels-hold",
-    CheckCode.CONSUMER_OFFSETS_KEPT: "consumer-offsets-kept",
-    CheckCode.NO_DIRTY_READS: "no-dirty-reads",
-    CheckCode.REGISTERS_LINEARIZABLE: "registers-linearizable",
-    CheckCode.RECOVERY_TIME: "recovery-time",
-    CheckCode.PROGRESS_WITH_QUORUM: "progress-with-quorum",
-    CheckCode.LOSS_PER_FAULT: "loss-per-fault",
-    CheckCode.LATENCY: "latency",
-    CheckCode.ROUTES_LEAD_TO_LEADERS: "routes-lead-to-leaders",
-    CheckCode.FAULTS_PROVEN: "faults-proven",
-    CheckCode.PROCESSES_HEALTHY: "processes-healthy",
-    CheckCode.MONITORING_NOTICES: "monitoring-notices",
-    CheckCode.NODES_STAY_STEADY: "nodes-stay-steady",
-    CheckCode.TRANSACTIONS_HOLD: "transactions-hold",
-    CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED: "received-until-acknowledged",
-    CheckCode.INVARIANTS_HOLD: "invariants-hold",
-    CheckCode.PROGRAMS_GO_ON: "programs-go-on",
-    "delivery": "delivery",
+    code: name for name, code in sorted(_LISTED.items(), key=lambda pair: (len(pair[1]), pair[1]))
 }
-"""The name of each check by its code."""
+"""The name of each check by its code, in the order of the codes' numbers."""
 
 _CODES: Final[Mapping[str, str]] = {name: code for code, name in NAMES.items()} | {code: code for code in NAMES}
 

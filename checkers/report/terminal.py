@@ -6,7 +6,6 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from checkers.check_descriptions import meaning_of
 from checkers.check_names import CheckCode, name_of
 from checkers.report.tables import tables
 from checkers.risk import NO_RISK_CELL
@@ -189,8 +188,9 @@ def _render_tables(verdict: Verdict, width: int) -> list[str]:
     return lines
 
 
-def render_check(verdict: Verdict, record: Record, *, width: int = WIDTH) -> str:
-    """Return the full result of one check: its findings with examples, its figures, and its tables."""
+def render_check(verdict: Verdict, record: Record, meanings: Mapping[str, str], *, width: int = WIDTH) -> str:
+    """Return the full result of one check: its findings with their `meanings` and examples, its figures, and its
+    tables."""
     result = f"{JUDGED_NOTHING}: {record.judged_nothing}" if record.judged_nothing else record.valid.word
     lines = [f"{record.name}: {result}", f"  {record.title}{f' ({record.mode})' if record.mode else ''}", ""]
     kinds = dict.fromkeys((anomaly.type, anomaly.severity) for anomaly in record.anomalies)
@@ -199,7 +199,7 @@ def render_check(verdict: Verdict, record: Record, *, width: int = WIDTH) -> str
         label = kind if severity is Severity.VIOLATION else f"{kind} ({severity.value})"
         count = record.counts.get(label, len(anomalies))
         lines.append(f"{count:,} × {label}")
-        if meaning := meaning_of(record.checker, kind, verdict.words):
+        if meaning := meanings.get(kind):
             lines += _wrap(meaning, width, "  ", "  ")
         for anomaly in anomalies[:EXAMPLES_SHOWN]:
             lines += _wrap(anomaly.text, width, "  • ", "    ")

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import click
 
+from checkers.check_descriptions import meanings_of
 from checkers.explanation.explain_verdict import LOSSES_EXPLAINED
 from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.facts.earlier_faults import effects_by_name
@@ -94,7 +95,9 @@ def result_text(verdict: Verdict, folder: RunDir | None, *, verbose: bool = Fals
 def check_text(verdict: Verdict, check: str) -> str:
     """Render one check in full; `check` is its name or code."""
     record = verdict.record(check)
-    return f"{check} did not run" if record is None else render_check(verdict, record, width=Screen.of_stdout().columns)
+    if record is None:
+        return f"{check} did not run"
+    return render_check(verdict, record, meanings_of(check, verdict.words), width=Screen.of_stdout().columns)
 
 
 def render_screen(

@@ -20,6 +20,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.observations import as_integer
@@ -425,3 +426,21 @@ def _lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | 
     begun = facts.history.sends.begin[sender]
     order = np.argsort(begun, kind="stable")
     return begun[order].tolist(), np.maximum.accumulate(offset[order] + 1).tolist() if len(order) else []
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_consumer_offsets,
+    question="Does a consumer group find its committed offsets again?",
+    runs="if offsets were fetched",
+    applies=lambda facts: any(event.type == "ok" for event in facts.history.lab("fetch-offset")),
+    findings={
+        "rollback": "A fetch returned less than an earlier commit; a note if a fault may roll commits back.",
+        "vanished": "A fetch returned no offset, or 0, after a commit.",
+        "from-nowhere": "A fetch returned an offset that nobody committed.",
+        "lowered-to-end": "Note: a commit lay beyond the end of a queue that lost its tail, and was lowered.",
+        "beyond-end": "A fetch returned an offset beyond the end of the queue.",
+        "before-begin": "Note: a fetch returned an offset before the beginning of the queue.",
+    },
+)

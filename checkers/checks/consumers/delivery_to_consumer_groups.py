@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.check_names import CheckCode
 from checkers.checks.consumers.redeliveries import count_redeliveries
 from checkers.checks.consumers.unhandled_messages import (
     NEVER_HANDLED,
@@ -21,6 +22,7 @@ from checkers.checks.consumers.unhandled_messages import (
     unknown_outcomes,
     with_causes,
 )
+from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.drain_rules import DrainRule
 from checkers.facts.drain import Step, split_queue
@@ -30,7 +32,7 @@ from checkers.facts.text import names_text
 from checkers.history.columns import HANDLE, POLL, Int, Mask
 from checkers.verdict import Findings, Record, Severity
 
-NAME: Final = "delivery"
+NAME: Final = CheckCode.DELIVERY
 TITLE: Final = "consumers get every promised message"
 
 
@@ -236,3 +238,23 @@ def _group_counts(
         "dead": len((final or {}).get("dead") or ()),
         "duplicates": len(occurrences(facts.history, group, HANDLE).repetitions().value),
     }
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_delivery,
+    question="Does each consumer group get every acknowledged message?",
+    runs="every run; required with consumer groups",
+    required_if=lambda meta: bool(meta.consumer_groups),
+    after_restart=AfterRestart.IF_NOTHING_REMOVED,
+    findings={
+        "skipped": "The group caught up, and the message was neither handled nor is it a retry or dead letter. "
+        "It may have expired by a limit of the topic; the finding then names that limit.",
+        "unfinished": "A consumer had received the message and was killed before it had handled it; the message "
+        "was never redelivered. Up to the bound `never_handled`, this and `skipped` are notes.",
+        "redelivered-exceeded": "More messages were redelivered than the bound `redelivered` allows.",
+        "perhaps-handled": "Note: a handler got the message and did not report the outcome. The run is unknown if "
+        "the plan sets `load.handling`.",
+    },
+)

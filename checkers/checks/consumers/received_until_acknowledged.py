@@ -16,6 +16,7 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
+from checkers.checks.declaration import AfterRestart, Checker, has_events
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -236,3 +237,25 @@ def _report_overtaking(
         if not in_one_answer and consumption.first_ack_ns.get(before, first.end_ns) >= first.end_ns:
             severity = Severity.VIOLATION if is_calm(sent_ns, first.end_ns) else Severity.NOTE
             _report(findings, "overtook", severity, value, f"came before {before} was acknowledged", first.ops)
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_received,
+    question="Is each message redelivered until it is acknowledged, and to one consumer at a time?",
+    runs="with gRPC consumers",
+    applies=has_events("receive"),
+    after_restart=AfterRestart.IF_NOTHING_REMOVED,
+    findings={
+        "never-received": "A message is in its topic, and no consumer received it.",
+        "not-redelivered": "A message was neither acknowledged nor redelivered.",
+        "never-sent": "A consumer received a message that nobody sent, that is damaged, or that was rolled back.",
+        "too-early": "A delayed message came more than a second before its time.",
+        "too-late": "A delayed message came later after its time than the bound `timer_lateness_s` allows.",
+        "overlap": "A message was redelivered while it was invisible; a note after a fault or an election.",
+        "overtook": "An ordered message came before its predecessor was acknowledged; a note around a fault.",
+        "acknowledged-again": "Note: a message was redelivered after its acknowledgement.",
+        "ack-failed": "Note: a call of `ack()` failed.",
+    },
+)

@@ -11,6 +11,7 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.order.contradicting_offsets import events_of_row
 from checkers.drain_rules import DrainRule
 from checkers.explanation.loss_faults import causing_faults
@@ -275,3 +276,29 @@ def _report_undecidable(facts: Facts, findings: Findings) -> None:
         reasons = "; ".join(map(str, drain.doubts.get(queue, ())))
         text = f"{facts.queue_name(queue)}: what is missing proves nothing, because {reasons}"
         findings.found(Anomaly("undecidable", Severity.UNDECIDED, text, scope=facts.queue_name(queue)))
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_acknowledged_survive,
+    question="Is every acknowledged message there, and no message that was never sent?",
+    runs="always",
+    is_required=True,
+    can_be_waived=False,
+    after_restart=AfterRestart.ALWAYS,
+    findings={
+        "lost": "An acknowledged message is gone, and no reader ever saw it.",
+        "vanished": "An acknowledged message was delivered, and is gone from the log in the end.",
+        "unexpected": "A message was delivered that nobody sent, or its body is unreadable.",
+        "damaged": "A message was delivered with another body than was sent.",
+        "revived": "A message was delivered although its send had certainly failed.",
+        "duplicated": "A message that was sent once is stored at two {position}s.",
+        "unstable-drain": "Two reads of one {queue} differ although the load had stopped.",
+        "undecidable": "Undecided: the drain of one {queue} did not keep its rules, so absence proves nothing.",
+        "lost-weak": "Note: a message is gone that had a weaker answer than an acknowledgement.",
+        "lost-weak-undecided": "Note: such a message is missing in some {queue} whose drain proves nothing.",
+        "retry-duplicate": "Note: a message that the client sent several times is stored more than once.",
+        "recovered": "Note: a message whose send had an unknown outcome is there.",
+    },
+)

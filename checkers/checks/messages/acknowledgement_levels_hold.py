@@ -16,6 +16,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import AfterRestart, Checker
 from checkers.claims import Claims
 from checkers.explanation.loss_faults import blames, causing_faults
 from checkers.facts.facts import Facts
@@ -360,3 +361,19 @@ def _table(facts: Facts, judge: _Judge, gone: Int, open_rows: Int) -> list[dict[
 
 
 _ORDER: Final[Mapping[str, int]] = {REPLICATED: 0, LOCAL: 1, WEAK: 2}
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_acknowledgement_levels,
+    question="Did the cluster keep what its settings promise, given the copies that the faults destroyed?",
+    runs="every run; required except in RocketMQ's mode `master-slave`",
+    required_if=lambda meta: meta.abilities.one_leader_per_term or meta.abilities.owes_progress,
+    after_restart=AfterRestart.ALWAYS,
+    findings={
+        "lost-promised": "A message is lost although the settings promise that it survives these faults.",
+        "promised-undecided": "Undecided: such a message is missing in some {queue} whose drain proves nothing.",
+        "lost-weak": "Note: a message is lost that the settings do not protect from these faults.",
+    },
+)

@@ -13,6 +13,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import AfterRestart, Checker
 from checkers.explanation.loss_faults import Blame, blames
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
@@ -196,3 +197,15 @@ def _bounded(
     text = f"fault {loss.fault}: {subject}: {measured}, allowed are {bound:g} ({bound_name})"
     severity = Severity.VIOLATION if proven else Severity.UNDECIDED
     findings.found(Anomaly("rpo-exceeded", severity, text, fault=loss.fault))
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_loss,
+    question="How many messages did each fault destroy, and how old were they (RPO)?",
+    runs="required",
+    is_required=True,
+    after_restart=AfterRestart.ALWAYS,
+    findings={"rpo-exceeded": "The loss is larger than the bound `rpo_count`, `rpo_s` or `lost_weak`."},
+)

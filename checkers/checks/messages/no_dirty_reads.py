@@ -14,6 +14,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import AfterRestart, Checker
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
 from checkers.history.columns import Int, mask_of
@@ -111,3 +112,21 @@ def _anomaly(facts: Facts, kind: str, severity: Severity, row: int, read: int, c
         ops=ops,
         core=ops,
     )
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_dirty_reads,
+    question="Is every message that was read still in the log in the end?",
+    runs="every run; required except in RocketMQ's mode `master-slave`",
+    required_if=lambda meta: meta.abilities.one_leader_per_term or meta.abilities.owes_progress,
+    after_restart=AfterRestart.IF_NOTHING_REMOVED,
+    findings={
+        "dirty-read": "The final log has another message at the {position} that a reader saw.",
+        "vanished-read": "The final log has no message at the {position} that a reader saw.",
+        "unacked-dirty-read": "A reader saw an unacknowledged message that was replaced; a note after a promotion "
+        "or a lost store, and after any fault if a system file does not claim `reads_committed`.",
+        "unacked-vanished-read": "A reader saw an unacknowledged message that is gone; a note in the same cases.",
+    },
+)

@@ -17,6 +17,7 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import AfterRestart, Checker
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text
 from checkers.facts.transactions import Part, Transaction, transactions_of
@@ -144,3 +145,24 @@ def _anomaly(facts: Facts, kind: str, severity: Severity, text: str, parts: Sequ
     events = (int(column[part.row]) for part in parts for column in (sends.invoked, sends.returned))
     ops = tuple(index for index in events if index >= 0)
     return Anomaly(kind, severity, text, "*", tuple(part.value for part in parts), (), ops, ops)
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_transactions,
+    question="Is every committed transaction delivered, and no other one?",
+    runs="with the workloads `transactions` and `pipeline`",
+    applies=lambda facts: facts.history.meta.has_transactions,
+    after_restart=AfterRestart.IF_NOTHING_REMOVED,
+    findings={
+        "committed-lost": "A transaction was committed, and its message is not in the topic.",
+        "rolled-back-visible": "A transaction was rolled back, and its message is in the topic.",
+        "torn": "Only a part of a transaction is in the topic; a note if its outcome is unknown, and the system "
+        "does not promise atomic transactions.",
+        "processed-twice": "The topic has several outputs for one input of a pipeline.",
+        "never-processed": "A pipeline has committed its progress past an input that has no output in the topic.",
+        "begin-failed": "Note: a transactor could not be made, or could not read its inputs.",
+        "end-failed": "Note: a call of `commit()` or `rollback()` failed.",
+    },
+)

@@ -25,6 +25,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import AfterRestart, Checker
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -341,3 +342,18 @@ def _anomaly_text(texts: _RowTexts, witness: Witness, rows: list[int]) -> str:
             f"{texts.begun(b)}, but {consumer} had {texts.value(b)} by {texts.over(out)} and {missing} never"
         )
     return witness.text
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_first_in_first_out,
+    question="Does each consumer get messages in the order in which they were acknowledged?",
+    runs="if a consumer read a queue from its beginning",
+    applies=has_streams,
+    after_restart=AfterRestart.IF_NOTHING_REMOVED,
+    findings={
+        "fresh": "A message was taken before it was sent, or was never sent.",
+        "order": "A message was taken while one that was acknowledged before its send was still in the {queue}.",
+    },
+)

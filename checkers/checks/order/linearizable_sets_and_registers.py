@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from checkers import api
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker, has_events
 from checkers.facts.facts import Facts
 from checkers.history.builder import REGISTER_READ, SET_READ
 from checkers.history.rare_operations import operations_of
@@ -39,7 +40,7 @@ def check_set(facts: Facts) -> Record:
     Elements that earlier reads lack are judged by C3. Each read is judged alone, together with the `add` operations
     that explain its elements.
     """
-    findings = Findings(CheckCode.SET_KEEPS_ELEMENTS, "a set keeps its elements")
+    findings = Findings(SET_KEEPS_ELEMENTS.name, SET_KEEPS_ELEMENTS.title)
     adds: dict[Any, list[Operation]] = {}
     for add in _operations(facts, "add"):
         adds.setdefault(canonical(add.argument), []).append(add)
@@ -72,14 +73,14 @@ def _known(adds: Sequence[Operation]) -> int:
 
 def check_set_full(facts: Facts) -> Record:
     """Run C3, set-elements-stay: once an element is known to be in the set, all reads from some read on have it."""
-    findings = Findings(CheckCode.SET_ELEMENTS_STAY, "elements of a set stay once known")
+    findings = Findings(SET_ELEMENTS_STAY.name, SET_ELEMENTS_STAY.title)
     return _judge(findings, [*_operations(facts, "add"), *_operations(facts, SET_READ)], "set-full")
 
 
 def check_registers(facts: Facts) -> Record:
     """Run C13, registers-linearizable: the register of each key is linearizable."""
     operations = [operation for name in REGISTER_OPERATIONS for operation in _operations(facts, name)]
-    return _judge(Findings(CheckCode.REGISTERS_LINEARIZABLE, "registers are linearizable"), operations, "cas-register")
+    return _judge(Findings(REGISTERS_LINEARIZABLE.name, REGISTERS_LINEARIZABLE.title), operations, "cas-register")
 
 
 def _operations(facts: Facts, name: str) -> list[Operation]:
@@ -140,3 +141,33 @@ def _judge(findings: Findings, operations: Sequence[Operation], model: str) -> R
         listed = sum(witness.anomaly == anomaly for witness in decision.witnesses)
         findings.more(anomaly.replace(" ", "-"), Severity.VIOLATION, count - listed)
     return findings.record()
+
+
+SET_KEEPS_ELEMENTS: Final = Checker(
+    name=CheckCode.SET_KEEPS_ELEMENTS,
+    title="a set keeps its elements",
+    check=check_set,
+    question="Does the last read of a set show what was added?",
+    runs="if the history has `add`; the model `set` judges",
+    applies=has_events("add"),
+)
+
+
+SET_ELEMENTS_STAY: Final = Checker(
+    name=CheckCode.SET_ELEMENTS_STAY,
+    title="elements of a set stay once known",
+    check=check_set_full,
+    question="Does an element that was seen once stay?",
+    runs="if the history has `add`; the model `set-full` judges",
+    applies=has_events("add"),
+)
+
+
+REGISTERS_LINEARIZABLE: Final = Checker(
+    name=CheckCode.REGISTERS_LINEARIZABLE,
+    title="registers are linearizable",
+    check=check_registers,
+    question="Is each register linearizable?",
+    runs="if the history has registers; the model `cas-register` judges",
+    applies=has_events(*REGISTER_OPERATIONS),
+)

@@ -17,6 +17,7 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.order.contradicting_offsets import Clashes, find_clashes, find_copies
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text, value_text
@@ -241,3 +242,18 @@ def _inversion(facts: Facts, ops: Ranged, later: int, earlier: int) -> Anomaly:
         ops=proof,
         core=proof,
     )
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_log_follows_time,
+    question="Does the order of the log agree with real time?",
+    runs="required",
+    is_required=True,
+    after_restart=AfterRestart.IF_NOTHING_REMOVED,
+    findings={
+        "order": "A message is stored after one whose send began after its own acknowledgement.",
+        "unreliable-offsets": "Undecided: the {position}s of the {queue} contradict each other.",
+    },
+)

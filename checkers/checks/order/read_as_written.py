@@ -10,6 +10,7 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.order.contradicting_offsets import (
     report_clashes,
     report_copies,
@@ -144,3 +145,35 @@ def _handled_counts(facts: Facts, findings: Findings) -> None:
             example = value_text(history, most)
             text = f"group {name} handled {repeated} messages more than once, {example} {int(counts[most])} times"
             findings.found(Anomaly("consume-count", Severity.NOTE, text, name, (example,), (), ops, ops))
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_read_as_written,
+    question="Do all readers see one log for each queue, in order?",
+    runs="required",
+    is_required=True,
+    after_restart=AfterRestart.IF_NOTHING_REMOVED,
+    findings={
+        "inconsistent-offsets": "Two messages have one {position}; a note if an unacknowledged one was replaced.",
+        "duplicate": "One message has several {position}s.",
+        "wrong-position": "A message is stored once, at another {position} than its acknowledgement named.",
+        "cross-queue": "A message stands in another {queue} than it was sent to.",
+        "lost-write": "Readers went past the {position} of an acknowledged message, and none saw the message.",
+        "hole": "A batch skips some {position} at which nobody ever saw a message.",
+        "int-poll-skip": "Messages are left out inside one batch.",
+        "int-nonmonotonic-poll": "The {position}s go back inside one batch.",
+        "poll-skip": "Messages are left out between two batches; a note for a reader that subscribed.",
+        "nonmonotonic-poll": "The {position}s go back between two batches; a note for a reader that subscribed.",
+        "nonmonotonic-send": "A later send of a process has a lower {position}.",
+        "int-nonmonotonic-send": "A later message of one batch has a lower {position}.",
+        "G1a": "A message was read although its send had certainly failed.",
+        "future-read": "A message was read before it was sent.",
+        "unseen": "Undecided: an acknowledged message was never read, and the drain proves nothing.",
+        "lost-write-weak": "Note: readers went past a message that had a weaker answer.",
+        "retry-duplicate": "Note: a message that the client sent several times has several {position}s.",
+        "int-send-skip": "Note: other messages lie between those of one batch.",
+        "consume-count": "Note: a consumer group handled messages more than once.",
+    },
+)

@@ -18,6 +18,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
 from checkers.checks.service.recovery_time import send_scope
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
@@ -197,3 +198,13 @@ def _exceeded(facts: Facts, findings: Findings, quantity: str, value: float, bou
     text = f"{quantity} {value:g} ms, allowed are {bound:g} ms{f' ({excuse})' if excuse else ''}"
     severity = Severity.VIOLATION if value > bound and not excuse else Severity.UNDECIDED
     findings.found(Anomaly("latency-exceeded", severity, text))
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_latency,
+    question="How long do sends and deliveries take?",
+    runs="every run",
+    findings={"latency-exceeded": "A quantile is above the bound `send_ms` or `delivery_ms` of the history."},
+)

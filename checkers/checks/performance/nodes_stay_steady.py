@@ -17,6 +17,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker, has_events
 from checkers.checks.performance.cpu_shortage import DEARER, CpuTimes
 from checkers.checks.performance.delivery_delay import deliveries, held_back_messages
 from checkers.checks.performance.growth import FIGURES, POINTS, Figure, Limit, Trend, growth, later_trend, trend
@@ -36,6 +37,7 @@ from checkers.checks.performance.response_times import (
     unanswered_requests,
 )
 from checkers.facts.facts import Facts
+from checkers.facts.node_samples import EVENT as SAMPLES
 from checkers.facts.node_samples import Float, NodeSamples, all_samples
 from checkers.facts.text import names_text, seconds_text
 from checkers.history.columns import OK, Int, Mask
@@ -364,3 +366,24 @@ def _report(
         severity, text = Severity.NOTE, f"{text}; a shortage of CPUs explains it"
     ops = () if index is None else (index,)
     findings.found(Anomaly(kind, severity, text, scope=node, ops=ops, core=ops))
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_nodes_steady,
+    question="Do nodes keep their size and speed, and are they as fast as their peers?",
+    runs="if nodes were sampled; with faults, and on other nodes than ours, all findings are notes",
+    applies=has_events(SAMPLES),
+    findings={
+        "memory-growth": "The memory of a node grows with the number of operations.",
+        "file-growth": "The open files of a node grow with the number of operations.",
+        "thread-growth": "The threads of a node grow with the number of operations.",
+        "request-growth": "The requests that wait in a node grow with the number of operations.",
+        "cost-growth": "The CPU time of an operation grows with the number of operations.",
+        "latency-growth": "The response time of a node grows with the number of operations.",
+        "slower": "A node answers, or copies the log, at least four times more slowly than its peers.",
+        "unanswered": "Requests timed out while the same node answered other clients.",
+        "held-back": "A reader that had read everything got the next message half a second late or later.",
+    },
+)

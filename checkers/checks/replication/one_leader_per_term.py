@@ -21,7 +21,8 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
-from checkers.checks.replication.reported_terms import confirmed_leaders, without_forgotten_terms
+from checkers.checks.declaration import Checker
+from checkers.checks.replication.reported_terms import confirmed_leaders, has_reported_terms, without_forgotten_terms
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_STORE
 from checkers.facts.observations import Status, status_gap_texts
@@ -405,3 +406,30 @@ def _surely_not_leading_at(answers: Sequence[Status], term: Term, before: int) -
     that. `answers` are those of this leader."""
     earlier = (s.asked for s in answers if s.time <= before and ((s.term or 0) < term.number or s.role != "leader"))
     return max(earlier, default=0)
+
+
+def _has_terms(facts: Facts) -> bool:
+    """Tell whether the groups of a run elect their leaders themselves, one for each term."""
+    abilities = facts.history.meta.abilities
+    return abilities.one_leader_per_term and (abilities.durable_terms or has_reported_terms(facts))
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_leaders,
+    question="Does each term have one leader, and does a deposed leader stop acknowledging?",
+    runs="required where groups elect one leader for each term: RocketMQ's modes `dledger` and `controller`",
+    applies=_has_terms,
+    required_if=lambda meta: meta.abilities.durable_terms,
+    findings={
+        "two-leaders-one-term": "Two nodes led the same term.",
+        "term-regression": "A node that kept its store reports an older term than before.",
+        "double-vote": "A node voted twice in one term.",
+        "forgotten-vote": "A node that had voted says in the same term that it has not.",
+        "stale-ack": "A leader acknowledged a send that began after a later term had acknowledged one.",
+        "impossible-ack": "A node acknowledged a send while it could not reach enough replicas.",
+        "stale-ack-weak": "Note: a deposed leader gave a weaker answer.",
+        "impossible-ack-weak": "Note: the in-sync set may have shrunk to the {leader} while the send waited.",
+    },
+)

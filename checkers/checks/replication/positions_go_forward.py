@@ -17,6 +17,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
 from checkers.facts.facts import Facts
 from checkers.facts.observations import Status, status_gap_texts
 from checkers.facts.text import names_text, seconds_text, send_text
@@ -270,3 +271,25 @@ def _rollback(facts: Facts, leaders: Sequence[Status], findings: Findings) -> No
                     f"{top.status.node} had shown it up to {top.value} in term {top.status.term}"
                 )
                 _report(findings, "queue-rollback", text, status, top.status.index, offsets=(high, top.value))
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_positions,
+    question="Do the term, the commit position and the ends of queues only grow?",
+    runs="required in RocketMQ's mode `dledger`",
+    applies=lambda facts: facts.history.meta.abilities.commits_by_majority,
+    required_if=lambda meta: meta.abilities.commits_by_majority,
+    findings={
+        "commit-decrease": "The commit position of a running node went back.",
+        "term-decrease": "The term of a running node went back.",
+        "begin-decrease": "The beginning of the log of a running node went back.",
+        "queue-max-decrease": "The end of a queue went back on a running node.",
+        "queue-min-decrease": "The beginning of a queue went back on a running node.",
+        "commit-beyond-end": "A node reports a commit position beyond the end of its log.",
+        "durable-beyond-end": "A node reports a synced position beyond the end of its log.",
+        "begin-beyond-end": "A node reports a log that begins beyond its end.",
+        "queue-rollback": "A leader shows a queue shorter than it was acknowledged or shown before.",
+    },
+)

@@ -15,6 +15,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.replication.replicas_match_clients import (
     compare_messages,
     report_early_answers,
@@ -521,3 +522,30 @@ def _report_stranded(facts: Facts, findings: Findings) -> None:
                 )
                 _report(findings, "stranded", Severity.VIOLATION, text, group, (int(dump.offset[row]),), dump)
             findings.more("stranded", Severity.VIOLATION, len(rows) - KEPT_PER_TYPE)
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_replicas_agree,
+    question="Do all replicas hold the same log, with every acknowledged message?",
+    runs="required",
+    is_required=True,
+    after_restart=AfterRestart.IF_NOTHING_REMOVED,
+    findings={
+        "committed-divergence": "Two replicas differ below the commit position.",
+        "matching-violation": "Two replicas have different records at the same position and term.",
+        "prefix-violation": "Two logs agree in a record and differ before it.",
+        "commit-beyond-end": "A commit position lies beyond the end of the log.",
+        "truncated-commit": "Committed records are gone, or a later term replaced them.",
+        "hole": "A log has a gap.",
+        "bad-checksum": "A record does not match its checksum.",
+        "term-table-mismatch": "A replica's table of terms contradicts its log or another replica.",
+        "unreconciled-tail": "The ends of logs differ after the recovery; a note if a replica only lags.",
+        "different-content": "Two replicas list different messages; undecided if they had not become equal.",
+        "index-mismatch": "A replica's index of a queue is wrong, so readers of that replica may miss messages.",
+        "ack-before-record": "A message was acknowledged in a term before that of its record.",
+        "under-replicated": "A message is on fewer replicas than its acknowledgement promised.",
+        "stranded": "An acknowledged message is in a replica's log, but no reader can get it.",
+    },
+)

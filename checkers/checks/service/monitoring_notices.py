@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
 from checkers.facts.alerts import Notice, alerts, notices
 from checkers.facts.facts import Facts
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
@@ -99,3 +100,20 @@ def _judged(notice: Notice, bound: float | None, pauses: Sequence[Span], load_be
 
 def _exceeded(text: str, excuse: str) -> tuple[str, Severity]:
     return (f"{text} ({excuse})", Severity.UNDECIDED) if excuse else (text, Severity.VIOLATION)
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_monitoring,
+    question="Does the monitoring report each fault, and nothing else?",
+    runs="with `[monitor]` or the bound `detect_s`; without that bound all findings are notes",
+    applies=is_watched,
+    findings={
+        "unnoticed": "No alert began during the fault or within 15 s after its healing.",
+        "noticed-late": "The alert came later than the bound `detect_s`.",
+        "without-cause": "An alert began although no fault explains it.",
+        "monitor-failed": "Undecided: the monitoring command itself could not run.",
+        "monitor-unheard": "Note: the command printed something that may have been meant as an alarm.",
+    },
+)

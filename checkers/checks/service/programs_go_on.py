@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
 from checkers.facts.facts import Facts
 from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING
 from checkers.programs.judge import judge_programs
@@ -130,3 +131,27 @@ def _add_figures(findings: Findings, handling: _Handling) -> None:
         findings.counts["redelivered"] = handling.redelivered
     if handling.stall_s is not None:
         findings.metrics["consumer stall s"] = (handling.stall_s, handling.stall_s)
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_programs,
+    question="Did your own programs go on after the faults, and handle every message?",
+    runs="in runs with your own programs",
+    applies=has_programs,
+    findings={
+        "lost": "Beside the lab's own load: a topic lacks keys that programs have acknowledged.",
+        "never-handled": "Consumers went on with later messages, and never handled these.",
+        "still-pending": "Undecided: messages were not handled, and the brokers may still deliver them.",
+        "standby-consumer": "Note: a consumer has handled nothing since its start, and the others every key.",
+        "nothing-at-risk": "A fault put no message at risk. Undecided if that holds for all faults of brokers.",
+        "idle-consumer": "One of several consumers handled nothing after the last fault, so it may hang.",
+        "stored-twice": "Several messages have one key; a note unless `--once stored` is given.",
+        "handled-twice": "A key was handled several times; a note unless `--once handled` is given.",
+        "standstill": "Undecided: a producer that still ran, or consumers that had work, did not go on in time.",
+        "weak-acknowledgement": "Note: a program's connections show that it can lose messages, as with `acks=1`.",
+        "restarted": "Note: a program exited, and `--restart` started it again.",
+        "unproven": "Undecided: a program failed, or a fault or a read is not proven.",
+    },
+)

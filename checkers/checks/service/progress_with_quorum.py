@@ -18,6 +18,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
 from checkers.checks.service.owed_progress import Obligation, last_send, obligations, participants, promotions
@@ -525,3 +526,18 @@ def _lost_for_good(facts: Facts, group: str) -> str:
     if meta.elects(group) in ("by-hand", "never") and (destroyed & set(roles.voters) or promotions(facts, group)):
         return f"a node was destroyed or promoted, and only an operator can give the {meta.words.leader} its role"
     return ""
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_progress,
+    question="Does a group serve whenever the nodes that a send needs are connected?",
+    runs="required in RocketMQ's mode `dledger`, and where a system file says how long a stall may last",
+    applies=lambda facts: facts.history.meta.abilities.owes_progress,
+    required_if=lambda meta: meta.abilities.owes_progress,
+    findings={
+        "stall": "The group acknowledged or delivered nothing although it had a quorum for the grace period.",
+        "never-recovered": "The group did not become ready, or never served again, after all faults were healed.",
+    },
+)

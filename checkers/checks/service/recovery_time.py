@@ -16,6 +16,7 @@ import msgspec
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
 from checkers.checks.service.consumer_standstill import (
     DELIVERY,
     Standstills,
@@ -475,3 +476,13 @@ def _shares(facts: Facts, among: Sequence[Scope], findings: Findings) -> None:
     for name, mask in (("before", send.begin < first), ("during", faulty), ("after", ~faulty & (send.begin >= first))):
         if total := int(np.count_nonzero(mask)):
             findings.metrics[f"available {name}"] = round(int(np.count_nonzero(send.good & mask)) / total, 5)
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_recovery_time,
+    question="For how long after each fault was no send acknowledged (RTO)?",
+    runs="every run",
+    findings={"rto-exceeded": "The time is longer than the bound `rto_s` or `consumer_rto_s`."},
+)

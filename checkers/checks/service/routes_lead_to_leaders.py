@@ -15,6 +15,7 @@ from operator import attrgetter
 from typing import Any, Final
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker, has_events
 from checkers.checks.service.name_server_disagreement import disagreements, listing_text
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -469,3 +470,23 @@ class _Judge:
         self._findings.found(
             Anomaly(kind, Severity.VIOLATION, text + source_text, group, ops=ops, core=ops, fault=fault)
         )
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_routes,
+    question="Do name servers direct clients to the leader that serves?",
+    runs="if routes were recorded",
+    applies=has_events("route"),
+    findings={
+        "stale-route": "A route names an earlier leader for longer than registration may take.",
+        "missing-topic": "A name server has no route for a topic that a leader serves.",
+        "wrong-queues": "A route has the wrong number of queues.",
+        "disagreement": "Two name servers differ for longer than registration may take.",
+        "unregistered-leader": "No name server lists a leader that serves.",
+        "route-regression": "A running name server directed clients back to an earlier leader.",
+        "route-to-dead": "A killed broker is listed for longer than its registration may last.",
+        "flapping": "Note: a route changed back and forth.",
+    },
+)

@@ -14,6 +14,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
 from checkers.facts.aging import aged_stores
 from checkers.facts.client_absences import EVENT, absent_hosts, runs_on, stops_clients
 from checkers.facts.commands import failure_text
@@ -357,3 +358,30 @@ def _heals_without_injection(facts: Facts, findings: Findings) -> None:
             findings.found(
                 Anomaly("unknown-injection", Severity.UNDECIDED, text, ops=(event.index,), core=(event.index,))
             )
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_fault_proof,
+    question="Did every fault and every healing have its effect?",
+    runs="always",
+    is_required=True,
+    can_be_waived=False,
+    findings={
+        "unproven-injection": "Undecided: the probes contradict the fault, or never confirmed it; or a command "
+        "did not end as expected.",
+        "unproven-heal": "Undecided: the probes contradict the healing, or never confirmed it.",
+        "unhealed": "Undecided: the fault never ended.",
+        "unfinished-roll": "A roll stopped before it had restarted all its nodes.",
+        "stores-not-aged": "Undecided: the stores were not seen to age as the plan says; a note in a search.",
+        "missing-fault": "Undecided: the plan has a fault that was never injected, or all were skipped.",
+        "skipped-fault": "A note: a fault had no target, no moment or no effect, and the plan allows that.",
+        "no-target": "Undecided: the fault hit no node or host of this run.",
+        "no-effect": "Undecided: a killed, paused or cut-off node went on answering, a store had no messages, "
+        "the faults of consumers hit none that had got a message, or no client gave up a request during a hold.",
+        "nothing-at-risk": "Undecided: each fault of a broker met an empty queue, no replica or no send.",
+        "hidden-by-command": "Undecided: a command was allowed to remove messages that an earlier fault may have cost.",
+        "unknown-injection": "Undecided: a fault was healed whose injection is not in the history.",
+    },
+)

@@ -12,6 +12,7 @@ from typing import Final, Protocol
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
 from checkers.facts.client_absences import disturbed
 from checkers.facts.client_waits import ClientWaits
 from checkers.facts.drain import split_queue
@@ -375,3 +376,18 @@ def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
             message=f"only {inside} sends were attempted while {window.kind} ({window.id}) lasted; "
             f"{gates.attempts_per_fault:g} are needed",
         )  # fmt: skip
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_history_sound,
+    question="Is the history complete, and did enough happen to judge the run?",
+    runs="always",
+    is_required=True,
+    can_be_waived=False,
+    findings={
+        "broken-history": "Undecided: events are missing, out of order, unknown, or from another run.",
+        "insufficient-activity": "Undecided: the run did not reach one of the gates in `[judge.gates]`.",
+    },
+)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker, has_events
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text
 from checkers.history.event import Event
@@ -44,3 +45,39 @@ def check_invariants(facts: Facts) -> Record:
 
 def _fields(event: Event) -> dict[str, Any]:
     return event.value if isinstance(event.value, dict) else {}
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_invariants,
+    question="Do the brokers' packets and positions agree with their disks at every step?",
+    runs="in simulated runs",
+    applies=has_events(BROKEN, TOTALS),
+    findings={
+        "acknowledged-too-early": "A send was acknowledged before it was on the disks that were promised.",
+        "false-sync": "A broker counts more of its log as synced than its disk would keep.",
+        "readable-too-early": "Consumers may read what is not committed, or not synced as promised.",
+        "vote-not-synced": "A term or a vote left a member before it was on its disk.",
+        "vote-forgotten": "A member started without a term or a vote that it had told others.",
+        "two-votes": "A member voted for two candidates in one term.",
+        "vote-for-older-log": "A vote went to an older log than the voter's, or a candidate overstated its log.",
+        "two-leaders": "Two members led one term.",
+        "leader-without-majority": "A member led without the votes of a majority.",
+        "leader-lacks-committed": "A leader lacks a record that was committed in an earlier term.",
+        "false-acknowledgement": "A follower acknowledged what is not on its disk, or not in its leader's log.",
+        "commit-without-majority": "A member committed what no majority had acknowledged in that term.",
+        "old-term-committed": "A leader committed by counting the copies of a record of an earlier term.",
+        "committed-changed": "Two different logs were committed, or a commit went back or beyond the log.",
+        "logs-differ": "Two logs have the same record behind different ones.",
+        "needless-truncation": "A member cut off a record that its leader has.",
+        "unsafe-membership-change": "A leader changed the members too early, or by more than one voter.",
+        "wrong-membership": "A member counts other voters than its log names.",
+        "joined-too-early": "A member with a new disk votes as a full member before it holds what was committed.",
+        "synced-record-lost": "A recovery dropped a record that was synced.",
+        "cut-record-returns": "A record that was cut off is back after a crash.",
+        "recovery-fails": "A broker could not start after a trial crash.",
+        "index-differs": "A consume queue or the key index does not match the log.",
+        "suspended": "Note: a fault went beyond the group's promise, so that it was not checked from then on.",
+    },
+)

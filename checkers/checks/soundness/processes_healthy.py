@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
 from checkers.facts.commands import ONSET_NS
 from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes
 from checkers.facts.crash_texts import excuse_text, vanished_text
@@ -148,3 +149,23 @@ def _is_explained(facts: Facts, node: str, time: int, effects: tuple[Effect, ...
         and window.inject_begin <= time <= (window.inject_end if window.permanent else window.heal_end)
         for window in facts.windows
     )  # fmt: skip
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_process_health,
+    question="Did a node exit by itself, fail to start again, lose a topic in a crash, or log a forbidden line?",
+    runs="required",
+    is_required=True,
+    findings={
+        "failed-start": "A node that had run was started again, and exited or did not answer.",
+        "vanished-topic": "After a crash, a node lacked the topic that it had had.",
+        "vanished-group": "After a crash, a node or the cluster lacked the consumer group that it had had.",
+        "unexpected-exit": "A node exited although no fault killed it.",
+        "log-pattern": "A node logged a known line, such as a stack trace; the line decides the severity.",
+        "supervised-exit": "Note: a node that a supervisor restarts exited during or shortly after a fault.",
+        "exit-after-command": "Note: a node shut down in order during or shortly after an operator's command.",
+        "exit-of-a-hurt-node": "Note: a node exited while its disk failed, its log was damaged or it starved.",
+    },
+)

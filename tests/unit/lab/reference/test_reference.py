@@ -11,7 +11,6 @@ import pytest
 
 import brokerlab.system
 from checkers.check_descriptions import DESCRIPTIONS, meaning_of
-from checkers.check_names import NAMES
 from checkers.drain_rules import DrainRule
 from checkers.summary import ExitCode, Summary
 from lab.reference import system_files
@@ -66,10 +65,6 @@ def test_the_items_of_a_docstring_become_single_lines():
 
 def test_the_reference_explains_every_key_of_a_verdict():
     assert list(attribute_docstrings(Summary)) == [field.name for field in dataclasses.fields(Summary)]
-
-
-def test_every_check_has_system_file():
-    assert set(DESCRIPTIONS) == set(NAMES.values())
 
 
 def test_every_finding_that_a_check_names_has_system_file():
