@@ -8,7 +8,11 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from nemesis.active_faults import ZONES
+from nemesis.effects import Effect, Effects
 from nemesis.fault import UNKNOWN_OUTCOME, Done, MissedError, Proof, UnsupportedError
+from nemesis.kind import Kind
+from nemesis.option_values import unknown_word
+from nemesis.request import FaultSpec, Request
 from nemesis.topic_lever import ALTER, TopicAdmin, TopicChange, TopicRequest
 from nemesis.waiting import poll
 from nemesis.world import LeverError, NodeState, World
@@ -184,3 +188,29 @@ class _Attempt:
             return await self.admin.reported(self.request, node)
         except LeverError as error:
             return error
+
+
+def _parse_alter(request: Request) -> FaultSpec:
+    known = [change.value for change in TopicChange]
+    if request.word not in known:
+        raise unknown_word(request.text, "change", request.word, known)
+    return request.spec(lambda asked: Alter(asked, TopicChange(request.word)), names=())
+
+
+ALTER_KIND: Final = Kind(
+    word=Alter.kind,
+    says="an operator changes a topic, as the word behind the colon says. limit: a limit gets a value that removes "
+    "nothing; replicas: every broker gets a replica; partitions: a further partition, to which the lab sends "
+    "nothing; create-topic and delete-topic: another topic is created or deleted",
+    healing="",
+    proven="the brokers report the change; if a node ends or another fault is active before that, the outcome is "
+    "recorded as unknown",
+    example="alter:limit",
+    target=TopicChange.LIMIT.value,
+    effects=Effects.of(Effect.ALTERS_TOPIC, permanent=True),
+    effects_by_word={
+        TopicChange.REPLICAS: Effects.of(Effect.ALTERS_TOPIC, Effect.ADDS_MEMBER, permanent=True),
+        TopicChange.PARTITIONS: Effects.of(Effect.ALTERS_TOPIC, Effect.ADDS_PARTITIONS, permanent=True),
+    },
+    parse=_parse_alter,
+)

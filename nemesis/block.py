@@ -8,8 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from itertools import permutations
+from typing import Final
 
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.kind import Kind, Option
+from nemesis.option_values import CatalogueError
+from nemesis.request import FaultSpec, Request
 from nemesis.targets import resolve
 from nemesis.waiting import poll, roles_for
 from nemesis.world import Pair, PortFilter, World
@@ -83,3 +88,23 @@ def _filter(world: World) -> PortFilter:
     if world.ports is None:
         raise UnsupportedError("block: this network cannot filter single ports")
     return world.ports
+
+
+def _parse_block(request: Request) -> FaultSpec:
+    port = request.options.get("port", "")
+    if not (port.isascii() and port.isdecimal() and len(port) <= 5 and 0 < int(port) < 2**16):
+        raise CatalogueError(f"{request.text}: name a port from 1 to 65535, as in {BLOCK.example}")
+    return request.spec(lambda asked: Block(asked, int(port), word=request.word))
+
+
+BLOCK: Final = Kind(
+    word=Block.kind,
+    says="the targets cannot reach one TCP port of each other; all other packets pass",
+    healing="lets those packets pass again",
+    proven="attempts to connect get no answer, while datagrams pass between the same hosts",
+    example="block:brokers,port=9092",
+    target="brokers",
+    options=(Option("port", "the port; it must be named", "block:brokers,port=9092"),),
+    effects=Effects.of(Effect.DEGRADES_NETWORK, Need.PORT_FILTER),
+    parse=_parse_block,
+)

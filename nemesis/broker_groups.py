@@ -5,7 +5,12 @@ Both last. What they try is whether producers and consumers follow the routes wi
 
 from __future__ import annotations
 
+from typing import Final
+
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.kind import Kind
+from nemesis.request import FaultSpec, Request
 from nemesis.waiting import poll
 from nemesis.world import BrokerGroups, NodeState, World
 
@@ -98,3 +103,38 @@ class RemoveGroup(_GroupChange):
     async def prove_injected(self, world: World) -> Proof:
         """The name servers have listed the group as read-only, and now do not list it."""
         return await self._prove_routes(world, ABSENT, routes_before_the_stop=self._closed.evidence["routes"])
+
+
+def _parse_add_group(request: Request) -> FaultSpec:
+    return request.spec(lambda _: AddGroup(request.word), shown={}, names=(request.word,))
+
+
+ADD_GROUP: Final = Kind(
+    word=AddGroup.kind,
+    says="RocketMQ: the topic is created on a further group of brokers, and the clients follow the routes. That group "
+    "is one of cluster.groups, and runs without the topic until then",
+    healing="",
+    proven="every name server that answers lists the group as writable",
+    example="add-group:broker-b",
+    target="broker-b",
+    effects=Effects.of(Effect.ADDS_GROUP, Need.BROKER_GROUPS, permanent=True),
+    parse=_parse_add_group,
+)
+
+
+def _parse_remove_group(request: Request) -> FaultSpec:
+    return request.spec(lambda _: RemoveGroup(request.word), shown={}, names=(request.word,))
+
+
+REMOVE_GROUP: Final = Kind(
+    word=RemoveGroup.kind,
+    says="RocketMQ: a group of brokers loses its write permission, and is stopped when its messages are consumed. "
+    "After the load it is started again to be read",
+    healing="",
+    proven="the name servers list the group as read-only, and then not at all",
+    example="remove-group:broker-b",
+    target="broker-b",
+    grave=True,
+    effects=Effects.of(Effect.REMOVES_GROUP, Need.BROKER_GROUPS, permanent=True),
+    parse=_parse_remove_group,
+)

@@ -2,12 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Final
 
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import UnsupportedError
+from nemesis.kind import Kind, Option
+from nemesis.option_values import PERCENT, CatalogueError, parse_seconds
 from nemesis.process import TargetNode
+from nemesis.request import FaultSpec, Request
 from nemesis.resource_fault import ResourceFault
 from nemesis.world import Clocks, Pair, World, WrongTime
+
+DRIFT_MOST = 50
+"""Percent: beyond it a clock does not drift."""
+SLEW = 0.1
+"""Of each second, by which a skewed clock gains until it is as wrong as it shall be."""
 
 
 class Clock(ResourceFault):
@@ -55,3 +65,48 @@ def _clocks(world: World) -> Clocks:
     if world.clocks is None:
         raise UnsupportedError("clock: these hosts have no wall clock but the machine's")
     return world.clocks
+
+
+def _parse_wrong_time(text: str, options: Mapping[str, str]) -> WrongTime:
+    """Return in which way the options make a clock wrong."""
+    if len(options) > 1:
+        raise CatalogueError(f"{text}: a clock is wrong in one way at a time: {' or '.join(options)}")
+    key, option_text = next(iter(options.items()), ("step", "60s"))
+    if key == "drift":
+        match = PERCENT.fullmatch(option_text)
+        if match is None or not 0 < abs(float(match[1])) <= DRIFT_MOST:
+            raise CatalogueError(
+                f"{text}: drift={option_text} is not a share such as 10% or -0.5%, {DRIFT_MOST}% at most"
+            )
+        return WrongTime(rate=float(match[1]) / 100)
+    seconds = parse_seconds(text, key, option_text.removeprefix("-")) * (-1 if option_text.startswith("-") else 1)
+    if not seconds:
+        raise CatalogueError(f"{text}: with {key}={option_text} the clock is right")
+    return (
+        WrongTime(step_s=seconds)
+        if key == "step"
+        else WrongTime(rate=SLEW * (1, -1)[seconds < 0], limit_s=abs(seconds))
+    )
+
+
+def _parse_clock(request: Request) -> FaultSpec:
+    wrong = _parse_wrong_time(request.text, request.options)
+    return request.spec(lambda asked: Clock(asked, wrong, word=request.word, after_s=request.after_s))
+
+
+CLOCK: Final = Kind(
+    word=Clock.kind,
+    says="the host's wall clock is wrong, while monotonic time goes on as before",
+    healing="corrects the clock",
+    proven="a program on the host reads the shifted time, and the correct one after the healing",
+    example="clock:leader,step=60s",
+    target="one",
+    options=(
+        Option("step", "it jumps ahead or back by this time; 60s without any option", "clock:leader,step=-30s"),
+        Option("drift", "it runs fast or slow by this share", "clock:follower,drift=10%"),
+        Option("skew", "it runs 10% fast until it is ahead by this time", "clock:all,skew=2s"),
+    ),
+    waits=True,
+    effects=Effects.of(Effect.SHIFTS_CLOCK, Need.OWN_CLOCK, Need.RUNNING_TARGET),
+    parse=_parse_clock,
+)

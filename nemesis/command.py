@@ -7,8 +7,12 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
 from nemesis.command_lever import Command
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
-from nemesis.targets import resolve
+from nemesis.kind import Kind
+from nemesis.option_values import CatalogueError
+from nemesis.request import FaultSpec, Request, names_in
+from nemesis.targets import MOMENT_WORDS, THAT_NODE, resolve
 from nemesis.waiting import roles_for
 from nemesis.world import Role, RoleReport
 
@@ -103,3 +107,22 @@ class CommandStep:
         """Nothing was to be healed."""
         del world
         return Proof.of(True)
+
+
+def _parse_command(request: Request) -> FaultSpec:
+    word = request.word
+    if any(part.rpartition("/")[2] in MOMENT_WORDS for part in word.split("+")):
+        raise CatalogueError(f"{request.text}: to wait for an election, add when=elected, and name {THAT_NODE}")
+    names = names_in(request.text, word) if word else ()
+    return request.spec(lambda asked: CommandStep(asked, request.command, word=word), names=names)
+
+
+COMMAND: Final = Kind(
+    word=CommandStep.kind,
+    says="an operator's program runs once on one of the hosts; a plan names it with the key run of [[fault]]",
+    healing="",
+    proven="it ends in time, with the expected exit code",
+    example="command:leader",
+    effects=Effects.of(Effect.RUNS_COMMAND, Need.REAL_HOSTS, permanent=True),
+    parse=_parse_command,
+)

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
+from nemesis.effects import Effect, Effects
 from nemesis.fault import Done, FaultError, MissedError, UnsupportedError
+from nemesis.kind import Drawn, Kind
 from nemesis.process import TargetNode, await_port
+from nemesis.request import FaultSpec, Request
 from nemesis.resource_fault import ResourceFault
 from nemesis.world import Corruption, NothingStoredError, Pair, PortState, World
 
@@ -61,3 +65,22 @@ def _bits(world: World) -> Corruption:
     if world.corruption is None:
         raise UnsupportedError("corrupt: what these nodes store cannot be reached")
     return world.corruption
+
+
+def _parse_corrupt(request: Request) -> FaultSpec:
+    return request.spec_on_targets(Corrupt)
+
+
+CORRUPT: Final = Kind(
+    word=Corrupt.kind,
+    says="one bit of a message flips in what the node has synced",
+    healing="restores the bit, and restarts a node that the fault has stopped",
+    proven="the byte reads back changed, and unchanged after the healing",
+    example="corrupt:leader",
+    target="one",
+    waits=True,
+    grave=True,
+    effects=Effects.of(Effect.CORRUPTS_STORE),
+    drawn=Drawn(4, "flipped bits", with_restarts=True),
+    parse=_parse_corrupt,
+)

@@ -13,8 +13,12 @@ from dataclasses import replace
 from enum import StrEnum
 from typing import Final
 
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified
 from nemesis.impairment import Impairment, ProbeResult, probe_statistics, render_deviations
+from nemesis.kind import Drawn, Kind, Option
+from nemesis.option_values import CatalogueError, render_nearest
+from nemesis.request import FaultSpec, Request, names_in
 from nemesis.targets import resolve
 from nemesis.waiting import poll, resolve_moments, roles_for
 from nemesis.world import Links, Pair, RoleReport, World
@@ -268,3 +272,50 @@ def _rate(text: str) -> float:
     if not RATE_LEAST <= rate <= RATE_MOST:
         raise ValueError(f"rate={text} is not a bandwidth of {RATE_LEAST:g} to {RATE_MOST:g} Mbit/s, such as 10mbit")
     return rate * 1e6
+
+
+def _parse_degraded_link(request: Request) -> FaultSpec:
+    text, word, options = request.text, request.word, request.options
+    to, way = options.get("to", ""), options.get("way", Direction.BOTH.value)
+    if way not in [known.value for known in Direction]:
+        raise CatalogueError(f"{text}: way={way}{render_nearest(way, [known.value for known in Direction])}")
+    try:
+        impairment = parse_impairment(options)
+    except ValueError as error:
+        raise CatalogueError(f"{text}: {error}") from None
+    return request.spec(
+        lambda asked: DegradedLink(asked, impairment, word=word, to=to, way=Direction(way), after_s=request.after_s),
+        names=names_in(text, f"{word}+{to}" if to else word),
+    )
+
+
+LINE: Final = Kind(
+    word=DegradedLink.kind,
+    says="a host's network link delays packets; options add loss, duplicates, reordering or a bandwidth limit",
+    healing="restores the link",
+    proven="probes over the degraded links, and over others that must be unimpaired",
+    example="line:leader,delay=40ms",
+    target="leader",
+    options=(
+        Option("delay", "delay of each packet, each way; 100ms without any option", "line:leader,delay=40ms"),
+        Option("jitter", "the delay varies by this time around `delay`", "line:leader,delay=40ms,jitter=10ms"),
+        Option("loss", "share of the packets that are lost", "line:leader,loss=30%"),
+        Option("duplicate", "share of the packets that arrive twice", "line:leader,duplicate=5%"),
+        Option(
+            "reorder",
+            "share of the packets that are not delayed, and so overtake others",
+            "line:leader,delay=10ms,reorder=25%",
+        ),
+        Option("rate", "bandwidth from host to host, in Mbit/s", "line:leader,rate=10mbit"),
+        Option(
+            "to",
+            "the hosts at the other end of the links; by default all others",
+            "line:leader,to=follower,loss=30%",
+        ),
+        Option("way", "out: only packets from the target; in: only those to it", "line:leader,way=out,loss=30%"),
+    ),
+    waits=True,
+    effects=Effects.of(Effect.DEGRADES_NETWORK, Need.SLOW_LINKS),
+    drawn=Drawn(8, "slow links", with_restarts=True),
+    parse=_parse_degraded_link,
+)

@@ -2,19 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from nemesis.disk_levers import CountingDisks
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import UnsupportedError
+from nemesis.kind import Drawn, Kind, Option
+from nemesis.option_values import CatalogueError, parse_seconds, render_nearest
 from nemesis.process import TargetNode, await_port
+from nemesis.request import FaultSpec, Request
 from nemesis.resource_fault import ResourceFault
 from nemesis.waiting import poll
 from nemesis.world import DiskFailure, DiskProbe, FailingDisks, Pair, PortState, World
 
 DELAY_S: Final = 0.2
 """Of each sync of a slow disk, unless asked otherwise."""
+TROUBLES: Final = tuple(member.value for member in DiskFailure)
+"""Ways in which a disk fails."""
+DEFAULT_TROUBLE: Final = DiskFailure.FAIL_SYNCS
 
 _ERRORS: Final = {
     DiskFailure.FAIL_WRITES: ("EIO", "write"),
@@ -27,7 +34,7 @@ _ERRORS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class DiskBehaviour:
-    """In which way a disk fails."""
+    """Return in which way the options make a disk fail."""
 
     trouble: DiskFailure
     delay_s: float = DELAY_S  # of a slow one
@@ -124,3 +131,50 @@ def _disks(world: World) -> FailingDisks:
             'cluster.disk = "ext4"'
         )
     return world.failing
+
+
+def _parse_disk_behaviour(text: str, options: Mapping[str, str]) -> DiskBehaviour:
+    """In which way a disk fails."""
+    asked = options.get("how", DEFAULT_TROUBLE.value)
+    if asked not in TROUBLES:
+        raise CatalogueError(f"{text}: how={asked}{render_nearest(asked, TROUBLES)}")
+    trouble = DiskFailure(asked)
+    if "delay" not in options:
+        return DiskBehaviour(trouble)
+    if trouble is not DiskFailure.SLOW:
+        raise CatalogueError(f"{text}: delay is that of a slow disk: how=slow")
+    return DiskBehaviour(trouble, parse_seconds(text, "delay", options["delay"]) or DELAY_S)
+
+
+def _parse_disk(request: Request) -> FaultSpec:
+    how = _parse_disk_behaviour(request.text, request.options)
+    shown = {"how": how.trouble.value, **request.options}  # to earlier releases a disk without `how` is a lost one
+    return request.spec(lambda asked: Disk(asked, how, word=request.word, after_s=request.after_s), shown)
+
+
+_DISK_NEEDS: Final = (Need.OWN_DISK, Need.FAILING_DISK, Need.RUNNING_TARGET)
+_FILLING_NEEDS: Final = (Need.OWN_DISK, Need.DISK_WITHOUT_FUSE, Need.RUNNING_TARGET)
+DISK: Final = Kind(
+    word=Disk.kind,
+    says="a host's disk fails temporarily, as the option how says; its data stays",
+    healing="repairs the disk, and restarts a node that the fault has stopped",
+    proven="a test file's write and fsync show this failure, and succeed after the healing",
+    example="disk:leader,how=full",
+    target="one",
+    options=(
+        Option(
+            "how",
+            f"{', '.join(TROUBLES)}; by default {DEFAULT_TROUBLE.value}",
+            "disk:leader,how=fail-syncs",
+        ),
+        Option("delay", "added to each fsync of a slow disk; by default 200ms", "disk:master,how=slow,delay=1s"),
+    ),
+    waits=True,
+    effects=Effects.of(Effect.FAILS_DISK, *_DISK_NEEDS),
+    effects_with={
+        "how=slow": Effects.of(Effect.SLOWS_DISK, *_DISK_NEEDS),
+        "how=full-no-fuse": Effects.of(Effect.FAILS_DISK, *_FILLING_NEEDS),
+    },
+    drawn=Drawn(6, "failing disks"),
+    parse=_parse_disk,
+)

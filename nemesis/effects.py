@@ -1,7 +1,7 @@
 """What a fault does to its targets, and what it needs in order to do that. Pure.
 
-Each kind of fault declares this once, in `nemesis.vocabulary`. Plans, the scheduler and the search ask for effects and
-never for the name of a fault, and the checkers read the effects from the fault's event. So a new fault whose effects
+Each kind of fault declares this once, in its `Kind`. Plans, the scheduler and the search ask for effects and never
+for the name of a fault, and the checkers read the effects from the fault's event. So a new fault whose effects
 are among these needs no change there.
 """
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from enum import Enum, StrEnum
 from typing import Final, Protocol
 
-from nemesis.vocabulary import BY_WORD, effects_of
+from nemesis.vocabulary import MODULES, effects_of
 from nemesis.world import World
 
 NO_EFFECT: Final = "no_effect"
@@ -164,7 +164,7 @@ def start_value(fault_id: str, action: Action, kind: str, asked: str) -> dict[st
     another program brings along has declared none.
     """
     value: dict[str, object] = {"id": fault_id, "action": action.value, "kind": kind, "asked": asked}
-    if kind in BY_WORD:
+    if kind in MODULES:
         effects = effects_of(f"{kind}:{asked}")
         value |= {"effects": sorted(map(str, effects.does)), "needs": sorted(map(str, effects.needs))}
     return value

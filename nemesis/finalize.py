@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Final
 
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, MissedError, Proof, UnsupportedError
+from nemesis.kind import Kind
+from nemesis.request import FaultSpec, Request
 from nemesis.targets import BROKER_ROLES
 from nemesis.waiting import poll
 from nemesis.world import LeverError, World
@@ -63,3 +67,20 @@ class Finalize:
         """Nothing was to be healed."""
         del world
         return Proof.of(True)
+
+
+def _parse_finalize(request: Request) -> FaultSpec:
+    return request.spec(Finalize)
+
+
+FINALIZE: Final = Kind(
+    word=Finalize.kind,
+    says="the last step of an upgrade, which rules out a rollback: Kafka raises its features, and RabbitMQ enables all "
+    "stable feature flags",
+    healing="",
+    proven="every broker reports the new levels",
+    example="finalize",
+    target="brokers",
+    effects=Effects.of(Effect.FINALIZES_UPGRADE, Need.FINAL_STEP, Need.RUNNING_TARGET, permanent=True),
+    parse=_parse_finalize,
+)

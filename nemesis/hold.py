@@ -11,9 +11,13 @@ import random
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from nemesis.effects import Effect, Effects
 from nemesis.fault import NO_EFFECT, Done, FaultError, MissedError, Proof, UnsupportedError
+from nemesis.kind import Drawn, Kind, Option
 from nemesis.network_levers import HeldConnections, HoldProbe
-from nemesis.targets import PRODUCER, resolve
+from nemesis.option_values import CatalogueError
+from nemesis.request import FaultSpec, Request, names_in
+from nemesis.targets import MOMENT_WORDS, PRODUCER, THAT_NODE, resolve
 from nemesis.waiting import poll, roles_for
 from nemesis.world import Pair, RoleReport, World
 
@@ -133,3 +137,28 @@ def _holds(world: World) -> HeldConnections:
     if world.holds is None:
         raise UnsupportedError("hold: this network cannot hold single connections")
     return world.holds
+
+
+def _parse_hold(request: Request) -> FaultSpec:
+    word, to = request.word, request.options.get("to")
+    if to is not None and any(part.rpartition("/")[2] in MOMENT_WORDS for part in to.split("+")):
+        raise CatalogueError(
+            f"{request.text}: hold cannot wait for an election; add when=elected, and name {THAT_NODE}"
+        )
+    names = names_in(request.text, word if to is None else f"{word}+{to}")
+    return request.spec(lambda asked: Hold(asked, word=word, to=to or ""), names=names)
+
+
+HOLD: Final = Kind(
+    word=Hold.kind,
+    says="the targets' open connections deliver nothing, and new ones work",
+    healing="delivers what they hold: a request that its client has given up arrives after the retry",
+    proven="bytes of a closed connection arrive after those of a newer one; if no client has given up a request, "
+    "the hold has tested nothing",
+    example="hold:clients",
+    target="clients",
+    options=(Option("to", "the hosts at the other end; by default all others", "hold:leader,to=followers"),),
+    effects=Effects.of(Effect.DEGRADES_NETWORK),
+    drawn=Drawn(10, "held connections", joins_every=3),
+    parse=_parse_hold,
+)

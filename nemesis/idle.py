@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+from nemesis.effects import Effect, Effects
 from nemesis.fault import Done, Proof, UnsupportedError
+from nemesis.kind import Kind
+from nemesis.option_values import CatalogueError
+from nemesis.request import FaultSpec, Request
 from nemesis.world import Producers, World
 
 
@@ -47,3 +53,20 @@ def _producers(world: World) -> Producers:
 async def _confirmation(world: World) -> Proof:
     silent_hosts = await _producers(world).silent_hosts()
     return Proof.of(False, reason=f"{', '.join(silent_hosts)} did not confirm it") if silent_hosts else Proof.of(True)
+
+
+def _parse_idle(request: Request) -> FaultSpec:
+    if request.asked:
+        raise CatalogueError(f"{request.text}: idle takes no target; pause:{request.asked} freezes a process")
+    return request.spec(Idle, names=())
+
+
+IDLE: Final = Kind(
+    word=Idle.kind,
+    says="the lab's producers send nothing, and its consumers go on; at 0s, the topic stays empty",
+    healing="lets them send again",
+    proven="every client host confirms it",
+    example="idle",
+    effects=Effects.of(Effect.STOPS_LOAD),
+    parse=_parse_idle,
+)

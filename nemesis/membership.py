@@ -6,8 +6,13 @@ None of these hurts by itself; what they try is whether a group stays whole whil
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import Final
 
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified
+from nemesis.kind import Drawn, Kind, Option
+from nemesis.option_values import CatalogueError, render_nearest
+from nemesis.request import FaultSpec, Request
 from nemesis.targets import RESTARTED, has_leader, in_each_group, resolve
 from nemesis.waiting import election_evidence, moment_of, poll, roles_for
 from nemesis.world import Configuration, Members, Moment, Role, RoleReport, World
@@ -261,3 +266,76 @@ def _leads_anew(report: RoleReport, before: int) -> bool:
 
 def _term_of(roles: Mapping[str, RoleReport], group: str) -> int:
     return max((report.epoch or 0 for report in in_each_group(roles.values()) if report.group == group), default=0)
+
+
+def _parse_transfer(request: Request) -> FaultSpec:
+    return request.spec(Transfer)
+
+
+TRANSFER: Final = Kind(
+    word=Transfer.kind,
+    says="the leader is asked to hand over to the target, in every partition that the target replicates. On Kafka the "
+    "target becomes the preferred replica, and a preferred election follows",
+    healing="",
+    proven="the target leads a newer term",
+    example="transfer:follower",
+    target="follower",
+    elected=True,
+    effects=Effects.of(Effect.TRANSFERS_LEADERSHIP, Need.HAND_OVER, Need.RUNNING_TARGET, permanent=True),
+    drawn=Drawn(9, "transfers of the leadership", with_restarts=True),
+    parse=_parse_transfer,
+)
+
+
+def _parse_add(request: Request) -> FaultSpec:
+    back, group = request.switch("back"), request.asked
+    return request.spec(lambda _: Add(group, back=back), {}, (group,) if group else ())
+
+
+_ADDITION: Final = (Effect.ADDS_MEMBER, Need.MEMBERSHIP, Need.SPARE_NODE, Need.RUNNING_TARGET)
+ADD: Final = Kind(
+    word=Add.kind,
+    says="an empty spare node becomes a learner, then a voter, of the group that is named. On NATS, RabbitMQ and Kafka "
+    "it joins the cluster and gets a further replica of the stream, the queue or every partition",
+    healing="",
+    proven="a majority reports it as committed, and no member that answers reports otherwise",
+    example="add:broker-a",
+    options=(Option("back", "yes: the healing removes it again", "add:broker-a,back=yes"),),
+    elected=True,
+    effects=Effects.of(*_ADDITION, permanent=True),
+    effects_with={"back=yes": Effects.of(*_ADDITION)},
+    parse=_parse_add,
+)
+
+
+def _parse_remove(request: Request) -> FaultSpec:
+    back, stop, by = request.switch("back"), request.switch("stop", "yes"), request.options.get("by", "")
+    if by not in ("", Moment.ELECTED):
+        raise CatalogueError(f"{request.text}: by={by}{render_nearest(by, [Moment.ELECTED.value])}")
+    return request.spec(lambda asked: Remove(asked, word=request.word, back=back, stop=stop, by_elected=bool(by)))
+
+
+_REMOVAL: Final = (Effect.REMOVES_MEMBER, Need.MEMBERSHIP, Need.RUNNING_TARGET)
+REMOVE: Final = Kind(
+    word=Remove.kind,
+    says="a voter leaves its group and is stopped a moment later. No other node gets its replicas, so add one first",
+    healing="",
+    proven="a majority reports it as committed, and no member that answers reports otherwise",
+    example="remove:follower",
+    target="follower",
+    options=(
+        Option("back", "yes: the healing adds it again, with its disk", "remove:follower,back=yes"),
+        Option("stop", "no: its process runs on and must not disturb the group", "remove:follower,stop=no"),
+        Option(
+            "by",
+            "elected: asks the next leader as soon as it has won, before it can have committed anything; if it "
+            "refuses, whoever leads later",
+            "remove:follower,by=elected",
+        ),
+    ),
+    elected=True,
+    grave=True,
+    effects=Effects.of(*_REMOVAL, permanent=True),
+    effects_with={"back=yes": Effects.of(*_REMOVAL)},
+    parse=_parse_remove,
+)

@@ -5,10 +5,16 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import Final
 
 from nemesis import grudge
 from nemesis.degraded_link import prove_deferred_links
-from nemesis.fault import Done, FaultError, Proof, Verified
+from nemesis.effects import Effect, Effects
+from nemesis.fault import Done, Fault, FaultError, Proof, Verified
+from nemesis.kind import Drawn, Kind, Option
+from nemesis.option_values import CatalogueError, render_nearest
+from nemesis.request import FaultSpec, Request, names_in
+from nemesis.shape_parsing import parse_shape
 from nemesis.shapes import Shape as Shape
 from nemesis.shapes import Stand as Stand
 from nemesis.targets import BROKER_ROLES, in_each_group, resolve
@@ -20,6 +26,8 @@ MISMATCHES_SHOWN = 20
 
 NAMED_MOST = 3
 """The most hosts that a description names; of more it gives the number."""
+
+_FREE_BY_DEFAULT = (Shape.RING, Shape.BRIDGE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -275,3 +283,80 @@ def _render_matrix(hosts: Sequence[str], passing: frozenset[Pair]) -> list[str]:
 
 def _hosts_of(roles: Mapping[str, RoleReport], role: Role) -> list[str]:
     return list(dict.fromkeys(report.host for report in roles.values() if report.role is role))
+
+
+def _parse_stand(text: str, key: str, value: str) -> Stand:
+    """Return where the hosts of a role stand in a partition."""
+    try:
+        return Stand(value)
+    except ValueError:
+        raise CatalogueError(
+            f"{text}: {key}={value}{render_nearest(value, [stand.value for stand in Stand])}"
+        ) from None
+
+
+def _parse_partition(request: Request) -> FaultSpec:
+    text, options = request.text, request.options
+    shape, word, components = parse_shape(text, request.asked)
+    default = Stand.FREE if shape in _FREE_BY_DEFAULT else Stand.MEMBER
+    stands = {
+        key: _parse_stand(text, key, options[key]) if key in options else default for key in ("clients", "namesrvs")
+    }
+    if shape in (Shape.NAMED, Shape.NAME_SERVERS, Shape.REPLICATION) and options:
+        raise CatalogueError(f"{text}: {shape.value} partitions have no options")
+    if shape in (Shape.HALVES, *_FREE_BY_DEFAULT):
+        for key, stand in stands.items():
+            if stand not in (Stand.MEMBER, Stand.FREE):
+                raise CatalogueError(f"{text}: {key}={stand.value} needs a partition around a target")
+    names = names_in(text, "+".join(name for component in components for name in component)) if components else ()
+    if shape is Shape.REPLICATION and word:
+        names = (word,)
+    elif word:
+        names = names_in(text, word)
+
+    def make(described: str) -> Fault:
+        return Partition(
+            described,
+            shape,
+            word=word,
+            components=components,
+            clients=stands["clients"],
+            name_servers=stands["namesrvs"],
+            after_s=request.after_s,
+        )
+
+    return request.spec(make, names=names)
+
+
+PARTITION: Final = Kind(
+    word="partition",
+    says="packets between hosts are lost, in the shape that is named",
+    healing="lets packets pass again",
+    proven="every ordered pair of hosts, probed",
+    example="partition:halves",
+    options=(
+        Option("clients", "the side of clients and proxies", "partition:isolate-leader,clients=split"),
+        Option("namesrvs", "the side of the name servers", "partition:isolate-leader,namesrvs=free"),
+    ),
+    waits=True,
+    effects=Effects.of(Effect.CUTS_NETWORK),
+    drawn=Drawn(3, "partitions", weight=3),
+    parse=_parse_partition,
+)
+
+
+def _parse_blackhole(request: Request) -> FaultSpec:
+    return request.spec_on_targets(Partition, shape=Shape.ISOLATE, kind=request.kind)
+
+
+BLACKHOLE: Final = Kind(
+    word="blackhole",
+    says="all packets from and to a host are lost; its process keeps running",
+    healing="lets packets pass again",
+    proven="every ordered pair of hosts, probed",
+    example="blackhole:leader",
+    target="leader",
+    waits=True,
+    effects=Effects.of(Effect.CUTS_NETWORK),
+    parse=_parse_blackhole,
+)

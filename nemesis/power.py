@@ -6,19 +6,41 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import itertools
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
 
 from nemesis import grudge
 from nemesis.degraded_link import prove_deferred_links
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, Proof, UnsupportedError, Verified
+from nemesis.kind import Drawn, Kind, Option
+from nemesis.option_values import CatalogueError, render_nearest
 from nemesis.partition import prove_matrix
 from nemesis.process import Kill, TargetNode
-from nemesis.risk_window import WindowRequest
-from nemesis.vocabulary import DRAWN_STATES
-from nemesis.world import CrashState, DisarmableDisks, Disks, LeverError, NodeState, Pair, Tail, World
+from nemesis.request import FaultSpec, Request
+from nemesis.risk_window import FSYNC_AND_OUTSIDE, WindowRequest
+from nemesis.window_options import spec_after_window, window_options
+from nemesis.world import (
+    FIRST_JOURNALED_STATE,
+    CrashState,
+    DisarmableDisks,
+    Disks,
+    LeverError,
+    NodeState,
+    Pair,
+    Tail,
+    World,
+)
 
 FILES_MOST = 40
 """The record of a power cut describes at most so many files of each node."""
+TAILS: Final = tuple(member.value for member in Tail if member is not Tail.GONE)
+STATES: Final = 2 * FIRST_JOURNALED_STATE
+"""The numbers of crash states are below this."""
+DRAWN_STATES: Final = {"any": range(FIRST_JOURNALED_STATE), "journaled": range(FIRST_JOURNALED_STATE, STATES)}
+"""The words for a crash state that is drawn, each with the numbers from which it draws."""
+_STATE: Final = re.compile(r"1?[0-9]{1,6}")
 
 
 class Power(Kill):
@@ -157,3 +179,57 @@ def _disks(world: World) -> Disks:
             'cluster.disk = "ext4"'
         )
     return world.disks
+
+
+def _parse_tail(text: str, options: Mapping[str, str]) -> Tail | CrashState | range:
+    """Return what a power cut leaves of unsynced data; for a crash state that is to be drawn, the possible numbers."""
+    if "tail" not in options and "state" not in options:
+        return Tail.GONE
+    if "tail" in options and "state" in options:
+        raise CatalogueError(f"{text}: tail and state both say what is left of unsynced data; leave one out")
+    if (state := options.get("state")) is None:
+        if options["tail"] not in TAILS:
+            raise CatalogueError(f"{text}: tail={options['tail']}{render_nearest(options['tail'], TAILS)}")
+        return Tail(options["tail"])
+    if state in DRAWN_STATES:
+        return DRAWN_STATES[state]
+    if not _STATE.fullmatch(state):
+        raise CatalogueError(f"{text}: state={state} is neither any, journaled nor a number below {STATES}")
+    return CrashState(int(state))
+
+
+def _parse_power(request: Request) -> FaultSpec:
+    return spec_after_window(request, Power, tail=_parse_tail(request.text, request.options))
+
+
+_POWER_CUT: Final = (Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED, Need.OWN_DISK, Need.RUNNING_TARGET)
+_HELD_FSYNCS: Final = ("window=fsync", f"window={FSYNC_AND_OUTSIDE}")
+POWER: Final = Kind(
+    word=Power.kind,
+    says="the host loses power: it stops answering, its processes end, and writes without an fsync are lost",
+    healing="restores the power, and starts the node with what its disk kept",
+    proven="a silent host, no process, and of two test files only the one with an fsync is left",
+    example="power:all",
+    target="one",
+    options=(
+        Option(
+            "tail",
+            f"{', '.join(TAILS)}: what is left of the newest bytes that were not synced; by default nothing",
+            "power:all,tail=torn",
+        ),
+        Option(
+            "state",
+            "any: each unsynced file keeps nothing, all, a prefix, all but holes, or only its length, and a new "
+            "one may lose its name; journaled: only what ext4 or XFS can leave; the record tells the drawn number, "
+            "which repeats the state in place of the word",
+            "power:all,state=any",
+        ),
+        *window_options("power:leader", f"fsync, or {FSYNC_AND_OUTSIDE}: its fsyncs do not complete meanwhile"),
+    ),
+    waits=True,
+    grave=True,
+    effects=Effects.of(*_POWER_CUT),
+    effects_with=dict.fromkeys(("tail", "state", *_HELD_FSYNCS), Effects.of(*_POWER_CUT, Need.FAILING_DISK)),
+    drawn=Drawn(2, "power cuts", weight=4),
+    parse=_parse_power,
+)

@@ -6,15 +6,23 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import Final
 
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.kind import Drawn, Kind, Option
+from nemesis.option_values import CatalogueError, render_nearest
+from nemesis.request import FaultSpec, Request
 from nemesis.restarting import Restarts
 from nemesis.risk_window import RiskWindow, WindowRequest
 from nemesis.targets import TargetError, resolve
 from nemesis.waiting import poll, resolve_moments, roles_for
+from nemesis.window_options import spec_after_window, window_options
 from nemesis.world import GracefulTermination, LeverError, NodeState, Pair, PortState, Role, World
 
 _DEAD = (NodeState.DEAD, NodeState.DESTROYED)
+SIGNALS: Final = ("KILL", "TERM")
+"""By which a process ends."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -421,3 +429,82 @@ async def on_all_targets(
 def render_outcome(descriptions: Sequence[str], refused: Mapping[str, str]) -> str:
     """One text of what was done and what was refused."""
     return "; ".join([*descriptions, *(f"refused: {reason}" for reason in refused.values())])
+
+
+def _parse_kill(request: Request) -> FaultSpec:
+    if (written := request.options.get("signal")) is None:
+        return spec_after_window(request, Kill)
+    signal = written.upper().removeprefix("SIG")
+    if signal not in SIGNALS:
+        raise CatalogueError(f"{request.text}: signal={written}{render_nearest(signal, SIGNALS)}")
+    if signal == "TERM" and "window" in request.options:
+        raise CatalogueError(f"{request.text}: a shutdown may outlast any window; leave out signal or window")
+    return spec_after_window(request, Terminate if signal == "TERM" else Kill, {**request.options, "signal": signal})
+
+
+KILL: Final = Kind(
+    word=Kill.kind,
+    says="kill -9 ends the process, its store stays",
+    healing="starts it again",
+    proven="no process, and a port that refuses",
+    example="kill:leader",
+    target="one",
+    options=(
+        Option(
+            "signal",
+            "TERM: a clean shutdown, as by an operator; by default KILL",
+            "kill:leader,signal=TERM",
+        ),
+        *window_options("kill:leader", "they pass again after the kill"),
+    ),
+    waits=True,
+    grave=True,
+    effects=Effects.of(Effect.ENDS_PROCESS, Need.RUNNING_TARGET),
+    drawn=Drawn(1, "kills", weight=6),
+    parse=_parse_kill,
+)
+
+
+def _parse_destroy(request: Request) -> FaultSpec:
+    shown = request.options if "window" in request.options else {}
+    return spec_after_window(request, Destroy, shown, rejoin=request.switch("rejoin"))
+
+
+_DESTRUCTION: Final = (Effect.ENDS_PROCESS, Effect.LOSES_STORE, Need.SPARE_NODE)
+DESTROY: Final = Kind(
+    word=Destroy.kind,
+    says="kill -9, and its disk is gone",
+    healing="",
+    proven="no process, and no folder of its store",
+    example="destroy:master",
+    target="master",
+    options=(
+        Option("rejoin", "yes: it starts again, empty, under its old name", "destroy:slave,rejoin=yes"),
+        *window_options("destroy:leader,rejoin=yes", "they stay lost until the healing"),
+    ),
+    waits=True,
+    grave=True,
+    effects=Effects.of(*_DESTRUCTION, permanent=True),
+    effects_with={"rejoin=yes": Effects.of(*_DESTRUCTION)},
+    drawn=Drawn(7, "wiped disks", options="rejoin=yes"),
+    parse=_parse_destroy,
+)
+
+
+def _parse_pause(request: Request) -> FaultSpec:
+    return spec_after_window(request, Pause)
+
+
+PAUSE: Final = Kind(
+    word=Pause.kind,
+    says="SIGSTOP suspends the process: its sockets stay open and nothing is answered",
+    healing="resumes it",
+    proven="the kernel says that every thread is frozen",
+    example="pause:leader",
+    target="one",
+    options=window_options("pause:leader", "they pass again once it is suspended"),
+    waits=True,
+    effects=Effects.of(Effect.FREEZES_PROCESS, Need.RUNNING_TARGET),
+    drawn=Drawn(5, "pauses", weight=2),
+    parse=_parse_pause,
+)

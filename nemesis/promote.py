@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Final
 
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof
+from nemesis.kind import Kind
+from nemesis.request import FaultSpec, Request
 from nemesis.targets import resolve
 from nemesis.waiting import poll
 from nemesis.world import Role, RoleReport, World
@@ -75,3 +79,19 @@ def _is_new_master(report: RoleReport | None, before: int) -> bool:
 def _highest_epoch(roles: Mapping[str, RoleReport], group: str) -> int:
     epochs = [report.epoch for report in roles.values() if report.group == group and report.epoch is not None]
     return max(epochs, default=-1)
+
+
+def _parse_promote(request: Request) -> FaultSpec:
+    return request.spec(Promote)
+
+
+PROMOTE: Final = Kind(
+    word=Promote.kind,
+    says="a slave becomes the master of its group, as an operator would do it (mode master-slave)",
+    healing="",
+    proven="it reports itself master, with a newer epoch",
+    example="promote:broker-a/slave",
+    target="slave",
+    effects=Effects.of(Effect.PROMOTES, Need.PROMOTION, permanent=True),
+    parse=_parse_promote,
+)

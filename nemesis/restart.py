@@ -9,7 +9,6 @@ from dataclasses import replace
 from nemesis.fault import Done, Proof
 from nemesis.process import await_port
 from nemesis.restarting import Change, Handover, Reported, Restarts
-from nemesis.vocabulary import EPHEMERAL_STEP
 from nemesis.world import GracefulTermination, LeverError, NodeState, PortState, World
 
 CONNECT_S = 0.2
@@ -17,6 +16,8 @@ CONNECT_S = 0.2
 ASK_PAUSE_S = 0.2
 HELD_MOST_S = 120.0
 """So long the start of a node may wait for the end of other faults."""
+EPHEMERAL_STEP = "store=ephemeral"
+"""Marks the step of a roll that deletes a store. It follows from the cluster, so no plan writes it."""
 
 
 class Restart:

@@ -24,6 +24,8 @@ from nemesis.world import Matrix, NodeState, Pair, Part, Role, RoleReport, World
 LONGEST_S: Final = 0.5
 LONGEST_MAX_S: Final = 1.0
 """The default and the limit of the option ``longest``."""
+FSYNC_AND_OUTSIDE: Final = "fsync+outside-replication"
+"""The window that stops both the fsyncs of the targets and their replication to other nodes."""
 SENDS: Final = 5
 """A window ends when so many of its sends are acknowledged, or have waited for `ANSWER_SHARE` of its longest time."""
 ANSWER_SHARE: Final = 0.3

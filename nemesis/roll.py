@@ -1,6 +1,7 @@
 """The fault roll: restarts nodes one after the other, perhaps with another version or other settings.
 
 The restart of each node is a fault of its own in the history, with the id of the roll and a number: ``up.1``, ``up.2``.
+The kind is declared in `roll_options`.
 """
 
 from __future__ import annotations

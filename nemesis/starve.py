@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
 
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import UnsupportedError
+from nemesis.kind import Kind, Option
+from nemesis.option_values import PERCENT, CatalogueError
 from nemesis.process import TargetNode, await_port
+from nemesis.request import FaultSpec, Request
 from nemesis.resource_fault import ResourceFault
 from nemesis.world import LimitProbe, Limits, Pair, PortState, Share, World
 
@@ -13,6 +19,7 @@ TOLERATED = 0.25
 """Of its share, by which a node may seem to get more: looking takes time, too."""
 LOOKS = 3
 """A CPU keeps what it was given before the limit came, and the first look may count that."""
+_MEGABYTES: Final = re.compile(r"(\d{1,6})MB")
 
 
 class Starve(ResourceFault):
@@ -79,3 +86,40 @@ def _limits(world: World) -> Limits:
     if world.limits is None:
         raise UnsupportedError("starve: these nodes get all that the machine has")
     return world.limits
+
+
+def _parse_share(text: str, options: Mapping[str, str]) -> Share:
+    """Return the CPU time and the memory that the options leave to a node."""
+    cpu, memory = options.get("cpu", "" if options else "10%"), options.get("memory", "")
+    share, size = PERCENT.fullmatch(cpu), _MEGABYTES.fullmatch(memory)
+    if cpu and (share is None or not 1 <= float(share[1]) <= 100):
+        raise CatalogueError(f"{text}: cpu={cpu} is not a share of a CPU from 1% to 100%")
+    if memory and (size is None or int(size[1]) == 0):
+        raise CatalogueError(f"{text}: memory={memory} is not a size such as 256MB")
+    return Share(None if share is None else float(share[1]) / 100, None if size is None else int(size[1]) << 20)
+
+
+def _parse_starve(request: Request) -> FaultSpec:
+    share = _parse_share(request.text, request.options)
+    return request.spec(lambda asked: Starve(asked, share, word=request.word, after_s=request.after_s))
+
+
+STARVE: Final = Kind(
+    word=Starve.kind,
+    says="the node's CPU time or memory is limited",
+    healing="lifts the limits, and restarts the node if it ran out of memory",
+    proven="the node and a busy loop together stay within the limit; the kernel reports no limit afterwards",
+    example="starve:leader,cpu=10%",
+    target="one",
+    options=(
+        Option("cpu", "share of one CPU; 10% without any option", "starve:all,cpu=5%"),
+        Option(
+            "memory",
+            "the memory limit; a node that already uses more can hardly grow",
+            "starve:follower,memory=256MB",
+        ),
+    ),
+    waits=True,
+    effects=Effects.of(Effect.LIMITS_RESOURCES, Need.RESOURCE_LIMITS, Need.RUNNING_TARGET),
+    parse=_parse_starve,
+)

@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified
+from nemesis.kind import Kind
 from nemesis.partition import prove_matrix
+from nemesis.request import FaultSpec, Request
 from nemesis.targets import resolve
 from nemesis.waiting import poll, resolve_moments, roles_for
 from nemesis.world import NetworkInterfaces, World
@@ -96,3 +101,20 @@ def _cables(world: World) -> NetworkInterfaces:
     if world.cables is None:
         raise UnsupportedError("unplug: these hosts have no network interface that could be unplugged")
     return world.cables
+
+
+def _parse_unplug(request: Request) -> FaultSpec:
+    return request.spec_on_targets(Unplug)
+
+
+UNPLUG: Final = Kind(
+    word=Unplug.kind,
+    says="the network interface that a host uses is unplugged, and its second one takes over (cluster.lines = 2)",
+    healing="plugs it in again",
+    proven="the host sees no carrier on the interface, and packets between every ordered pair of hosts still pass",
+    example="unplug:leader",
+    target="leader",
+    waits=True,
+    effects=Effects.of(Effect.CUTS_REDUNDANT_LINK, Need.SECOND_LINK),
+    parse=_parse_unplug,
+)

@@ -27,7 +27,7 @@ from lab.plans.topology import topology_of
 from lab.recording.randomness import random_stream
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
-from nemesis.vocabulary import DRAWN, kinds_with
+from nemesis.vocabulary import drawn_kinds, kinds_with
 
 Table = TypeVar("Table", bound=msgspec.Struct)
 
@@ -37,6 +37,7 @@ DAMAGING: Final = kinds_with(Effect.CORRUPTS_STORE, Effect.FAILS_DISK, Effect.LO
 RESTARTING: Final = tuple(kind for kind in kinds_with(Effect.ENDS_PROCESS) if kind not in DAMAGING)
 ROLLS: Final = kinds_with(Effect.RESTARTS_PROCESS)
 """These join no fault that damages a store, after which a node may rightly refuse to start."""
+DRAWN: Final = drawn_kinds()
 NEED_RESTARTS: Final = tuple(kind for kind, drawn in DRAWN.items() if drawn.with_restarts)
 """These show little unless nodes also restart, and then read their files again or catch up."""
 PACE_S: Final = (0.5, 2.5)

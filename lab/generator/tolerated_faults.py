@@ -14,7 +14,7 @@ from checkers.text.formatting import listed, many
 from lab.generator.admin_operations import OPERATIONS, Operation
 from lab.plans.plan import Plan
 from nemesis.effects import Effect, Effects, Need
-from nemesis.vocabulary import BY_WORD, DRAWN, effects_of, kind_of
+from nemesis.vocabulary import MODULES, drawn_kinds, effects_of, kind_of
 
 SLOW_DISK: Final = "disk,how=slow"
 OF_OPERATIONS: Final = (
@@ -54,7 +54,7 @@ class Envelope:
     @property
     def kinds(self) -> tuple[str, ...]:
         """The kinds that are drawn unless a plan names some."""
-        return tuple(kind for kind in DRAWN if kind in self.reach)
+        return tuple(kind for kind in drawn_kinds() if kind in self.reach)
 
     @property
     def assumptions(self) -> tuple[str, ...]:
@@ -62,9 +62,9 @@ class Envelope:
         rules: dict[str, list[str]] = {}
         for kind in self.kinds:
             level = ", and only while all replicas are level and no other node is hit" if kind in self.alone else ""
-            rules.setdefault(f"may hit {self.reach[kind].value}{level}", []).append(DRAWN[kind].plural)
-        for kind in (kind for kind in DRAWN if kind in self.left_out):
-            rules.setdefault(f"are not tried: {self.left_out[kind]}", []).append(DRAWN[kind].plural)
+            rules.setdefault(f"may hit {self.reach[kind].value}{level}", []).append(drawn_kinds()[kind].plural)
+        for kind in (kind for kind in drawn_kinds() if kind in self.left_out):
+            rules.setdefault(f"are not tried: {self.left_out[kind]}", []).append(drawn_kinds()[kind].plural)
         for operation, reason in self.refused_operations.items():
             rules.setdefault(f"are not tried: {reason}", []).append(operation.plural)
         of_faults = (f"{listed(nouns).capitalize()} {rule}." for rule, nouns in rules.items())
@@ -81,7 +81,7 @@ def envelope_for(claims: Claims) -> Envelope:
     allowed: dict[str, Reach] = {}
     left_out: dict[str, str] = {}
     alone: set[str] = set()
-    for family in (*BY_WORD, SLOW_DISK):
+    for family in (*MODULES, SLOW_DISK):
         effects = effects_of(family)
         if effects.has(*OF_OPERATIONS):
             continue  # these are operations, which `with_operations` allows

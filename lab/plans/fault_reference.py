@@ -9,8 +9,9 @@ from typing import Final
 
 from lab.errors import PlanError
 from lab.plans.planfile import nearest
+from nemesis.shapes import SHAPES, STANDS
 from nemesis.targets import PLURALS, TARGETS
-from nemesis.vocabulary import EVERY_KIND, KINDS, MOMENTS, SHAPES, STANDS
+from nemesis.vocabulary import EVERY_KIND, MOMENTS, all_kinds
 
 WIDTH_MAX: Final = 110
 INTRO: Final = """\
@@ -39,7 +40,7 @@ class Section:
 def sections() -> tuple[Section, ...]:
     """Return the whole notation, in the order of a fault's parts."""
     return (
-        Section("Kinds: what happens", tuple(Entry(k.word, k.sentence, k.example) for k in KINDS)),
+        Section("Kinds: what happens", tuple(Entry(k.word, k.sentence, k.example) for k in all_kinds())),
         Section(
             "Targets: what it hits, decided at the moment of the fault",
             (
@@ -79,7 +80,7 @@ def sections() -> tuple[Section, ...]:
 
 
 def _options() -> Iterator[Entry]:
-    for kind in KINDS:
+    for kind in all_kinds():
         for option in kind.options:
             yield Entry(f"{option.word} ({kind.word})", option.says, option.example)
     for option in EVERY_KIND:
@@ -111,7 +112,7 @@ def render_faults(word: str = "") -> str:
             )
     if not lines:
         known = {name for section in sections() for entry in section.entries for name in _names(entry)}
-        summary = f"{', '.join(kind.word for kind in KINDS)}; `lab faults` has all words"
+        summary = f"{', '.join(kind.word for kind in all_kinds())}; `lab faults` has all words"
         raise PlanError(f"no fault has the word {word!r}{nearest(word, known, summary)}")
     return "\n".join(lines).lstrip("\n")
 

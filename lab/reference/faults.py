@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from lab.plans.fault_reference import Entry, sections
 from lab.reference.table import Table, code
 from nemesis.effects import Effects
-from nemesis.vocabulary import KINDS
+from nemesis.vocabulary import all_kinds
 
 
 def tables() -> Iterator[Table]:
@@ -13,12 +13,12 @@ def tables() -> Iterator[Table]:
     kinds_section, *other_sections = sections()
     kinds = [
         (code(kind.word), kind.says, kind.healing or "none", kind.proven, code(kind.target), code(kind.example))
-        for kind in KINDS
+        for kind in all_kinds()
     ]
     yield Table(kinds_section.title, ("kind", "effect", "healing", "proven by", "default target", "example"), kinds)
     effects = [
         _effects_row(f"{kind.word},{option}" if option else kind.word, effects)
-        for kind in KINDS
+        for kind in all_kinds()
         for option, effects in (("", kind.effects), *kind.effects_with.items())
     ]
     yield Table(

@@ -12,10 +12,12 @@ from checkers.facts.earlier_faults import effects_by_name
 from checkers.judgement import judge
 from nemesis import Action, Effect, Need, effects_of, parse
 from nemesis.fault import start_value
-from nemesis.vocabulary import BY_WORD, EPHEMERAL_STEP, KINDS
+from nemesis.restart import EPHEMERAL_STEP
+from nemesis.vocabulary import MODULES, all_kinds
 from tests.unit.checkers.files import write_lines
 
 ROOT = Path(__file__).parents[2]
+KINDS = all_kinds()
 EXAMPLES = [example for kind in KINDS for example in (kind.example, *(option.example for option in kind.options))]
 EXAMPLES += ["kill:leader,when=log:how=slow", "disk:that-node,how=slow,when=behind", "power:elected,tail=torn,after=1s"]
 RELEASED_KINDS = {"kill", "power", "destroy", "disk", "corrupt", "clock", "starve", "pause", "partition", "blackhole",
@@ -25,9 +27,9 @@ RECORDINGS = [
     *sorted(ROOT.glob("tests/released/recordings/*/history.jsonl.zst")),
     *sorted(ROOT.glob("tests/unit/checkers/recorded/*.jsonl.zst")),
 ]
-NAMES = {*BY_WORD, "crash", "restart", "powerloss"}
+NAMES = {*MODULES, "crash", "restart", "powerloss"}
 MAY_NAME_FAULTS = {
-    "nemesis/catalogue.py": "builds each kind",
+    "nemesis/vocabulary.py": "names the module of each kind",
     "nemesis/suggest.py": "has the words that users write in place of a kind",
     "checkers/facts/earlier_faults.py": "translates recordings without effects",
     "checkers/report/history_page/faults.py": "reads the words of other tools' nemeses",

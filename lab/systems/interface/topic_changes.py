@@ -8,7 +8,7 @@ further replicas would weaken it, as for a single Kafka replica with `acks=1`.
 from collections.abc import Mapping
 
 from nemesis.topic_lever import ALTER, TopicChange
-from nemesis.vocabulary import BY_WORD, kind_of, target_of
+from nemesis.vocabulary import declared_kind, kind_of, target_of
 
 
 def refused_steps(reasons: Mapping[TopicChange, str]) -> dict[str, str]:
@@ -20,5 +20,5 @@ def step_refusal(fault: str, refused: Mapping[str, str]) -> str:
     """Return a sentence if a fault, as a plan writes it, is among the `refused_steps`; else nothing."""
     if kind_of(fault) != ALTER:
         return ""
-    step = f"{ALTER}:{target_of(fault) or BY_WORD[ALTER].target}"
+    step = f"{ALTER}:{target_of(fault) or declared_kind(ALTER).target}"
     return f"the step {step} is refused: {refused[step]}" if step in refused else ""

@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from nemesis.catalogue import SHAPES, parse
+from nemesis.disk import TROUBLES
 from nemesis.fault import Action, FaultRun, Record, UnsupportedError, Verified
 from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, LeverFlaw, with_flawed_levers
 from nemesis.impairment import Impairment, ProbeResult
-from nemesis.vocabulary import TROUBLES
 from nemesis.world import DiskProbe, LeverError, Matrix, NodeState, Pair, ProofTimeouts, Role, Share, WrongTime
 from tests.unit.nemesis.fake_world import HOSTS, FakeWorld
 

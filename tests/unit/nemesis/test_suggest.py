@@ -5,7 +5,7 @@ import pytest
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.suggest import SYNONYMS, suggestion
 from nemesis.targets import WORDS
-from nemesis.vocabulary import KINDS
+from nemesis.vocabulary import all_kinds
 
 
 def said(text: str) -> str:
@@ -58,7 +58,7 @@ def test_whom_is_not_what() -> None:
 
 def test_synonyms_lead_to_words_that_there_are() -> None:
     """And none of them is a word of ours, which it would hide."""
-    ours = {*WORDS, *(kind.word for kind in KINDS)}
+    ours = {*WORDS, *(kind.word for kind in all_kinds())}
     assert {meant for words in SYNONYMS.values() for meant in words} <= ours
     assert ours.isdisjoint(SYNONYMS)
 

@@ -9,9 +9,10 @@ from click.testing import CliRunner
 from lab.commands.cli import main
 from lab.generator.faults import FaultPlan, again
 from lab.plans.fault_reference import Entry, render_faults, sections
-from nemesis import vocabulary
 from nemesis.catalogue import KINDS, parse
+from nemesis.shapes import SHAPES, STANDS
 from nemesis.targets import WORDS
+from nemesis.vocabulary import all_kinds
 from tests.unit.nemesis.fake_world import HOSTS
 
 ENTRIES = [entry for section in sections() for entry in section.entries]
@@ -35,10 +36,10 @@ def test_every_word_of_the_parser_is_told() -> None:
 def test_every_word_stands_in_the_documentation() -> None:
     """Kinds, their options, targets (a plural s means all of them), shapes, and the sides of clients."""
     page = (Path(__file__).parents[4] / "docs" / "reference" / "faults.md").read_text()
-    options = [option.word for kind in vocabulary.KINDS for option in kind.options]
-    shapes = [shape.word for shape in vocabulary.SHAPES if shape.word != "[[a,b],[c,d]]"]
+    options = [option.word for kind in all_kinds() for option in kind.options]
+    shapes = [shape.word for shape in SHAPES if shape.word != "[[a,b],[c,d]]"]
     singular = [word for word in WORDS if word.removesuffix("s") not in WORDS or not word.endswith("s")]
-    for word in (*KINDS, *options, *shapes, *singular, *vocabulary.STANDS):
+    for word in (*KINDS, *options, *shapes, *singular, *STANDS):
         assert re.search(rf"`[^`\n]*\b{word}", page), word
 
 

@@ -20,7 +20,7 @@ from lab.run.foreign_programs import render_foreign_programs
 from lab.run.preview import preview
 from nemesis.command import expanded_arguments
 from nemesis.command_lever import Command, Removal
-from nemesis.vocabulary import DRAWN
+from nemesis.vocabulary import drawn_kinds
 
 FULL = Command(("cli", "${TARGET_HOST}"), "target", None, 5.0, Removal.CONSUMED)
 
@@ -75,7 +75,7 @@ def test_a_mistake_is_refused_at_its_key(keys, key):
 
 
 def test_a_command_is_never_drawn():
-    assert "command" not in DRAWN
+    assert "command" not in drawn_kinds()
     drawing = build_plan({"nemesis": {"faults": ["command"]}})
     assert ("nemesis", "faults", 0) in [mistake.at for mistake in mistakes_of(drawing)]
 

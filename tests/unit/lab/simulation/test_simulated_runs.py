@@ -18,9 +18,11 @@ from lab.commands.scenarios import read_scenarios, select_cells
 from lab.commands.search_run import SearchOptions, run_search
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions
+from lab.plan_checks.simulation import UNMET_NEEDS
 from lab.plans.planfile import build_plan
 from lab.plans.shipped_plans import SHIPPED
-from nemesis.catalogue import KINDS
+from nemesis.effects import Need
+from nemesis.vocabulary import all_kinds, kind_of
 from tests.simulated import SMALL, history_digest, simulate
 
 FAULTS = [
@@ -201,8 +203,7 @@ def test_no_cluster_for_other_programs_starts_from_a_simulated_plan(tmp_path):
         brokerlab.cluster(tmp_path / "plan.toml", out=tmp_path)
 
 
-EVERY_FAULT = [
-    "idle",
+VARIANTS = [
     "kill:leader,signal=TERM",
     "power:all,tail=zeroed",
     "power:all,state=any",
@@ -210,24 +211,21 @@ EVERY_FAULT = [
     *(f"disk:leader,how={how}" for how in ("fail-writes", "fail-syncs", "full", "read-only", "slow", "hung")),
     "corrupt:follower",
     "clock:leader,drift=10%",
-    "pause:leader",
     "partition:one-way-in:leader",
-    "blackhole:leader",
     "line:leader,rate=1mbit,duplicate=5%,delay=10ms,reorder=25%",
     "hold:leader",
-    "unplug:leader",
-    "roll:cluster",
-    "transfer:follower",
     "add,back=yes",
     "remove:follower,back=yes",
     "promote:slave",
     "alter:partitions",
 ]
-
-
-def test_every_kind_of_fault_is_tried_or_refused():
-    elsewhere = {"starve", "finalize", "block", "add-group", "remove-group", "command"}
-    assert {fault.split(":")[0].split(",")[0] for fault in EVERY_FAULT} | elsewhere == set(KINDS)
+NEEDS_OF_OTHER_CLUSTERS = (*UNMET_NEEDS, Need.FINAL_STEP, Need.BROKER_GROUPS)
+EVERY_FAULT = VARIANTS + [
+    kind.example
+    for kind in all_kinds()
+    if kind.word not in map(kind_of, VARIANTS) and not kind.effects.has(*NEEDS_OF_OTHER_CLUSTERS)
+]
+"""The variants, and the example of each other kind that this cluster can have."""
 
 
 @pytest.mark.thorough

@@ -1,0 +1,60 @@
+"""How a kind of fault declares itself: as a `Kind` in the module that carries it out. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from nemesis.effects import Effects
+
+
+@dataclass(frozen=True, slots=True)
+class Option:
+    """What may stand behind a fault's comma."""
+
+    word: str
+    says: str
+    example: str
+
+
+@dataclass(frozen=True, slots=True)
+class Drawn:
+    """How a search draws a kind of fault if the plan names no faults."""
+
+    turn: int  # the kinds take turns as the first fault of a run, in this order
+    plural: str  # the kind in a sentence
+    weight: int = 1  # how likely it is to join the first fault of a run
+    options: str = ""  # with which it is drawn
+    with_restarts: bool = False  # it shows little unless nodes also restart, and then read their files or catch up
+    joins_every: int = 0  # it takes no turn, and joins one seed in so many; the others keep their meaning
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Kind:
+    """One kind of fault: how plans write it, what it does and needs, and the function that builds it."""
+
+    word: str
+    says: str  # what happens
+    healing: str  # what healing does; empty for a permanent fault
+    proven: str  # what its proofs observe
+    example: str
+    parse: Callable[[Any], Any]
+    """Returns the `FaultSpec` for a `Request`, and raises CatalogueError. Both classes are in `nemesis.request`, which
+    is built on this module."""
+    target: str = ""  # the target if a plan names none
+    options: tuple[Option, ...] = ()
+    waits: bool = False  # whether its target may be `voter` or `elected`, for which the fault waits
+    elected: bool = False  # whether it needs groups that elect their leader
+    grave: bool = False  # it ends a process or loses data, so it is not suggested for a word that is merely similar
+    effects: Effects = field(default_factory=Effects)
+    effects_with: Mapping[str, Effects] = field(default_factory=dict, hash=False)
+    """The effects that take the place of `effects` with an option: `how=slow`, or `tail` for any value."""
+    effects_by_word: Mapping[str, Effects] = field(default_factory=dict, hash=False)
+    """The same for a kind that takes a word of its own in place of a target."""
+    drawn: Drawn | None = None  # None if a search draws it only where the plan names it
+
+    @property
+    def sentence(self) -> str:
+        """What happens, and what healing does about it."""
+        return f"{self.says}; {f'healing {self.healing}' if self.healing else 'it lasts'}"

@@ -1,0 +1,121 @@
+"""What the `parse` function of a kind of fault gets and returns: a `Request` and a `FaultSpec`. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+
+from nemesis.command_lever import Command
+from nemesis.effects import Effect, Effects
+from nemesis.fault import Fault
+from nemesis.option_values import CatalogueError, parse_yes_no, unknown_word
+from nemesis.restarting import Change
+from nemesis.targets import THAT_NODE, WORDS
+from nemesis.vocabulary import declared_kind, effects_of
+
+
+@dataclass(frozen=True, slots=True)
+class FaultSpec:
+    """A checked request for a fault; every ``fault()`` is a fresh one, used once."""
+
+    text: str
+    kind: str
+    asked: str
+    names: tuple[str, ...]  # nodes, hosts and groups that it names, to check against the topology
+    permanent: bool
+    make: Callable[[], Fault] = field(repr=False, compare=False)
+    watched: tuple[str, ...] = ()  # the nodes and groups that its option ``of`` names
+    change: Change = field(default_factory=Change)  # with which it starts its targets again
+
+    @property
+    def effects(self) -> Effects:
+        """What the fault does and needs."""
+        return effects_of(self.text)
+
+    def fault(self) -> Fault:
+        """A fault to inject once."""
+        return self.make()
+
+    def check_names(self, nodes: Iterable[str], groups: Iterable[str]) -> None:
+        """Refuse names that the topology does not have. Raises CatalogueError."""
+        nodes, groups = list(nodes), list(groups)
+        for name in self.watched:
+            if name not in (*nodes, *groups):
+                raise self._unknown_name(name, [*nodes, *groups, *WORDS], groups)
+        if self.effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP):  # these name no node
+            known, words = [*groups], []
+        else:
+            known, words = [*nodes, *groups], [*WORDS]
+        for name in self.names:
+            if name not in known:
+                raise self._unknown_name(name, [*known, *words], groups)
+
+    def _unknown_name(self, name: str, known: list[str], groups: list[str]) -> CatalogueError:
+        if name in known:  # a word such as proxy, where a group or a role of this cluster has to stand
+            return CatalogueError(f"{self.text}: this cluster has no group or role {name}; it has {', '.join(groups)}")
+        return unknown_word(self.text, "target", name, known)
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """A spec that is split into its parts, without the moment that it may wait for."""
+
+    text: str
+    kind: str
+    asked: str  # what stands behind the colon
+    options: Mapping[str, str]
+    after_s: float = 0.0  # how long after its election a target that waits is hit
+    after_text: str = ""  # the option that says so
+    mask: Callable[[Mapping[str, str]], Mapping[str, str]] = dict
+    command: Command | None = None
+
+    @property
+    def word(self) -> str:
+        """The target, or the kind's default if the spec names none."""
+        return self.asked or declared_kind(self.kind).target
+
+    def spec(
+        self,
+        make: Callable[[str], Fault],
+        shown: Mapping[str, str] | None = None,
+        names: tuple[str, ...] | None = None,
+    ) -> FaultSpec:
+        """Return the spec of the fault that ``make`` builds from its description for histories.
+
+        The description has the options ``shown``, by default all. It must have each one that changes the effects or
+        the needs, since those of the event are read from it. ``names`` are by default those in the target.
+        """
+        options = (f"{key}={value}" for key, value in (self.options if shown is None else shown).items())
+        described = ",".join(filter(None, (self.word, *options, self.after_text)))
+        names = names_in(self.text, self.word) if names is None else names
+        return FaultSpec(
+            self.text, self.kind, described, names, effects_of(self.text).permanent, lambda: make(described)
+        )
+
+    def spec_on_targets(
+        self, fault: Callable[..., Fault], shown: Mapping[str, str] | None = None, **arguments: object
+    ) -> FaultSpec:
+        """Return the spec of a fault whose class takes its description, `word`, `after_s` and these arguments."""
+        return self.spec(lambda asked: fault(asked, word=self.word, after_s=self.after_s, **arguments), shown)
+
+    def switch(self, key: str, default: str = "no") -> bool:
+        """Return the value of an option that is yes or no."""
+        return parse_yes_no(self.text, key, self.options.get(key, default))
+
+
+def names_in(text: str, word: str) -> tuple[str, ...]:
+    """Return the nodes and groups that a target word of the spec `text` names. Raises CatalogueError."""
+    names: list[str] = []
+    for part in word.split("+"):
+        group, slash, last = part.strip().rpartition("/")
+        if slash:
+            names.append(group)
+            if last == THAT_NODE:
+                raise CatalogueError(f"{text}: write {THAT_NODE} alone, and name its group with of={group}")
+            if last not in WORDS:
+                raise unknown_word(text, "target", last, WORDS)
+        elif not last:
+            raise CatalogueError(f"{text}: an empty target")
+        elif last not in WORDS:
+            names.append(last)
+    return tuple(dict.fromkeys(names))

@@ -1,0 +1,106 @@
+"""Declares the fault ``roll:`` and reads its options, which choose between `Roll` and `FullRestart`."""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from nemesis.effects import Effect, Effects, Need
+from nemesis.full_restart import FullRestart
+from nemesis.kind import Drawn, Kind, Option
+from nemesis.option_values import CatalogueError, parse_seconds, render_nearest
+from nemesis.request import FaultSpec, Request
+from nemesis.restart import EPHEMERAL_STEP
+from nemesis.restarting import Change
+from nemesis.roll import Pace, Roll
+
+ROLL_WAITS: Final = ("caught-up", "port")
+"""What a roll waits for before it stops the next node."""
+_NEXT_SETTING = re.compile(r"\+(?=[\w.-]+=)")
+
+
+def _parse_change(text: str, options: Mapping[str, str]) -> Change:
+    """Return the version and the settings with which a roll starts its nodes."""
+    version = options.get("version", "")
+    if "version" in options and not (version.strip() and version.isprintable()):
+        raise CatalogueError(f"{text}: name a version, as in version=9.1.0")
+    settings = {}
+    for setting in _NEXT_SETTING.split(options["set"]) if "set" in options else ():
+        key, equals, value = setting.partition("=")
+        if not equals or not key.strip() or not setting.isprintable():
+            raise CatalogueError(f"{text}: write set=KEY=VALUE, and + between several settings")
+        settings[key.strip()] = value.strip()
+    return Change(version.strip(), settings)
+
+
+def _parse_pace(text: str, options: Mapping[str, str]) -> Pace:
+    """Return when a roll stops and starts its nodes."""
+    choices = {"wait": ROLL_WAITS, "stop": ("one", "all"), "start": ("together", "ordered")}
+    for key, words in choices.items():
+        if options.get(key, words[0]) not in words:
+            raise CatalogueError(f"{text}: {key}={options[key]}{render_nearest(options[key], words)}")
+    for key, other, needed in (("start", "stop", "all"), ("wait", "stop", "one"), ("settle", "wait", "port")):
+        if key in options and options.get(other, choices[other][0]) != needed:
+            raise CatalogueError(f"{text}: {key} needs {other}={needed}")
+    times = {key: parse_seconds(text, key, options[key]) for key in ("down", "grace", "settle") if key in options}
+    return Pace(
+        is_patient=options.get("wait") != "port",
+        down_s=times.get("down"),
+        grace_s=times.get("grace"),
+        settle_s=times.get("settle", 0.0),
+        starts_in_order=options.get("start") == "ordered",
+    )
+
+
+def _parse_roll(request: Request) -> FaultSpec:
+    text, options = request.text, request.options
+    change, pace = _parse_change(text, options), _parse_pace(text, options)
+    roll = FullRestart if options.get("stop") == "all" else Roll
+    if (masked := request.mask(change.settings)) != change.settings:
+        change = dataclasses.replace(change, masked=masked)
+        options = {**options, "set": "+".join(f"{key}={value}" for key, value in masked.items())}
+    spec = request.spec(lambda asked: roll(asked, word=request.word, change=change, pace=pace), options)
+    return dataclasses.replace(spec, change=change)
+
+
+ROLL: Final = Kind(
+    word=Roll.kind,
+    says="the targets are stopped with SIGTERM, or with their vendor's signal for planned restarts, and started again, "
+    "one after the other and as an operator would: other roles before brokers, leaders last and after a handover, "
+    "each when all replicas have caught up. A node that does not come back stops the roll. The load goes on until the "
+    "roll is over. The nodes of cluster.ephemeral return empty, and their steps are recorded with store=ephemeral",
+    healing="",
+    proven="each node's process is gone and then another one answers, which reports the new version and settings",
+    example="roll:cluster",
+    target="cluster",
+    options=(
+        Option(
+            "version",
+            "the nodes start with this version. In a compose file it is the tag or the name of an image for the "
+            "brokers, or original; as in an engine, a container with another image keeps only its volumes",
+            "roll:cluster,version=9.1.0",
+        ),
+        Option("set", "the nodes start with these settings, joined by +", "roll:brokers,set=appendfsync=always"),
+        Option(
+            "wait",
+            "port: as in a Kubernetes rollout with a TCP probe, the nodes go from the last to the first, without a "
+            "handover, each as soon as the port of the one before is open; by default caught-up",
+            "roll:brokers,wait=port",
+        ),
+        Option(
+            "down",
+            "how long each node stays down; by default 1s, or the time of 30 sends if that is longer",
+            "roll:brokers,down=5s",
+        ),
+        Option("settle", "with wait=port: replicas get up to this long to catch up", "roll,wait=port,settle=5s"),
+        Option("grace", "a node that has not ended after this time gets SIGKILL", "roll:cluster,grace=10s"),
+        Option("stop", "all: every target is stopped before the first starts again", "roll:cluster,stop=all"),
+        Option("start", "ordered: each when the port of the one before is open", "roll,stop=all,start=ordered"),
+    ),
+    effects=Effects.of(Effect.RESTARTS_PROCESS, Need.RUNNING_TARGET, permanent=True),
+    effects_with={EPHEMERAL_STEP: Effects.of(Effect.RESTARTS_PROCESS, Effect.LOSES_STORE, Need.RUNNING_TARGET)},
+    drawn=Drawn(11, "rolls", joins_every=4),
+    parse=_parse_roll,
+)

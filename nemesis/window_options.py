@@ -1,0 +1,56 @@
+"""Declares and reads the options ``window`` and ``longest``, which several kinds of faults share. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from nemesis.effects import Effect
+from nemesis.fault import Fault
+from nemesis.kind import Option
+from nemesis.option_values import CatalogueError, parse_seconds, render_nearest
+from nemesis.request import FaultSpec, Request
+from nemesis.risk_window import FSYNC_AND_OUTSIDE, LONGEST_MAX_S, LONGEST_S, Stopped, WindowRequest
+from nemesis.vocabulary import effects_of
+
+
+def window_options(fault: str, ending: str) -> tuple[Option, Option]:
+    """Return the options of the window before a fault; `ending` says what is special to that fault."""
+    example = f"{fault},window=replication"
+    says = f"replication: during its last few sends, the target's packets to the other brokers are lost; {ending}"
+    says += "; outside-replication: several targets still reach each other"
+    return (
+        Option("window", says, example),
+        Option(
+            "longest", "the window ends after this time at the latest; by default 500ms", f"{example},longest=200ms"
+        ),
+    )
+
+
+def spec_after_window(
+    request: Request, fault: Callable[..., Fault], shown: Mapping[str, str] | None = None, **arguments: object
+) -> FaultSpec:
+    """Return `Request.spec_on_targets` for a fault whose class also takes the `window` that the request asks for."""
+    return request.spec_on_targets(fault, shown, window=_parse_window(request.text, request.options), **arguments)
+
+
+def _parse_window(text: str, options: Mapping[str, str]) -> WindowRequest | None:
+    """Return what stops just before a fault, and for how long at most; None if nothing does."""
+    if (word := options.get("window")) is None:
+        if "longest" in options:
+            raise CatalogueError(f"{text}: longest is the length of a window; add one, such as window=replication")
+        return None
+    cuts_outside = word in (Stopped.OUTSIDE_REPLICATION, FSYNC_AND_OUTSIDE)
+    word = Stopped.FSYNC if word == FSYNC_AND_OUTSIDE else word
+    if word not in (words := [member.value for member in Stopped]):
+        raise CatalogueError(f"{text}: window={word}{render_nearest(word, words)}")
+    effects = effects_of(text)
+    if word == Stopped.FSYNC and not effects.has(Effect.LOSES_UNSYNCED):
+        raise CatalogueError(f"{text}: an fsync matters only to a power cut; write window=replication, or use power")
+    if effects.permanent:
+        raise CatalogueError(f"{text}: the cut of this window lasts until the healing; add rejoin=yes")
+    longest_s = parse_seconds(text, "longest", options["longest"]) if "longest" in options else LONGEST_S
+    if not 0 < longest_s <= LONGEST_MAX_S:
+        raise CatalogueError(
+            f"{text}: a window lasts from 1ms to {LONGEST_MAX_S:g}s; make a longer one a fault of its own"
+        )
+    return WindowRequest(Stopped(word), longest_s, cuts_outside)
