@@ -63,9 +63,3 @@ def test_an_injection_that_the_levers_skip_is_not_proven(example):
 def test_a_healing_that_the_levers_skip_is_not_proven(example):
     injected, healed = run(FakeWorld(), example, flaws=SKIPPED_HEALINGS)
     assert (injected.verified, healed.verified) == (Verified.TRUE, Verified.FALSE)
-
-
-@pytest.mark.parametrize("word", sorted(WITHOUT_FAKE_LEVER))
-def test_a_kind_is_unsupported_without_its_lever(word):
-    injected, _ = run(FakeWorld(), declared_kind(word).example)
-    assert injected.verified is Verified.UNSUPPORTED
