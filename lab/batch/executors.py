@@ -35,8 +35,12 @@ class Executor(Protocol):
 
 
 @runtime_checkable
-class ReportsPhases(Protocol):
-    """An executor that can tell how far its runs have come."""
+class SharesMachine(Protocol):
+    """An executor whose runs compete for this machine's CPUs. It can tell how far they have come, and rank them."""
+
+    def lower_start_priority(self, name: str) -> None:
+        """Keep the priority of this run low until its cluster has started. Call it a few times a second."""
+        ...
 
     def has_ended(self, name: str, phase: Phase) -> bool:
         """Return whether the run of this name still goes on, and has left this phase behind."""
@@ -65,9 +69,18 @@ class LocalExecutor:
         return self._threads.submit(self._carry_out, plan, name)
 
     def has_ended(self, name: str, phase: Phase) -> bool:
-        """See `ReportsPhases`."""
+        """See `SharesMachine`."""
         with self._lock:
             return any(process.has_ended(phase) for process, its_name in self._running.items() if its_name == name)
+
+    def lower_start_priority(self, name: str) -> None:
+        """See `SharesMachine`."""
+        with self._lock:
+            for process in (process for process, its_name in self._running.items() if its_name == name):
+                if process.has_ended(Phase.START):
+                    process.start_priority.restore()
+                else:
+                    process.start_priority.lower()
 
     def _carry_out(self, plan: Plan, name: str) -> Outcome:
         with self._lock:

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.verdict import Verdict
+from lab.batch.start_priority import StartPriority
 from lab.errors import ExitCode, LabBugError, LabError, SetupError
 from lab.finished_runs.outcome import REFUSAL, Outcome, read_outcome
 from lab.interpreter import python_command
@@ -80,6 +81,7 @@ class RunProcess:
                 stderr=errors,
                 start_new_session=True,  # Ctrl-C reaches only the caller, which then ends the run in order
             )
+        self.start_priority = StartPriority(self._process.pid)
 
     def has_ended(self, phase: Phase) -> bool:
         """Return whether the run has left this phase behind."""

@@ -26,7 +26,7 @@ from lab.batch.executors import (
     Examine,
     Executor,
     LocalExecutor,
-    ReportsPhases,
+    SharesMachine,
     cores,
     run_on_worker,
     unchanged,
@@ -275,9 +275,8 @@ def carry_out_suite(
     while True:
         if admission is not None:
             admission.sample()
-        if admission is not None and isinstance(executor, ReportsPhases):
-            for going in running.values():
-                going.ended_phases |= {phase for phase in Phase if executor.has_ended(going.name, phase)}
+        if admission is not None and isinstance(executor, SharesMachine):
+            _follow_phases(executor, running.values())
         while len(running) < executor.slots and (run := _next(cells, results, repeat, running.values(), admission)):
             running[_started(executor, plan_of_cell, run)] = run
         for run in running.values():
@@ -297,6 +296,14 @@ def carry_out_suite(
         elif describe is not None and time.monotonic() >= shown_s + every_s:
             show.progress(f"running: {', '.join(_name(run.cell) for run in running.values())}")
             shown_s = time.monotonic()
+
+
+def _follow_phases(executor: SharesMachine, running: Collection[_Running]) -> None:
+    """Note which phases the runs have ended, and let a start that needs several CPUs give way to the other runs."""
+    for run in running:
+        run.ended_phases |= {phase for phase in Phase if executor.has_ended(run.name, phase)}
+        if run.had_company and run.cell.demand.start_cpus > 1:
+            executor.lower_start_priority(run.name)
 
 
 def _next(
