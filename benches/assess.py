@@ -17,7 +17,7 @@ from benches.figures import Figure
 from checkers.summary import outage_text
 from lab.batch.machine_load import machine_load
 from lab.campaigns.brokers.clusters import CLUSTERS
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import ExitCode, LabError
 from lab.finished_runs.run_folders import ASSESSMENT_RUNS
 from lab.interpreter import python_command
@@ -105,7 +105,7 @@ def _assessment(session: Session, name: str, system: str, *options: str) -> Meas
 def _vendors_plan(system: str, path: Path) -> Path:
     """Write the plan of the default version, without the lab's shorter timers."""
     cluster = next(each for each in CLUSTERS.values() if each.system == system)
-    version = configuration_of(None, system=system).tables["cluster"]["version"]
+    version = read_configuration(None, system=system).tables["cluster"]["version"]
     return replace(cluster, version=version).write_plan(path)
 
 

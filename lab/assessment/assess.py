@@ -30,7 +30,7 @@ from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
 from lab.cluster_server.trial import Application
 from lab.discovery.preview import configuration_json, configuration_text
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.events.program_steps import FOR_PROGRAMS
 from lab.finished_runs.outcome import Outcome
@@ -165,7 +165,7 @@ def read_candidates(
         raise PlanError(f"{len(candidates)} candidates: at most {MOST_CANDIDATES} fit side by side")
     modes = _value_of_each(mode, len(candidates), "--mode")
     configurations, mistakes = [], []
-    read = partial(configuration_of, system=system, topic=topic, replicas=replicas, zones=zones, for_run=for_run)
+    read = partial(read_configuration, system=system, topic=topic, replicas=replicas, zones=zones, for_run=for_run)
     versions = _value_of_each(version, len(candidates), "--version")
     clusters = _value_of_each(cluster, len(candidates), "--cluster")
     for source, own, chosen, own_mode in zip(candidates, versions, clusters, modes, strict=True):

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 from lab.assessment.contradictions import contradiction_text
 from lab.assessment.result import Candidate, Row
-from lab.audit.audit import audit_of
+from lab.audit.audit import audit_cluster
 from lab.audit.report import topic_choice
-from lab.audit.result import Audit, Judged, merged
-from lab.audit.sources import as_files
+from lab.audit.result import Audit, JudgedTopic, merge_findings
+from lab.audit.sources import auditable_configuration
 from lab.errors import PlanError
 from lab.events import Event
 from lab.events.forecasts import forecast_of, with_findings
@@ -24,13 +24,13 @@ class AuditedRows:
     """The audit of one candidate, whose checked plan has only the user's settings. Raises PlanError."""
 
     def __init__(self, configuration: Configuration, plan: Plan) -> None:
-        self._audit = audit = audit_of(configuration, plan=plan)
+        self._audit = audit = audit_cluster(configuration, plan=plan)
         self._tried = tried = configuration.inventory.tried
         assert audit.judge_topic is not None
         others = [one for one in configuration.inventory.topics if tried and one != tried and one.name == tried.name]
-        groups = [group for group in map(audit.group_of, others) if group is not None]
+        groups = [group for group in map(audit.find_group, others) if group is not None]
         of_containers = _of_compose_file(configuration, audit)
-        self._findings = merged([*audit.findings, *of_containers])
+        self._findings = merge_findings([*audit.findings, *of_containers])
         self._further = [*of_containers, *(one for group in groups for one in _of_consumer(group.judged))]
         self._judged = {frozenset[tuple[str, str]](): audit.judge_topic(tried)}
 
@@ -39,7 +39,7 @@ class AuditedRows:
         """The topic that the lab builds. Only the text of a compose file tells how it is deployed."""
         subject = self._judged[frozenset()].subject
         with contextlib.suppress(PlanError):
-            deployment = as_files(subject.configuration).deployment
+            deployment = auditable_configuration(subject.configuration).deployment
             return replace(subject, configuration=replace(subject.configuration, deployment=deployment))
         return subject
 
@@ -63,7 +63,7 @@ class AuditedRows:
         choice = topic_choice(self._audit, self._tried)
         return replace(candidate, configuration=configuration, findings=self._findings, topic_choice=choice)
 
-    def _with(self, changes: Mapping[str, str]) -> Judged:
+    def _with(self, changes: Mapping[str, str]) -> JudgedTopic:
         key = frozenset(changes.items())
         if key not in self._judged:
             assert self._audit.judge is not None
@@ -74,15 +74,15 @@ class AuditedRows:
 def _of_compose_file(configuration: Configuration, audit: Audit) -> list[Finding]:
     """Return what the text of a compose file shows and its running containers do not, such as a missing volume."""
     try:
-        files = as_files(configuration)
-        findings = () if files is configuration else audit_of(files).findings
+        files = auditable_configuration(configuration)
+        findings = () if files is configuration else audit_cluster(files).findings
     except PlanError:
         return []
     known = {finding.kind for finding in audit.findings}
     return [finding for finding in findings if finding.harmed_by and finding.kind not in known]
 
 
-def _of_consumer(judged: Judged) -> Iterator[Finding]:
+def _of_consumer(judged: JudgedTopic) -> Iterator[Finding]:
     """Yield the findings by which the death of a consumer that the lab has left out may lose messages."""
     death = frozenset({Failure.CONSUMER_DOWN})
     for finding in judged.findings:

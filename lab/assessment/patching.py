@@ -9,8 +9,8 @@ from typing import Final
 from checkers.remedy import ChangeKind
 from checkers.text.formatting import listed
 from lab.assessment.result import AdviceStep, Candidate, Change, Goal
-from lab.audit.accepting import with_accepted
-from lab.audit.audit import READ_SINGLY, audit_of
+from lab.audit.accepting import mark_accepted
+from lab.audit.audit import READ_SINGLY, audit_cluster
 from lab.audit.result import Audit
 from lab.audit.version_rules import is_broken_promise, known_defect
 from lab.errors import PlanError
@@ -75,8 +75,8 @@ def patch_of_audit(audit: Audit, path: Path, accepted: Sequence[str] = ()) -> Pa
     while wanted:
         outcomes += draft.change(wanted)
         tried = {(one.wanted.setting, one.wanted.topic) for one in outcomes}
-        after = audit_of(draft.state.configuration)
-        fixes = _fixes(replace(after, findings=tuple(with_accepted(after.findings, accepted))))
+        after = audit_cluster(draft.state.configuration)
+        fixes = _fixes(replace(after, findings=tuple(mark_accepted(after.findings, accepted))))
         wanted = [one for one in fixes if (one.setting, one.topic) not in tried]
     return _finished(patch_of(_OF_AUDIT, outcomes, in_code), draft, before, outcomes, path)
 
@@ -170,7 +170,7 @@ def _draft(named: Named, advised: Iterable[str]) -> Draft:
 def _finished(patch: Patch, draft: Draft, before: Configuration, outcomes: Sequence[Outcome], path: Path) -> Patch:
     """Write the edits that a draft has got since it was the whole cluster ``before``, if any, and add what must be done
     first."""
-    old, by_hand = audit_of(before), [one.wanted for one in outcomes if not one.is_patched]
+    old, by_hand = audit_cluster(before), [one.wanted for one in outcomes if not one.is_patched]
     patch = replace(patch, steps=(*patch.steps, *new_errors(old, draft, by_hand)))
     if not (revisions := draft.take_revisions()):
         return patch

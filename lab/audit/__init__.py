@@ -3,7 +3,12 @@
 * `sources`: audits each cluster of what a user names; `audit`: all topics of one cluster; `judging`: one topic
 * `catalogue`: all rules: those of `rules`, `version_rules`, `omission_rules`, `baseline` and each system's own
 * `rule_input` and `hazard_rule`: what the rules check, and parts that they share
+* `measures`: a topic's guarantees as comparable numbers; `shared_fixes`: whether a fix harms other topics
+* `library_clients` and `declared_topics`: what client libraries and source code change in a result
 * `result`: what is said about a cluster; `accepting`: what --accept excuses; `report` and `sarif`: the output
 * `baseline`: whether clusters promise less than they did
 * `proof`: lets each failure domain of a RocketMQ cluster fail
+
+A *subject* is one topic with the settings of its cluster and its clients. An *omission* is something that was not
+judged. A finding is *folded* if the screen only counts or names it, and --all shows it in full.
 """

@@ -9,31 +9,44 @@ from lab.plans.synonyms import nearest
 
 
 def is_excused(finding: Finding, topic: str, accepted: Collection[str]) -> bool:
-    """Return whether one of the words of --accept covers a finding in one of its topics, or without topics in the file
-    that it is about. The pattern of a stream also covers each of its consumers."""
+    """Return whether a value of --accept (ID or ID:PATTERN) covers a finding in one of its topics.
+
+    If ``topic`` is empty, the pattern is matched with the finding's file. The pattern of a stream also covers each of
+    its consumers.
+    """
     names = (topic, topic.stream) if isinstance(topic, ConsumerName) else (topic or finding.file_name,)
-    for rule, colon, pattern in (word.partition(":") for word in accepted):
-        if rule in finding.ids and (not colon or any(fnmatchcase(name, pattern) for name in names)):
+    for value in accepted:
+        rule_id, colon, pattern = value.partition(":")
+        if rule_id in finding.ids and (not colon or any(fnmatchcase(name, pattern) for name in names)):
             return True
     return False
 
 
-def with_accepted(findings: Iterable[Finding], accepted: Collection[str]) -> Iterator[Finding]:
-    """Yield the findings, marked if they are accepted. One that is accepted for only some of its topics is split."""
+def mark_accepted(findings: Iterable[Finding], accepted: Collection[str]) -> Iterator[Finding]:
+    """Yield the findings with `is_accepted` set according to the values of --accept. A finding that is accepted for
+    only some of its topics is split in two."""
     for finding in findings:
         excused = {topic: is_excused(finding, topic, accepted) for topic in finding.topics or [""]}
-        for state in sorted({*excused.values()}):
-            topics = tuple(topic for topic in finding.topics if excused[topic] is state)
-            yield replace(finding, topics=topics, is_accepted=state)
+        for is_accepted in sorted({*excused.values()}):
+            topics = tuple(topic for topic in finding.topics if excused[topic] is is_accepted)
+            yield replace(finding, topics=topics, is_accepted=is_accepted)
 
 
-def unused_notes(findings: Sequence[Finding], accepted: Collection[str], exempt: Collection[str] = ()) -> Iterator[str]:
-    """Yield a note for each word that excuses nothing, unless its id is ``exempt``. That is no mistake, since the
-    finding may have been fixed."""
-    for word in dict.fromkeys(accepted):
-        rule = word.partition(":")[0]
-        same_rule = [finding for finding in findings if rule in finding.ids]
-        if rule in exempt or any(is_excused(one, topic, [word]) for one in same_rule for topic in one.topics or [""]):
+def unused_accept_notes(
+    findings: Sequence[Finding], accepted: Collection[str], exempt: Collection[str] = ()
+) -> Iterator[str]:
+    """Yield a note for each value of --accept that excuses no finding, unless its id is in ``exempt``.
+
+    Such a value is not an error, since the finding may have been fixed.
+    """
+    for value in dict.fromkeys(accepted):
+        rule_id = value.partition(":")[0]
+        rule_findings = [finding for finding in findings if rule_id in finding.ids]
+        is_used = any(
+            is_excused(finding, topic, [value]) for finding in rule_findings for topic in finding.topics or [""]
+        )
+        if is_used or rule_id in exempt:
             continue
-        known = sorted({finding.kind for finding in findings})
-        yield f"--accept {word} matches no finding{nearest(rule, known) if known and not same_rule else ''}"
+        known_ids = sorted({finding.kind for finding in findings})
+        suggestion = nearest(rule_id, known_ids) if known_ids and not rule_findings else ""
+        yield f"--accept {value} matches no finding{suggestion}"

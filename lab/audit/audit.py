@@ -1,19 +1,19 @@
 """Audits one cluster: judges all its topics, groups those that are promised the same, and lists what was left out."""
 
 from collections.abc import Hashable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
 from checkers.text.passwords import masked_command
-from lab.audit.compose_findings import with_footprints
-from lab.audit.intended_risks import with_intentions
+from lab.audit.compose_findings import mark_compose_findings
+from lab.audit.intended_risks import mark_intended_risks
 from lab.audit.judging import Judge, node_findings
 from lab.audit.omission_rules import omission_findings
-from lab.audit.result import Audit, Group, Judged, merged
+from lab.audit.result import Audit, Group, JudgedTopic, merge_findings
 from lab.audit.shared_fixes import FixCheck
 from lab.audit.version_rules import version_findings
-from lab.discovery.user_files import UnappliedFiles
+from lab.discovery.users_cluster import UnappliedFiles
 from lab.errors import PlanError
 from lab.events.known_defects import known_defects_of
 from lab.findings.finding import Finding
@@ -30,86 +30,122 @@ from lab.systems.config_parsing.inventory import Inventory, TopicId
 from lab.systems.registry import product_named, product_of
 
 READ_SINGLY: Final = 100
-"""Up to so many topics, findings have the lines of each. Beyond, one topic stands for those with equal settings."""
+"""Up to so many topics, each is judged with its own lines. Beyond that, one represents all with equal settings."""
 
 
-def audit_of(configuration: Configuration, *, arguments: Sequence[str] = (), plan: Plan | None = None) -> Audit:
-    """Return the audit of all topics. Raises PlanError if none can be judged.
+@dataclass(slots=True)
+class _TopicResults:
+    """What judging all topics of a cluster has produced."""
 
-    With the ``arguments`` by which `lab assess` reads the same cluster, findings get their commands. A compose file
-    that was started has its ``plan``.
+    findings: list[Finding] = field(default_factory=list)
+    groups: list[Group] = field(default_factory=list)  # the worst first
+    unjudged_topics: list[Omission] = field(default_factory=list)
+    unjudged_settings: list[Omission] = field(default_factory=list)
+
+
+def audit_cluster(configuration: Configuration, *, arguments: Sequence[str] = (), plan: Plan | None = None) -> Audit:
+    """Judge all topics of one cluster, and return the findings and forecasts. Raises PlanError if none can be judged.
+
+    ``arguments`` are those with which `lab assess` reads the same cluster; with them, findings get a command that shows
+    the problem. ``plan`` is given for a compose file whose containers were started.
     """
-    plan, inventory = plan or _plan_of(configuration), configuration.inventory
+    plan = plan or _build_cluster_plan(configuration)
+    inventory = configuration.inventory
     judge = Judge(configuration, plan)
     fix_check = FixCheck(judge.judge, inventory.noun)
-    findings: list[Finding] = []
-    unjudged: list[Omission] = []
-    of_settings: list[Omission] = []
-    alike: dict[Hashable, tuple[Judged, list[TopicId]]] = {}
-    for topics in _with_equal_settings(inventory.topics):
-        names, first = tuple(map(str, topics)), next(iter(topics), None)
-        try:
-            judged = judge.judge_topic(first)
-        except PlanError as error:
-            unjudged.append(unjudged_topics(str(error), names, inventory.topics[first] if first else None))
-            continue
-        findings += (
-            replace(finding, topics=names, command=_command(finding, judged, first, arguments))
-            for finding in judged.findings
-        )
-        fix_check.add(names, judged)
-        of_settings += judged.omissions
-        promised = tuple((title, measure.value) for title, measure in judged.measures.items())
-        alike.setdefault((promised, judged.rank), (judged, []))[1].extend(topics)
-    if not alike:
-        raise PlanError("\n".join(dict.fromkeys(omission.what for omission in unjudged[:READ_SINGLY])))
-    groups = [Group(tuple(topics), judged) for judged, topics in alike.values()]
-    for judged in judge.judge_weak_declarations():
-        findings += judged.findings
-        groups.append(Group((), judged))
-    groups.sort(key=lambda group: group.judged.rank)
-    omissions = [*dict.fromkeys((*inventory.omissions, *judge.client_omissions, *unjudged))]
-    findings = with_footprints(findings, configuration)
-    findings = [*map(fix_check.checked, findings), *omission_findings(omissions)]
+    results = _judge_all_topics(inventory, judge, fix_check, arguments)
+    subjects = [group.judged.subject for group in results.groups]
+
+    omissions = [*dict.fromkeys((*inventory.omissions, *judge.client_omissions, *results.unjudged_topics))]
+    findings = [fix_check.check_fix(finding) for finding in mark_compose_findings(results.findings, configuration)]
+    findings += omission_findings(omissions)
     has_servers = not inventory.has_stand_in and not inventory.has_only_clients
-    subjects = [group.judged.subject for group in groups] if has_servers else []
-    findings += version_findings(subjects) if subjects else []
-    system, version = Path(plan.cluster.system).name, product_of(plan).version(plan)
-    size = "" if inventory.has_stand_in else topology_of(plan).size_text()
-    if inventory.has_only_clients:
-        version, size = "", "only clients"
-    lacks_nodes = any(group.judged.subject.unbuilt.lacks_nodes for group in groups)
+    if has_servers:
+        findings += version_findings(subjects)
+
+    system = Path(plan.cluster.system).name
+    version = "" if inventory.has_only_clients else product_of(plan).version(plan)
+    lacks_nodes = any(subject.unbuilt.lacks_nodes for subject in subjects)
     without_effect = () if lacks_nodes else configuration.without_effect  # it would quote the lowered values
     return Audit(
-        tuple(with_intentions(merged(findings))),
-        () if inventory.has_stand_in else tuple(groups),
-        (": ".join(filter(None, (f"{system} {version}".strip(), size))), *inventory.overview),
-        system,
-        version,
-        inventory.noun,
-        configuration.files,
-        [*configuration.topic_lines, *configuration.conditions, *without_effect],
-        omissions=tuple(dict.fromkeys((*omissions, *of_settings))),
+        tuple(mark_intended_risks(merge_findings(findings))),
+        groups=() if inventory.has_stand_in else tuple(results.groups),
+        overview=(_overview_line(system, version, plan, inventory), *inventory.overview),
+        system=system,
+        version=version,
+        noun=inventory.noun,
+        files=configuration.files,
+        conditions=[*configuration.topic_lines, *configuration.conditions, *without_effect],
+        omissions=tuple(dict.fromkeys((*omissions, *results.unjudged_settings))),
         cluster_omissions=(*inventory.omissions, *judge.client_omissions),
         nodes=inventory.nodes,
         judge=judge.judge,
         judge_topic=judge.judge_topic,
-        judge_with=judge.judge_with,
+        judge_with_clients=judge.judge_with_clients,
         configuration=configuration,
-        known_defects=known_defects_of(subjects),
+        known_defects=known_defects_of(subjects if has_servers else []),
     )
 
 
-def audit_of_refused(system: str, inventory: Inventory, place: Place, error: PlanError) -> Audit:
-    """Return the audit of a cluster whose settings were refused: the reason, and what its single nodes show."""
+def _judge_all_topics(
+    inventory: Inventory, judge: Judge, fix_check: FixCheck, arguments: Sequence[str]
+) -> _TopicResults:
+    """Judge each topic, register it with ``fix_check``, and group the topics that have the same guarantees. Raises
+    PlanError if no topic can be judged."""
+    results = _TopicResults()
+    by_guarantees: dict[Hashable, tuple[JudgedTopic, list[TopicId]]] = {}
+    for topics in _batch_topics(inventory.topics):
+        names = tuple(map(str, topics))
+        first = next(iter(topics), None)
+        try:
+            judged = judge.judge_topic(first)
+        except PlanError as error:
+            settings = inventory.topics[first] if first else None
+            results.unjudged_topics.append(unjudged_topics_omission(str(error), names, settings))
+            continue
+        for finding in judged.findings:
+            command = _reproduction_command(finding, judged, first, arguments)
+            results.findings.append(replace(finding, topics=names, command=command))
+        fix_check.add(names, judged)
+        results.unjudged_settings += judged.omissions
+        guarantees = tuple((title, measure.value) for title, measure in judged.measures.items())
+        _, group_topics = by_guarantees.setdefault((guarantees, judged.rank), (judged, []))
+        group_topics.extend(topics)
+    if not by_guarantees:
+        reasons = dict.fromkeys(omission.what for omission in results.unjudged_topics[:READ_SINGLY])
+        raise PlanError("\n".join(reasons))
+    results.groups = [Group(tuple(topics), judged) for judged, topics in by_guarantees.values()]
+    for judged in judge.judge_weak_declarations():
+        results.findings += judged.findings
+        results.groups.append(Group((), judged))
+    results.groups.sort(key=lambda group: group.judged.rank)
+    return results
+
+
+def _overview_line(system: str, version: str, plan: Plan, inventory: Inventory) -> str:
+    """Return the first line of an audit: the system, its version and, if it is known, the size of the cluster."""
+    title = f"{system} {version}".strip()
+    if inventory.has_only_clients:
+        size = "only clients"
+    else:
+        size = "" if inventory.has_stand_in else topology_of(plan).size_text()
+    return ": ".join(filter(None, (title, size)))
+
+
+def audit_refused_cluster(system: str, inventory: Inventory, place: Place, error: PlanError) -> Audit:
+    """Return the audit of a cluster whose settings were refused with ``error``. It has no forecast: only the reason,
+    and the findings that can be made about single nodes."""
     reason = "; ".join(error.mistakes) if isinstance(error, UnappliedFiles) else " ".join(str(error).split())
     refusal = Omission(Omitted.TOPIC_OR_CLUSTER, place, reason, Weight.DECIDING)
     omissions = tuple(dict.fromkeys((*inventory.omissions, refusal)))
-    findings = merged([*node_findings(product_named(system), inventory), *omission_findings(omissions)])
-    return Audit(findings, (), (system, *inventory.overview), system, omissions=omissions, nodes=inventory.nodes)
+    findings = merge_findings([*node_findings(product_named(system), inventory), *omission_findings(omissions)])
+    overview = (system, *inventory.overview)
+    return Audit(findings, overview=overview, system=system, omissions=omissions, nodes=inventory.nodes)
 
 
-def _plan_of(configuration: Configuration) -> Plan:
+def _build_cluster_plan(configuration: Configuration) -> Plan:
+    """Return the cluster as a plan without faults. Raises PlanError for a compose file whose brokers are known only
+    after its containers have started."""
     plan, _ = plan_from_tables(configuration.tables)
     product = product_of(plan)
     if product.survey is not None:
@@ -117,35 +153,43 @@ def _plan_of(configuration: Configuration) -> Plan:
     return product.with_needs(plan) if product.reader() else product.with_roles(plan, Source(configuration.name))
 
 
-def _with_equal_settings(topics: Mapping[TopicId, Hashable]) -> list[list[TopicId]]:
-    alike = grouped(topics, lambda topic: topics[topic] if len(topics) > READ_SINGLY else topic)
-    return [*alike.values()] or [[]]
+def _batch_topics(topics: Mapping[TopicId, Hashable]) -> list[list[TopicId]]:
+    """Return the topics in batches, of which only the first topic needs to be judged.
+
+    ``topics`` maps each topic to a signature of its settings. Up to `READ_SINGLY` topics, each is its own batch; beyond
+    that, topics with equal settings share one. Without topics, an empty batch stands for the defaults.
+    """
+    if len(topics) <= READ_SINGLY:
+        return [[topic] for topic in topics] or [[]]
+    return [*grouped(topics, lambda topic: topics[topic]).values()]
 
 
-def unjudged_topics(reason: str, names: tuple[str, ...], settings: Hashable) -> Omission:
-    """Return the omission for topics with these settings, which cannot be judged."""
+def unjudged_topics_omission(reason: str, names: tuple[str, ...], settings: Hashable) -> Omission:
+    """Return the omission which says that the topics ``names`` cannot be judged. Its checksum covers their
+    ``settings``, so that --baseline notices when they change."""
     place = replace(NOWHERE, name="".join(names[:1]))
-    digest = digest_of(*names, _sorted_text(settings))
+    digest = digest_of(*names, _canonical_text(settings))
     return Omission(Omitted.TOPIC_OR_CLUSTER, place, reason, Weight.DECIDING, digest=digest, topics=names)
 
 
-def _sorted_text(settings: object) -> str:
-    """Return a text that is equal for equal signatures of settings, whose sets have no order."""
+def _canonical_text(settings: object) -> str:
+    """Return a signature of settings as text, with its sets sorted, so that equal signatures give equal texts."""
     if isinstance(settings, frozenset):
         return repr(sorted(map(repr, settings)))
-    return repr([*map(_sorted_text, settings)]) if isinstance(settings, tuple) else repr(settings)
+    return repr([*map(_canonical_text, settings)]) if isinstance(settings, tuple) else repr(settings)
 
 
-def _command(finding: Finding, judged: Judged, topic: TopicId | None, arguments: Sequence[str]) -> str:
-    """Return the command that shows a finding; nothing if the lab cannot build what has it."""
-    unbuilt, inventory = judged.subject.unbuilt, judged.subject.configuration.inventory
-    if (
-        not (finding.event and arguments and unbuilt.is_buildable)
-        or unbuilt.disagreements
-        or inventory.unbuilt.disagreements
-    ):
+def _reproduction_command(
+    finding: Finding, judged: JudgedTopic, topic: TopicId | None, arguments: Sequence[str]
+) -> str:
+    """Return the `lab assess` command that shows a finding on real servers. If an assessment cannot build this cluster
+    or this topic, return the command that the finding already has."""
+    unbuilt = judged.subject.unbuilt
+    inventory = judged.subject.configuration.inventory
+    nodes_disagree = unbuilt.disagreements or inventory.unbuilt.disagreements
+    if not (finding.event and arguments and unbuilt.is_buildable) or nodes_disagree:
         return finding.command
     if topic and (inventory.tried is None or (topic.consumer and topic != inventory.tried)):
         return finding.command
-    choice = ["--topic", topic.name] if topic else []
-    return masked_command(["lab", "assess", *arguments, *choice, "--only", finding.event, "--no-advice"])
+    topic_option = ["--topic", topic.name] if topic else []
+    return masked_command(["lab", "assess", *arguments, *topic_option, "--only", finding.event, "--no-advice"])

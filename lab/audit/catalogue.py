@@ -11,11 +11,11 @@ from lab.systems.registry import product_named, readers
 
 
 def catalogue() -> Mapping[str, Sequence[Rule[Any]]]:
-    """Return the rules under the titles that they have in the manual."""
-    own_rules = {reader.signs.title: product_named(system).audit_rules() for system, reader in readers().items()}
+    """Return all rules of the audit, grouped by the titles of their sections in the manual."""
+    system_rules = {reader.signs.title: product_named(system).audit_rules() for system, reader in readers().items()}
     return {
         "All brokers": (*common_rules(), *version_rules.RULES),
-        **{title: rules for title, rules in own_rules.items() if rules},
+        **{title: rules for title, rules in system_rules.items() if rules},
         "What was not judged": omission_rules.RULES,
         "With `--baseline`": baseline_rules.RULES,
     }

@@ -15,27 +15,31 @@ from lab.systems.config_parsing.unwrapping import Form
 _FRAGILE_FAILOVER: Final = QUORUM_RULES[Purpose.FAILOVER].id
 
 
-def with_footprints(findings: Iterable[Finding], configuration: Configuration) -> list[Finding]:
-    """Return the findings, with those as general that only more machines would cure."""
+def mark_compose_findings(findings: Iterable[Finding], configuration: Configuration) -> list[Finding]:
+    """Return the findings. If Compose runs the cluster on one machine, those that only more machines would cure are
+    marked as general, so that the screen folds them into one line."""
     if not _is_on_one_machine(configuration):
         return [*findings]
-    counts = [nodes.count and nodes.count.value for nodes in configuration.deployment.with_role()]
-    footprint = Footprint.ONE_NODE if counts == [1] else Footprint.ONE_HOST
+    broker_counts = [nodes.count and nodes.count.value for nodes in configuration.deployment.with_role()]
+    footprint = Footprint.ONE_NODE if broker_counts == [1] else Footprint.ONE_HOST
+    return [_mark_if_due_to_footprint(finding, footprint) for finding in findings]
 
-    def marked(finding: Finding) -> Finding:
-        if _FRAGILE_FAILOVER in finding.ids and not finding.fixes:  # no setting cures it
-            brief = "a fragile failover"
-            return replace(finding, is_general=True, footprint=footprint, cause=ONE_HOST_CAUSE, brief=brief)
-        if finding.cause == ONE_HOST_CAUSE or (footprint is Footprint.ONE_NODE and single_copy.id in finding.ids):
-            return replace(finding, is_general=True, footprint=footprint)
-        return finding
 
-    return [*map(marked, findings)]
+def _mark_if_due_to_footprint(finding: Finding, footprint: Footprint) -> Finding:
+    """Return a finding, marked as general if it follows from having only one node or one host."""
+    if _FRAGILE_FAILOVER in finding.ids and not finding.fixes:  # no setting cures it
+        return replace(finding, is_general=True, footprint=footprint, cause=ONE_HOST_CAUSE, brief="a fragile failover")
+    if finding.cause == ONE_HOST_CAUSE or (footprint is Footprint.ONE_NODE and single_copy.id in finding.ids):
+        return replace(finding, is_general=True, footprint=footprint)
+    return finding
 
 
 def _is_on_one_machine(configuration: Configuration) -> bool:
-    """Return whether all nodes share a host only because Compose has no other. A pinned host is the owner's choice."""
-    sets = configuration.deployment.nodes
-    are_together = all(nodes.hosts and nodes.hosts.value is Spread.TOGETHER and not nodes.pinned_to for nodes in sets)
+    """Return whether all nodes share a host only because Compose runs them. Nodes that are pinned to a host do not
+    count, since that is the owner's choice."""
+    node_sets = configuration.deployment.nodes
+    are_together = all(
+        nodes.hosts and nodes.hosts.value is Spread.TOGETHER and not nodes.pinned_to for nodes in node_sets
+    )
     hosts = {host for group in configuration.inventory.hosts.get(BROKER, ()) for host in group if host}
-    return configuration.form is Form.COMPOSE and bool(sets) and are_together and len(hosts) <= 1
+    return configuration.form is Form.COMPOSE and bool(node_sets) and are_together and len(hosts) <= 1

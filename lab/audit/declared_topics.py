@@ -1,14 +1,14 @@
-"""Judges the topic that source code declares: a replicated one in place of an assumed one with a single copy, and a
-weak one beside all others. Pure.
+"""Judges the topics that an application's source code declares. Pure.
 
-The code may declare others that the lab does not see, so the result is never a pass by itself.
+A replicated topic replaces the assumed one with a single copy. A weak one is judged in addition to all others. The code
+may declare further topics that the lab does not see, so the result is never a pass by itself.
 """
 
 from dataclasses import replace
 from typing import Final
 
 from lab.audit.omission_rules import omission_findings
-from lab.audit.result import Judged
+from lab.audit.result import JudgedTopic
 from lab.errors import PlanError
 from lab.events.user_topic import Subject
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
@@ -18,15 +18,18 @@ from lab.systems.config_parsing.client_values import ClientValue
 _TO_DECLARE: Final = "declare it with three replicas on disk"
 
 
-def with_declared_value(subject: Subject, value: ClientValue) -> Subject:
-    """Return a topic with a setting from the source code."""
+def apply_declared_value(subject: Subject, value: ClientValue) -> Subject:
+    """Return the topic with one setting replaced by the value with which source code declares it."""
     origin = Origin(Layer.FILE, value.places[0].name, value.places[0].line)
     assignment = Assignment(value.setting, value.text, origin, slot=slot_of(value.setting))
     return subject.with_values([assignment], without=[value.setting])
 
 
-def of_weak_declaration(judged: Judged, value: ClientValue) -> Judged:
-    """Return a result with only the findings that a declaration causes. No patch and no run of the lab has these."""
+def keep_declaration_findings(judged: JudgedTopic, value: ClientValue) -> JudgedTopic:
+    """Drop all findings but those at the line of code that declares an unsafe topic with ``value``.
+
+    The remaining ones lose their fixes and commands, since no patch edits code, and no run of the lab has that topic.
+    """
     findings = (
         replace(finding, condition="", change=_TO_DECLARE, fixes=(), event="", command="")
         for finding in judged.findings
@@ -35,13 +38,14 @@ def of_weak_declaration(judged: Judged, value: ClientValue) -> Judged:
     return replace(judged, findings=tuple(findings), omissions=(), is_declared_in_code=True)
 
 
-def as_declared(subject: Subject) -> Subject | None:
-    """Return an assumed topic with the setting from the source code; None if there is none that replaces a default."""
+def topic_declared_in_code(subject: Subject) -> Subject | None:
+    """Return an assumed topic with one copy as source code declares it, with replicas. None if the code declares no
+    such topic, a file or an option states the setting, or the cluster cannot have that topic."""
     inventory = subject.configuration.inventory
     value = inventory.declared_topic
     if value is None or inventory.has_only_clients or not subject.is_assumed(value.setting):
         return None
-    declared = with_declared_value(subject, value)
+    declared = apply_declared_value(subject, value)
     try:
         fits_cluster = declared.claims.replicas <= max(subject.shape.cluster.nodes)
         return declared if fits_cluster and subject.claims.replicas == 1 else None
@@ -49,15 +53,22 @@ def as_declared(subject: Subject) -> Subject | None:
         return None
 
 
-def with_other_topics_unjudged(judged: Judged) -> Judged:
-    """Return the result for a subject of `as_declared`, with the omission that says what was seen."""
+def note_other_topics_unjudged(judged: JudgedTopic) -> JudgedTopic:
+    """Add to the result for a topic that source code declares with replicas an omission, which says that it holds only
+    for such topics. The code may declare others that the lab does not see."""
     inventory = judged.subject.configuration.inventory
-    value, noun = inventory.declared_topic, inventory.noun
+    value = inventory.declared_topic
     assert value is not None
+    noun = inventory.noun
     setting = f"{value.setting.removeprefix('topic.')}={value.text}"
-    what = f"the source code declares a {noun} with {setting}; the result holds only for such {noun}s"
-    step = f"if all that matter have it, pass --set {value.setting}={value.text}; or audit a dump"
-    omission = Omission(Omitted.TOPIC_OR_CLUSTER, value.places[0], what, Weight.DECIDING, step)
-    omission = replace(omission, cost=f"a {noun} with the default has one copy", digest=digest_of(setting))
-    findings, omissions = (*judged.findings, *omission_findings([omission])), (*judged.omissions, omission)
-    return replace(judged, findings=findings, omissions=omissions, is_declared_in_code=True)
+    omission = Omission(
+        Omitted.TOPIC_OR_CLUSTER,
+        value.places[0],
+        f"the source code declares a {noun} with {setting}; the result holds only for such {noun}s",
+        Weight.DECIDING,
+        next_step=f"if all that matter have it, pass --set {value.setting}={value.text}; or audit a dump",
+        cost=f"a {noun} with the default has one copy",
+        digest=digest_of(setting),
+    )
+    findings = (*judged.findings, *omission_findings([omission]))
+    return replace(judged, findings=findings, omissions=(*judged.omissions, omission), is_declared_in_code=True)

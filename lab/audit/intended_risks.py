@@ -20,28 +20,30 @@ _INTENT: Final = re.compile(r"(?i)fire[- ](?:and|&)[- ]forget|at[- ]most[- ]once
 _DOUBT: Final = re.compile(r"(?i)\b(?:not|never|no longer|instead of|rather than|unlike|avoid|todo|fixme)\b|n't\b")
 
 
-def with_intentions(findings: Iterable[Finding]) -> list[Finding]:
-    """Return the findings. A warning is chosen if each of its places lies in a function that is documented so."""
+def mark_intended_risks(findings: Iterable[Finding]) -> list[Finding]:
+    """Return the findings. A warning about missing or early acknowledgements gets `is_chosen` if the comments at all
+    its places say that the loss is intended; the screen then folds it."""
     sources = SourceLines()
-
-    def is_intended(place: Place) -> bool:
-        if place.path.suffix not in SOURCE_CODE:
-            return False
-        comments = _comments_of_function(sources.lines_up_to(place, LINES_SEARCHED))
-        return any(_INTENT.search(comment) and not _DOUBT.search(comment) for comment in comments)
-
-    def marked(finding: Finding) -> Finding:
+    marked = []
+    for finding in findings:
         may_be_intended = finding.rule in _RULES and not finding.is_error and finding.places
-        return (
-            replace(finding, is_chosen=True) if may_be_intended and all(map(is_intended, finding.places)) else finding
-        )
-
-    return [*map(marked, findings)]
+        is_intended = may_be_intended and all(_comment_accepts_loss(place, sources) for place in finding.places)
+        marked.append(replace(finding, is_chosen=True) if is_intended else finding)
+    return marked
 
 
-def _comments_of_function(lines: Sequence[str]) -> Iterator[str]:
-    """Yield the lines of comments in the function that has the last line, and those right above it; none if the
-    beginning of no function is recognized."""
+def _comment_accepts_loss(place: Place, sources: SourceLines) -> bool:
+    """Return whether a comment of the function at ``place`` says "fire and forget" or "at most once", without a
+    negation or a doubt."""
+    if place.path.suffix not in SOURCE_CODE:
+        return False
+    comments = _function_comments(sources.lines_up_to(place, LINES_SEARCHED))
+    return any(_INTENT.search(comment) and not _DOUBT.search(comment) for comment in comments)
+
+
+def _function_comments(lines: Sequence[str]) -> Iterator[str]:
+    """Yield the comment lines of the function in which ``lines`` end, including those right above its header. Yield
+    nothing if no header is recognized."""
     start = next((index for index in reversed(range(len(lines))) if _FUNCTION.match(lines[index])), None)
     if start is None:
         return

@@ -9,18 +9,23 @@ from typing import Final
 import msgspec
 
 from checkers.loss_bounds import Capacity
-from lab.audit.declared_topics import as_declared, of_weak_declaration, with_declared_value, with_other_topics_unjudged
-from lab.audit.library_clients import (
-    joined,
-    of_clients_alone,
-    with_equal_ones_joined,
-    with_libraries,
-    with_library_values,
+from lab.audit.declared_topics import (
+    apply_declared_value,
+    keep_declaration_findings,
+    note_other_topics_unjudged,
+    topic_declared_in_code,
 )
-from lab.audit.measures import measures_of
+from lab.audit.library_clients import (
+    apply_library_values,
+    attach_libraries,
+    keep_client_findings,
+    merge_equal_clients,
+    merge_library_result,
+)
+from lab.audit.measures import compute_measures
 from lab.audit.omission_rules import omission_findings
-from lab.audit.result import Judged
-from lab.audit.rule_input import Case
+from lab.audit.result import JudgedTopic
+from lab.audit.rule_input import RuleInput
 from lab.audit.rules.replication import ONE_COPY
 from lab.audit.rules.service import QUORUM_RULES
 from lab.audit.version_rules import known_defect, open_defects
@@ -50,22 +55,31 @@ from lab.systems.product import Product
 from lab.systems.registry import product_of
 
 CLIENTS_JUDGED_SINGLY: Final = 200
-"""Up to so many pairs of a client and a kind of topic, findings have the lines of each client. Beyond, one client
-stands for those with equal settings."""
+"""Up to so many pairs of a client and a kind of topic, each client is judged with its own lines. Beyond that, one
+represents all with equal settings."""
 
 
 @functools.cache
-def common_rules() -> tuple[Rule[Case], ...]:
+def common_rules() -> tuple[Rule[RuleInput], ...]:
     """Return the rules that are applied to each topic of every system."""
     return rules_in("lab.audit.rules")
 
 
 def node_findings(product: Product, inventory: Inventory) -> list[Finding]:
-    """Return what the system's own rules find in its single nodes, if the files tell these."""
-    unread = (one for one in inventory.omissions if one.kind in (Omitted.FILE, Omitted.NODE) and one.place.path.parts)
-    is_incomplete = any(omission.weight is Weight.DECIDING for omission in unread)
+    """Return the findings of the system's own rules, which check single nodes; none if the files do not describe these.
+
+    A finding that something is missing gets a caveat if an unread file or node might have it.
+    """
+    if inventory.nodes is None:
+        return []
+    is_incomplete = any(
+        omission.kind in (Omitted.FILE, Omitted.NODE)
+        and omission.place.path.parts
+        and omission.weight is Weight.DECIDING
+        for omission in inventory.omissions
+    )
     findings = []
-    for rule in () if inventory.nodes is None else product.audit_rules():
+    for rule in product.audit_rules():
         for match in rule.check(inventory.nodes):
             if is_incomplete and isinstance(match.place, Where) and match.place.is_unset:
                 match = replace(match, problem=f"{match.problem}, as far as the files were read")
@@ -75,201 +89,246 @@ def node_findings(product: Product, inventory: Inventory) -> list[Finding]:
 
 @dataclass(slots=True)
 class _Forecasts:
-    """What follows from one set of claims, whatever their limits are."""
+    """The forecasts and the advice that topics share if their claims differ only in limits such as retention."""
 
     events: Mapping[str, Event]
     forecasts: Sequence[Forecast]
     advice: dict[str, Mapping[str, str]] = field(default_factory=dict)
 
-    def advise(self, subject: Subject, name: str) -> Mapping[str, str]:
-        if name not in self.advice:
-            self.advice[name] = promising_advice(subject, self.events[name])
-        return self.advice[name]
+    def advise(self, subject: Subject, event_name: str) -> Mapping[str, str]:
+        """Return the fewest changes with which the topic is promised to survive an event. The answer is cached."""
+        if event_name not in self.advice:
+            self.advice[event_name] = promising_advice(subject, self.events[event_name])
+        return self.advice[event_name]
 
 
 class Judge:
     """Judges the topics of one configuration, whose plan without faults is ``plan``. Its methods raise PlanError."""
 
     def __init__(self, configuration: Configuration, plan: Plan) -> None:
-        self._configuration, self._plan, self._product = configuration, plan, product_of(plan)
+        """Check the single nodes once for all topics, and set aside the clients whose settings cannot work."""
+        self._configuration = configuration
+        self._plan = plan
+        self._product = product_of(plan)
         self._node_findings = node_findings(self._product, configuration.inventory)
         self._forecasts: dict[bytes, _Forecasts] = {}
-        self._of_clients: dict[Hashable, tuple[list[Client], list[Judged]]] = {}  # by the settings of the topic
-        stated = with_equal_ones_joined([client for client in configuration.inventory.clients if not client.is_assumed])
+        self._client_results: dict[Hashable, tuple[list[Client], list[JudgedTopic]]] = {}  # by the topic's settings
+        stated = merge_equal_clients([client for client in configuration.inventory.clients if not client.is_assumed])
         refused = _refused_clients(configuration, plan, [client for client in stated if not client.is_in_code])
         self.client_omissions = [*refused.values()]
         self._clients = [client for client in stated if client not in refused]
         self._has_several_clients = len({client.side for client in self._clients}) < len(stated)
 
-    def judge_topic(self, topic: TopicId | None) -> Judged:
-        """Judge a topic with each of its clients. The forecast is that of its weakest producer and consumer."""
-        inventory = self._configuration.inventory
+    def judge_topic(self, topic: TopicId | None) -> JudgedTopic:
+        """Judge a topic (None for one with the defaults) with each of its clients. The result has the findings of all
+        clients, and the forecast of the weakest producer and consumer."""
         if not self._has_several_clients:
-            return self.judge_with(topic, self._clients or None)
-        alike = inventory.topics.get(topic) if topic else None
-        if alike not in self._of_clients:
-            self._of_clients[alike] = self._judged_clients(topic)
-        weakest, of_each = self._of_clients[alike]
-        judged = self.judge_with(topic, weakest)
+            return self.judge_with_clients(topic, self._clients or None)
+        settings = self._configuration.inventory.topics.get(topic) if topic else None
+        if settings not in self._client_results:
+            self._client_results[settings] = self._judge_each_client(topic)
+        weakest_clients, client_results = self._client_results[settings]
+        judged = self.judge_with_clients(topic, weakest_clients)
         findings = {(finding.kind, finding.problem, finding.where): finding for finding in judged.findings}
         omissions = dict.fromkeys(judged.omissions)
-        for other in of_each:
-            omissions |= dict.fromkeys(other.omissions)
-            for finding in other.findings:
+        for result in client_results:
+            omissions |= dict.fromkeys(result.omissions)
+            for finding in result.findings:
                 findings.setdefault((finding.kind, finding.problem, finding.where), finding)
         return replace(judged, findings=tuple(findings.values()), omissions=tuple(omissions))
 
-    def _judged_clients(self, topic: TopicId | None) -> tuple[list[Client], list[Judged]]:
-        """Return the weakest client of each side, and the topic as it is judged with each client."""
+    def _judge_each_client(self, topic: TopicId | None) -> tuple[list[Client], list[JudgedTopic]]:
+        """Judge a topic once with each client. Return the weakest producer and consumer, and all the results."""
+        topic_kinds = len({*self._configuration.inventory.topics.values()})
+        is_large = len(self._clients) * topic_kinds > CLIENTS_JUDGED_SINGLY
+        # Reversed, so that the first of the clients with one key replaces the later ones.
+        distinct = {(client.side, client.signature) if is_large else client: client for client in self._clients[::-1]}
+        weakest = {client.side: client for client in distinct.values()}
+        all_results: list[JudgedTopic] = []
+        for side in weakest:
+            candidates = [client for client in reversed(distinct.values()) if client.side == side]
+            results = {
+                client: self.judge_with_clients(topic, [*(weakest | {side: client}).values()]) for client in candidates
+            }
+            weakest[side], _ = min(results.items(), key=lambda pair: _weakest_first(pair[1]))
+            all_results += results.values()
+        return [*weakest.values()], all_results
+
+    def judge_with_clients(self, topic: TopicId | None, clients: Sequence[Client] | None) -> JudgedTopic:
+        """Judge a topic with the given clients: first as the files describe them, then with the values from their
+        libraries and source code.
+
+        An empty ``clients`` means the assumed ones, and None all clients together. Where the nodes' files differ in a
+        setting, the value that promises the least counts.
+        """
         inventory = self._configuration.inventory
-        is_large = len(self._clients) * len({*inventory.topics.values()}) > CLIENTS_JUDGED_SINGLY
-        clients = {(client.side, client.signature) if is_large else client: client for client in self._clients[::-1]}
-        chosen = {client.side: client for client in clients.values()}
-        of_each: list[Judged] = []
-        for side in chosen:
-            rivals = [client for client in reversed(clients.values()) if client.side == side]
-            judged = {client: self.judge_with(topic, [*(chosen | {side: client}).values()]) for client in rivals}
-            chosen[side], _ = min(judged.items(), key=lambda pair: _weakness(pair[1]))
-            of_each += judged.values()
-        return [*chosen.values()], of_each
-
-    def judge_with(self, topic: TopicId | None, clients: Sequence[Client] | None) -> Judged:
-        """Judge a topic with these clients, or without any with the assumed ones; with None, with all together. Where
-        the files of the nodes differ in a setting, the value counts that promises the least."""
-        in_files = None if clients is None else [client for client in clients if not client.is_in_code]
-        of_files = subject_of(self._configuration, self._plan, topic, in_files)
-        declared = as_declared(of_files) if topic is None or self._configuration.inventory.is_assumed(topic) else None
-        subject = with_libraries(declared or of_files, clients or ())
-        judged = self._judge_weakest(subject)
-        if (completed := with_library_values(subject, clients or ())).laid_over:
+        file_clients = None if clients is None else [client for client in clients if not client.is_in_code]
+        file_subject = subject_of(self._configuration, self._plan, topic, file_clients)
+        is_assumed = topic is None or inventory.is_assumed(topic)
+        declared = topic_declared_in_code(file_subject) if is_assumed else None
+        subject = attach_libraries(declared or file_subject, clients or ())
+        judged = self._judge_weakest_nodes(subject)
+        library_subject = apply_library_values(subject, clients or ())
+        if library_subject.library_values:
             with contextlib.suppress(PlanError):  # such a client cannot be one of this topic
-                judged = joined(judged, self._judge_weakest(completed))
-        judged = with_other_topics_unjudged(judged) if declared else judged
-        return of_clients_alone(judged) if self._configuration.inventory.has_only_clients else judged
+                judged = merge_library_result(judged, self._judge_weakest_nodes(library_subject))
+        if declared:
+            judged = note_other_topics_unjudged(judged)
+        return keep_client_findings(judged) if inventory.has_only_clients else judged
 
-    def judge_weak_declarations(self) -> Iterator[Judged]:
+    def judge_weak_declarations(self) -> Iterator[JudgedTopic]:
         """Judge the topics that source code declares with one copy or in memory, and yield those with a finding."""
         inventory = self._configuration.inventory
-        for value in () if inventory.has_only_clients else inventory.weak_topics:
+        if inventory.has_only_clients:
+            return
+        for value in inventory.weak_topics:
             with contextlib.suppress(PlanError):  # the cluster cannot have such a topic
-                subject = with_declared_value(subject_of(self._configuration, self._plan, None, ()), value)
-                if (judged := of_weak_declaration(self._judge_weakest(subject), value)).findings:
+                subject = apply_declared_value(subject_of(self._configuration, self._plan, None, ()), value)
+                judged = keep_declaration_findings(self._judge_weakest_nodes(subject), value)
+                if judged.findings:
                     yield judged
 
-    def _judge_weakest(self, subject: Subject) -> Judged:
+    def _judge_weakest_nodes(self, subject: Subject) -> JudgedTopic:
+        """Judge a topic. For each setting in which the nodes' files differ, try all values and keep the weakest."""
         judged = self.judge(subject)
         for values in judged.subject.unbuilt.disagreements:
-            choices = [self.judge(judged.subject.with_values([value])) for value in values]
-            judged = min(choices, key=_weakness)
+            results = [self.judge(judged.subject.with_values([value])) for value in values]
+            judged = min(results, key=_weakest_first)
         return judged
 
-    def judge(self, subject: Subject) -> Judged:
-        """Judge a topic of this cluster, which may have changed settings."""
-        known = self._forecasts_of(subject)
-        counting = [forecast for forecast in known.forecasts if not forecast.gates_only_loss]
-        case, sources = (
-            Case(subject, counting, functools.partial(known.advise, subject)),
-            subject.claims.outlook.sources,
+    def judge(self, subject: Subject) -> JudgedTopic:
+        """Return the forecasts, findings and measures of one topic of this cluster, exactly with the settings of
+        ``subject``. These may differ from the files, as when a fix is tried."""
+        shared = self._shared_forecasts(subject)
+        counting = [forecast for forecast in shared.forecasts if not forecast.gates_only_loss]
+        rule_input = RuleInput(subject, counting, functools.partial(shared.advise, subject))
+        sources = subject.claims.outlook.sources
+        common = [finding for rule in common_rules() for finding in rule.findings(rule_input, sources=sources)]
+        common = _downgrade_to_warnings(_attribute_to_missing_nodes(common), self._product.warning_rules)
+        omissions = (*_unjudged_setting_omissions(subject), *_dropped_setting_omissions(subject))
+        findings = [*_combine_findings(self._node_findings, common), *omission_findings(omissions)]
+        harming = [finding for finding in findings if finding.harmed_by]
+        return JudgedTopic(
+            subject=subject,
+            forecasts=_complete_forecasts(shared.forecasts, subject, harming),
+            findings=tuple(findings),
+            measures=compute_measures(subject, shared.forecasts),
+            omissions=omissions,
         )
-        common = [finding for rule in common_rules() for finding in rule.findings(case, sources=sources)]
-        common = _with_lack_of_nodes_as_cause(common)
-        omissions = (*_unjudged_settings(subject), *_dropped_settings(subject))
-        findings = _joined(self._node_findings, _as_warnings(common, self._product.warning_rules))
-        findings += omission_findings(omissions)
-        forecasts = _completed(known.forecasts, subject, [finding for finding in findings if finding.harmed_by])
-        return Judged(subject, forecasts, tuple(findings), measures_of(subject, known.forecasts), omissions)
 
-    def _forecasts_of(self, subject: Subject) -> _Forecasts:
+    def _shared_forecasts(self, subject: Subject) -> _Forecasts:
+        """Return the forecast of each possible event, from a cache that similar topics share. There is none if the lab
+        cannot build the cluster's topology. The absence of consumers is left out, since it depends on limits."""
         if self._configuration.inventory.has_stand_in:
             return _Forecasts({}, ())
-        claims = subject.claims
-        outlook = msgspec.structs.replace(claims.outlook, hazards=(), capacity=Capacity())
-        key = msgspec.json.encode(msgspec.structs.replace(claims, limits=[], outlook=outlook))
-        key += msgspec.json.encode((subject.shape.cluster.nodes, subject.shape.cluster.roles, subject.is_spread))
-        key += msgspec.json.encode(dumped.shares if (dumped := replica_zones(subject)) else ())
+        key = _forecast_cache_key(subject)
         if key not in self._forecasts:
             events = {event.name: event for event in _possible_events(subject) if event.name != CONSUMER_AWAY.name}
-            self._forecasts[key] = _Forecasts(events, [forecast_of(event, claims) for event in events.values()])
+            forecasts = [forecast_of(event, subject.claims) for event in events.values()]
+            self._forecasts[key] = _Forecasts(events, forecasts)
         return self._forecasts[key]
 
 
-def _weakness(judged: Judged) -> tuple[object, ...]:
-    """Return the sort key by which the one that promises the least comes first."""
+def _forecast_cache_key(subject: Subject) -> bytes:
+    """Return a key that is equal for topics with the same forecasts: it has their claims without limits, their nodes,
+    and the zones of their replicas."""
+    outlook = msgspec.structs.replace(subject.claims.outlook, hazards=(), capacity=Capacity())
+    claims = msgspec.structs.replace(subject.claims, limits=[], outlook=outlook)
+    cluster = subject.shape.cluster
+    zones = replica_zones(subject)
+    return msgspec.json.encode((claims, cluster.nodes, cluster.roles, subject.is_spread, zones.shares if zones else ()))
+
+
+def _weakest_first(judged: JudgedTopic) -> tuple[object, ...]:
+    """Return the sort key by which the result that promises the least comes first."""
     return judged.rank, [measure.value for measure in judged.measures.values()]
 
 
 def _refused_clients(configuration: Configuration, plan: Plan, clients: Sequence[Client]) -> dict[Client, Omission]:
-    """Return an omission for each client whose settings cannot work with a topic that works without them."""
+    """Return an omission for each client whose settings cannot work. The clients are tried with the first topic that
+    works without them, so that a faulty topic is not blamed on them."""
 
-    def refusal(topic: TopicId | None, chosen: Sequence[Client]) -> str:
+    def refusal_reason(topic: TopicId | None, tried_clients: Sequence[Client]) -> str:
+        """Return why a topic cannot work with these clients; empty if it can."""
         try:
-            _ = subject_of(configuration, plan, topic, chosen).claims
+            _ = subject_of(configuration, plan, topic, tried_clients).claims
         except PlanError as error:
             return str(error)
         return ""
 
-    for topic in _distinct_topics(configuration.inventory) if clients else ():
-        if not refusal(topic, ()):
-            reasons = {client: refusal(topic, [client]) for client in clients}
+    if not clients:
+        return {}
+    for topic in _distinct_topics(configuration.inventory):
+        if not refusal_reason(topic, ()):
+            reasons = {client: refusal_reason(topic, [client]) for client in clients}
             return {client: _client_omission(client, reason) for client, reason in reasons.items() if reason}
     return {}
 
 
 def _distinct_topics(inventory: Inventory) -> list[TopicId | None]:
+    """Return one topic for each distinct set of settings. Without topics, None stands for one with the defaults."""
     return [*{settings: topic for topic, settings in inventory.topics.items()}.values()] or [None]
 
 
 def _client_omission(client: Client, reason: str) -> Omission:
+    """Return the omission which says that a client was not judged, since its settings cannot work."""
     digest = digest_of(*sorted(f"{name}={entry.value}" for name, entry in client.part.entries.items()))
     what = f"the settings of this {client.side} cannot work: {reason}"
     return Omission(Omitted.FILE, client.part.file.place(), what, Weight.DECIDING, "correct them", digest=digest)
 
 
-def _as_warnings(findings: Sequence[Finding], rules: Collection[str]) -> list[Finding]:
+def _downgrade_to_warnings(findings: Sequence[Finding], rules: Collection[str]) -> list[Finding]:
+    """Return the findings, with those of the given rules as warnings instead of errors."""
     return [replace(finding, is_error=False) if finding.rule in rules else finding for finding in findings]
 
 
-def _with_lack_of_nodes_as_cause(findings: Sequence[Finding]) -> list[Finding]:
-    """Give the findings about copies and quorums the cause and the fix of too few nodes, if the cluster has that."""
-    lack = next((finding for finding in findings if finding.rule == MistakeKind.TOO_FEW_NODES), None)
-    following = {MistakeKind.TOO_FEW_NODES, *(rule.id for rule in QUORUM_RULES.values())}
-    return [
-        replace(finding, cause=ONE_COPY, change=lack.change, fixes=())
-        if lack and finding.role == BROKER and (finding.rule in following or finding.cause == ONE_COPY)
-        else finding
-        for finding in findings
-    ]
+def _attribute_to_missing_nodes(findings: Sequence[Finding]) -> list[Finding]:
+    """Return the findings. If one says that the cluster has too few nodes, those about copies and quorums get a common
+    cause and its fix, so that the screen shows them as one entry."""
+    too_few = next((finding for finding in findings if finding.rule == MistakeKind.TOO_FEW_NODES), None)
+    if too_few is None:
+        return [*findings]
+    affected_rules = {MistakeKind.TOO_FEW_NODES, *(rule.id for rule in QUORUM_RULES.values())}
+    attributed = []
+    for finding in findings:
+        is_consequence = finding.role == BROKER and (finding.rule in affected_rules or finding.cause == ONE_COPY)
+        attributed.append(
+            replace(finding, cause=ONE_COPY, change=too_few.change, fixes=()) if is_consequence else finding
+        )
+    return attributed
 
 
-def _joined(of_nodes: Sequence[Finding], common: Sequence[Finding]) -> list[Finding]:
-    """Return the findings of the system's own rules, and the common ones that none of them replaces. A finding gets the
-    fixes and the event of the one that it replaces, since only the claims know these."""
-    by_cause = {(finding.rule, finding.role): finding for finding in reversed(common)}
+def _combine_findings(specific: Sequence[Finding], common: Sequence[Finding]) -> list[Finding]:
+    """Return the findings of the system's own rules (``specific``), and the ``common`` ones that none of them replaces.
+
+    A specific finding takes over the fixes and the event of the one that it replaces, since only the claims know these.
+    """
+    by_rule_and_role = {(finding.rule, finding.role): finding for finding in reversed(common)}
     completed = []
-    for finding in of_nodes:
-        replaced = by_cause.get((finding.replaces, finding.role))
+    for finding in specific:
+        replaced = by_rule_and_role.get((finding.replaces, finding.role))
         completed.append(replace(finding, fixes=replaced.fixes, event=replaced.event) if replaced else finding)
-    covered = {(finding.replaces, finding.role) for finding in of_nodes}
+    covered = {(finding.replaces, finding.role) for finding in specific}
     return completed + [finding for finding in common if (finding.rule, finding.role) not in covered]
 
 
-def _unjudged_settings(subject: Subject) -> Iterator[Omission]:
-    """Yield the settings that may decide a loss, and whose effect the claims do not know."""
+def _unjudged_setting_omissions(subject: Subject) -> Iterator[Omission]:
+    """Yield an omission for each setting that may decide a loss, and whose effect the lab does not know."""
     for value in subject.unbuilt.unjudged:
         path = subject.configuration.inventory.paths.get(value.origin.file, NOWHERE.path)
-        is_of_client = subject.values.declared.scope_of(value.key) is Scope.CLIENT
+        is_client_setting = subject.values.declared.scope_of(value.key) is Scope.CLIENT
         yield Omission(
             Omitted.SETTING,
             Place(value.origin.file, path, value.origin.line, value.key),
             f"the lab leaves out {value.key}, which may decide a loss",
             Weight.DECIDING,
             digest=digest_of(value.key, value.text),
-            harmed_by=(frozenset({Failure.CONSUMER_DOWN} if is_of_client else ()),),
+            harmed_by=(frozenset({Failure.CONSUMER_DOWN} if is_client_setting else ()),),
         )
 
 
-def _dropped_settings(subject: Subject) -> Iterator[Omission]:
-    """Yield one omission for the settings that are left out for each reason."""
+def _dropped_setting_omissions(subject: Subject) -> Iterator[Omission]:
+    """Yield minor omissions for the settings that the lab leaves out, one for all settings with the same reason."""
     for reason, settings in grouped(subject.unbuilt.dropped, lambda setting: setting.reason).items():
         what = f"the lab leaves out {places_text(setting.key for setting in settings)} ({reason})"
         digest = digest_of(*sorted({f"{setting.key} {setting.digest}" for setting in settings}))
@@ -277,7 +336,8 @@ def _dropped_settings(subject: Subject) -> Iterator[Omission]:
 
 
 def _possible_events(subject: Subject) -> Iterator[Event]:
-    """Yield the events that can happen to a cluster, including those that the lab cannot do to it."""
+    """Yield the events that apply to a cluster. One that the lab cannot carry out on it (PlanError) is included, since
+    it can still happen to the owner."""
     target = Target(subject.claims, topology_of(subject.plan), subject.plan.load.route_poll.s)
     for event in events_of(target, subject=subject):
         with contextlib.suppress(NotApplicableError):
@@ -286,22 +346,28 @@ def _possible_events(subject: Subject) -> Iterator[Event]:
             yield event
 
 
-def _completed(of_claims: Sequence[Forecast], subject: Subject, harming: Sequence[Finding]) -> tuple[Forecast, ...]:
-    """Return the forecasts of the claims with that of the limits, and with their conditions, findings and defects."""
-    if not of_claims:
+def _complete_forecasts(
+    shared: Sequence[Forecast], subject: Subject, harming: Sequence[Finding]
+) -> tuple[Forecast, ...]:
+    """Return the forecasts of one topic: the ``shared`` ones, and that for absent consumers if it has limits. Each gets
+    the assumptions, the ``harming`` findings and the known defects that concern its event."""
+    if not shared:
         return ()
-    of_limits = [forecast_of(CONSUMER_AWAY, subject.claims)] if limits_of_absence(subject.claims) else []
+    forecasts = [*shared]
+    if limits_of_absence(subject.claims):
+        forecasts.append(forecast_of(CONSUMER_AWAY, subject.claims))
     defects = {f"{known_defect.id}-{name}": exposure.loss for name, exposure in open_defects(subject).items()}
-    conditional = _with_conditions([*of_claims, *of_limits], subject)
-    return tuple(with_defects(with_findings(forecast, harming), defects) for forecast in conditional)
-
-
-def _with_conditions(forecasts: Sequence[Forecast], subject: Subject) -> Iterator[Forecast]:
-    outlook = subject.claims.outlook
-    of_brokers, of_consumers = (
-        tuple(subject.shown(key) for key in keys if subject.is_uncertain(key))
-        for keys in (outlook.rests_on, outlook.consumers_rest_on)
+    return tuple(
+        with_defects(with_findings(forecast, harming), defects) for forecast in _add_conditions(forecasts, subject)
     )
+
+
+def _add_conditions(forecasts: Sequence[Forecast], subject: Subject) -> Iterator[Forecast]:
+    """Yield each forecast with the uncertain values that it depends on: those of the consumers if one of these fails in
+    the event, and else those of the brokers."""
+    outlook = subject.claims.outlook
+    broker_values = tuple(subject.shown(key) for key in outlook.rests_on if subject.is_uncertain(key))
+    consumer_values = tuple(subject.shown(key) for key in outlook.consumers_rest_on if subject.is_uncertain(key))
     for forecast in forecasts:
-        conditions = of_consumers if Failure.CONSUMER_DOWN in forecast.failures else of_brokers
+        conditions = consumer_values if Failure.CONSUMER_DOWN in forecast.failures else broker_values
         yield replace(forecast, conditions=conditions) if conditions and forecast.failures else forecast

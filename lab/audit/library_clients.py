@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, fields, replace
 
 import msgspec
 
-from lab.audit.result import Judged
+from lab.audit.result import JudgedTopic
 from lab.audit.rules.settings import NO_ACKNOWLEDGEMENT
 from lab.events.user_topic import Subject
 from lab.findings.finding import Basis, Counted, Finding, Fix, Location, Severity
@@ -22,91 +22,119 @@ from lab.systems.config_parsing.inventory import Client
 
 @dataclass(frozen=True)
 class LibrarySubject(Subject):
-    """A subject whose clients use known libraries. The tables are by the names of the settings."""
+    """A topic whose clients use known libraries. The mappings have the names of settings as keys."""
 
-    laid_over: Mapping[str, ClientValue] = field(default_factory=dict)
+    library_values: Mapping[str, ClientValue] = field(default_factory=dict)
     remedies: Mapping[str, Fix] = field(default_factory=dict)  # how each library spells the safe value
     unknown: frozenset[str] = frozenset()  # the settings whose values in the code the lab cannot resolve
 
-    def value_of_library(self, setting: str) -> ClientValue | None:
-        """Return what a library or its code gives a setting, unless advice has replaced that."""
-        value = self.laid_over.get(self.name_of(setting)) if setting else None
+    def library_value(self, setting: str) -> ClientValue | None:
+        """Return the value that a client library or its calling code gives a setting; None if there is none, or if
+        advice has replaced it."""
+        value = self.library_values.get(self.name_of(setting)) if setting else None
         return value if value is not None and self.values.has(setting, value.text) else None
 
     def shown(self, setting: str) -> str:
-        value = self.value_of_library(setting)
+        """Return a setting for a reader: in its library's words if it comes from there, as "a safe value" if the lab
+        cannot resolve the value in the code, and else as KEY=VALUE."""
+        value = self.library_value(setting)
         if value is None and self.name_of(setting) in self.unknown and self.given_value(setting) is None:
             return f"a safe value of {setting.removeprefix('client.')}"
         return value.meaning if value is not None and value.meaning else super().shown(setting)
 
     def is_uncertain(self, setting: str) -> bool:
-        value = self.value_of_library(setting)
+        """Return whether a setting's value is only assumed. That includes a library's default, and a value that a mere
+        text search has found in the code."""
+        value = self.library_value(setting)
         return super().is_uncertain(setting) if value is None else value.evidence in (Evidence.DEFAULT, Evidence.SIGN)
 
     def fixes(self, settings: Mapping[str, str]) -> tuple[Fix, ...]:
-        return tuple(map(self._in_words_of_library, super().fixes(settings)))
+        """Return these changes with their places, spelled as the clients' libraries take them."""
+        return tuple(map(self._spell_for_library, super().fixes(settings)))
 
-    def _in_words_of_library(self, fix: Fix) -> Fix:
-        if (own := self.remedies.get(self.name_of(fix.setting))) is None:
+    def _spell_for_library(self, fix: Fix) -> Fix:
+        """Return a fix with the spelling and the places that the client's library needs; unchanged if it has none."""
+        setting = self.name_of(fix.setting)
+        remedy = self.remedies.get(setting)
+        if remedy is None:
             return fix
-        in_files = tuple(self.origins.get(self.name_of(fix.setting), ())) or fix.places
-        return replace(fix, typed=own.typed, is_in_code=own.is_in_code, places=own.places or in_files)
+        file_places = tuple(self.origins.get(setting, ())) or fix.places
+        return replace(fix, typed=remedy.typed, is_in_code=remedy.is_in_code, places=remedy.places or file_places)
 
 
-def with_equal_ones_joined(clients: Sequence[Client]) -> list[Client]:
-    """Return the clients with one for those in code that differ only in their places, and that has all of these."""
-    alike: dict[object, list[Client]] = {}
+def merge_equal_clients(clients: Sequence[Client]) -> list[Client]:
+    """Return the clients, with those from source code merged if they differ only in their places, so that each is
+    judged once. Clients from files of settings stay apart."""
+    groups: dict[object, list[Client]] = {}
     for client in clients:
         values = tuple(replace(value, places=()) for value in client.values)
-        alike.setdefault((client.side, client.library, values) if client.is_in_code else client, []).append(client)
-    return [equal[0] if len(equal) == 1 else _with_all_places(equal) for equal in alike.values()]
+        key = (client.side, client.library, values) if client.is_in_code else client
+        groups.setdefault(key, []).append(client)
+    return [group[0] if len(group) == 1 else _merge_places(group) for group in groups.values()]
 
 
-def _with_all_places(equal: Sequence[Client]) -> Client:
-    values = (
-        replace(same[0], places=tuple(dict.fromkeys(place for value in same for place in value.places)))
-        for same in zip(*(client.values for client in equal), strict=True)
-    )
-    return replace(equal[0], values=tuple(values))
+def _merge_places(clients: Sequence[Client]) -> Client:
+    """Return one client for several with equal values; each of its values has the places of all of them."""
+    merged_values = []
+    for equal_values in zip(*(client.values for client in clients), strict=True):
+        places = dict.fromkeys(place for value in equal_values for place in value.places)
+        merged_values.append(replace(equal_values[0], places=tuple(places)))
+    return replace(clients[0], values=tuple(merged_values))
 
 
-def with_libraries(subject: Subject, clients: Sequence[Client]) -> LibrarySubject:
-    """Return a subject that words its fixes as its clients' libraries do, and still has only the files' values."""
-    remedies = {}
-    for client in clients:
-        options = client.library.options_at() if client.library else {}
-        for setting, (option, _) in options.items():
-            if option.fix and option.side == client.side:
-                remedies[subject.name_of(setting)] = Fix(setting, "", (), option.fix, is_in_code=client.is_in_code)
-        for value in (value for value in client.values if value.fix):
-            is_at_call = value.evidence is Evidence.CALL or value.is_of_own_client
-            is_in_code = client.is_in_code or is_at_call or value.setting not in subject.values.declared
-            places = tuple(Location(place.path, place.line or None, "") for place in value.places) if is_in_code else ()
-            remedies[subject.name_of(value.setting)] = Fix(value.setting, "", places, value.fix, is_in_code=is_in_code)
+def attach_libraries(subject: Subject, clients: Sequence[Client]) -> LibrarySubject:
+    """Return the topic as a `LibrarySubject`, which spells fixes as the libraries of its clients do. Its values are
+    still those of the files; `apply_library_values` adds the libraries' own."""
     shape = subject.shape
     libraries = (client.library for client in clients if client.is_in_code and client.library)
     if load_client := next((library.load_client for library in libraries if library.load_client), ""):
         shape = msgspec.structs.replace(shape, load=msgspec.structs.replace(shape.load, client=load_client))
-    members = {member.name: getattr(subject, member.name) for member in fields(Subject)}
     values = (value for client in clients for value in client.values)
     unresolved = (Evidence.UNKNOWN, Evidence.UNKNOWN_DEFAULT)
     unknown = frozenset(subject.name_of(value.setting) for value in values if value.evidence in unresolved)
-    return replace(LibrarySubject(**members, remedies=remedies, unknown=unknown), shape=shape)
+    members = {member.name: getattr(subject, member.name) for member in fields(Subject)}
+    return replace(LibrarySubject(**members, remedies=_library_fixes(subject, clients), unknown=unknown), shape=shape)
 
 
-def with_library_values(subject: LibrarySubject, clients: Sequence[Client]) -> LibrarySubject:
-    """Return the subject with the values of its clients that neither an option nor a file overrules."""
-    values = [value for client in clients for value in client.values if _counts(value, client, subject)]
+def _library_fixes(subject: Subject, clients: Sequence[Client]) -> dict[str, Fix]:
+    """Return, by setting, how the clients' libraries spell its safe value. The fix of a value that was found replaces
+    the library's general one, and has that value's lines if the code must change."""
+    fixes = {}
+    for client in clients:
+        options = client.library.options_at() if client.library else {}
+        for setting, (option, _) in options.items():
+            if option.fix and option.side == client.side:
+                fixes[subject.name_of(setting)] = Fix(setting, "", (), option.fix, is_in_code=client.is_in_code)
+        for value in client.values:
+            if not value.fix:
+                continue
+            is_at_call = value.evidence is Evidence.CALL or value.is_of_own_client
+            is_in_code = client.is_in_code or is_at_call or value.setting not in subject.values.declared
+            places = tuple(Location(place.path, place.line or None, "") for place in value.places) if is_in_code else ()
+            fixes[subject.name_of(value.setting)] = Fix(value.setting, "", places, value.fix, is_in_code=is_in_code)
+    return fixes
+
+
+def apply_library_values(subject: LibrarySubject, clients: Sequence[Client]) -> LibrarySubject:
+    """Return the topic with the values from its clients' libraries and code, unless an option or a file overrules
+    them."""
+    values = [value for client in clients for value in client.values if _takes_effect(value, client, subject)]
     assignments = []
     for value in values:
-        key, first = value.setting.removeprefix("client."), value.places[0]
-        origin = Origin(Layer.FILE, first.name, first.line)
+        key = value.setting.removeprefix("client.")
+        origin = Origin(Layer.FILE, value.places[0].name, value.places[0].line)
         assignments.append(Assignment(f"client.{key}", value.text, origin, slot=("client", key)))
     changed = subject.with_values(assignments, without=[value.setting for value in values]).assignments
-    return replace(subject, assignments=changed, laid_over={subject.name_of(value.setting): value for value in values})
+    by_name = {subject.name_of(value.setting): value for value in values}
+    return replace(subject, assignments=changed, library_values=by_name)
 
 
-def _counts(value: ClientValue, client: Client, subject: Subject) -> bool:
+def _takes_effect(value: ClientValue, client: Client, subject: Subject) -> bool:
+    """Return whether a value from a client's library or code replaces the one in force.
+
+    It never replaces --set. A call or an entry of a file replaces all else; a default or a guess from the code replaces
+    only what no line of a file states.
+    """
     in_force = subject.values.in_force(value.setting)
     if not value.text or (in_force is not None and in_force.origin.layer is Layer.OPTION):
         return False
@@ -117,37 +145,47 @@ def _counts(value: ClientValue, client: Client, subject: Subject) -> bool:
     return client.is_in_code or not subject.values.has(value.setting, value.text)
 
 
-def joined(of_files: Judged, of_libraries: Judged) -> Judged:
-    """Return the forecast with the libraries' values, and the findings of both. Those about the cluster come from the
-    files alone, so that a weak client hides none of them, and none is milder because of it."""
-    subject = of_libraries.subject
+def merge_library_result(file_result: JudgedTopic, library_result: JudgedTopic) -> JudgedTopic:
+    """Merge a topic's result without its libraries' values and its result with them.
+
+    The forecast is that with the libraries' values. Findings about the cluster come from the files alone, so that a
+    weak client hides none of them, and makes none milder.
+    """
+    subject = library_result.subject
     assert isinstance(subject, LibrarySubject)
 
-    def stays(finding: Finding) -> bool:
-        value = subject.value_of_library(finding.setting)
+    def still_holds(finding: Finding) -> bool:
+        """Return whether a finding from the files stays: no library sets its setting, or only a call sets that of an
+        error."""
+        value = subject.library_value(finding.setting)
         return value is None or (finding.is_error and value.evidence is Evidence.CALL)
 
-    kept = [finding for finding in of_files.findings if stays(finding)]
-    known = {(finding.kind, finding.setting) for finding in kept if not subject.value_of_library(finding.setting)}
-    of_clients = [finding for finding in of_libraries.findings if _is_of_client(finding, subject)]
-    unacknowledged = {finding.setting for finding in of_clients if finding.rule == NO_ACKNOWLEDGEMENT.id}
+    kept = [finding for finding in file_result.findings if still_holds(finding)]
+    reported = {(finding.kind, finding.setting) for finding in kept if not subject.library_value(finding.setting)}
+    client_findings = [finding for finding in library_result.findings if _is_about_client(finding, subject)]
+    # A setting that switches acknowledgements off needs no further finding.
+    unacknowledged = {finding.setting for finding in client_findings if finding.rule == NO_ACKNOWLEDGEMENT.id}
     added = [
-        _of_library(finding, subject)
-        for finding in of_clients
-        if (finding.kind, finding.setting) not in known
+        _point_at_library(finding, subject)
+        for finding in client_findings
+        if (finding.kind, finding.setting) not in reported
         and (finding.rule == NO_ACKNOWLEDGEMENT.id or finding.setting not in unacknowledged)
     ]
-    return replace(of_libraries, findings=(*kept, *added))
+    return replace(library_result, findings=(*kept, *added))
 
 
-def _of_library(finding: Finding, subject: LibrarySubject) -> Finding:
-    """Return a finding at the lines that it rests on, and without an event, since an assessment runs other clients."""
-    value = subject.value_of_library(finding.setting)
+def _point_at_library(finding: Finding, subject: LibrarySubject) -> Finding:
+    """Return a client's finding at the lines of code or of the build file that it comes from.
+
+    It is a warning unless a file of settings states the value. It has no event, since an assessment runs other clients.
+    """
+    value = subject.library_value(finding.setting)
     is_in_file = value is not None and value.evidence is Evidence.FILE
     finding = replace(finding, is_error=finding.is_error and is_in_file, event="", command="")
     if value is None:
         return finding
-    first, is_default = value.places[0], value.evidence is Evidence.DEFAULT
+    first = value.places[0]
+    is_default = value.evidence is Evidence.DEFAULT
     condition = f"as is the default of {value.library}" if is_default and value.library else ""
     return replace(
         finding,
@@ -160,17 +198,18 @@ def _of_library(finding: Finding, subject: LibrarySubject) -> Finding:
     )
 
 
-def _is_of_client(finding: Finding, subject: Subject) -> bool:
-    """Return whether a finding stands at a setting of the clients."""
+def _is_about_client(finding: Finding, subject: Subject) -> bool:
+    """Return whether a finding is about a setting of producers or consumers."""
     return bool(finding.setting) and subject.values.declared.scope_of(finding.setting) is Scope.CLIENT
 
 
-def of_clients_alone(judged: Judged) -> Judged:
-    """Return what holds for the clients of a cluster that is only assumed: their own findings, and no forecast."""
+def keep_client_findings(judged: JudgedTopic) -> JudgedTopic:
+    """Drop broker findings and forecasts, for a repository without broker files. The findings about real clients stay,
+    and so do those about what was not judged."""
     findings = [
         replace(finding, event="", command="")
         for finding in judged.findings
-        if _is_of_client(finding, judged.subject) and finding.basis is not Basis.ASSUMED_CLIENT
+        if _is_about_client(finding, judged.subject) and finding.basis is not Basis.ASSUMED_CLIENT
     ]
     omitted = [finding for finding in judged.findings if finding.counted is Counted.AS_OMISSION]
     return replace(judged, findings=(*findings, *omitted), forecasts=())

@@ -14,7 +14,7 @@ from lab.settings.deployment import Spread
 
 
 class Measure(NamedTuple):
-    """One thing that is promised. A greater `value` promises more."""
+    """One guarantee of a topic, such as its number of replicas. A greater `value` promises more."""
 
     kind: str  # the name of an event or the id of a rule
     value: tuple[float, ...]
@@ -27,40 +27,56 @@ Measures = Mapping[str, Measure]
 SENDS_SURVIVE: Final = f"{Purpose.SENDS} after one failure"
 
 
-def measures_of(subject: Subject, forecasts: Sequence[Forecast]) -> Measures:
-    """Return the possible loss of each event, and the margins that no single event uses up. These also cover the
-    events that `gates_only_loss`."""
-    forecasts = [one for one in forecasts if not one.gates_only_loss]
-    of_events = {one.event: Measure(one.event, _safety(one), one.loss_text) for one in forecasts}
-    return of_events | dict([*_of_copies(subject), *_of_quorums(subject), *_of_hazards(subject), *_of_places(subject)])
+def compute_measures(subject: Subject, forecasts: Sequence[Forecast]) -> Measures:
+    """Return a topic's guarantees as comparable values: the possible loss of each event, and safety margins such as the
+    number of replicas. The margins also cover the events with `gates_only_loss`, which get no measure."""
+    measures = {
+        forecast.event: Measure(forecast.event, _safety_score(forecast), forecast.loss_text)
+        for forecast in forecasts
+        if not forecast.gates_only_loss
+    }
+    for margins in (_replication_measures, _quorum_measures, _hazard_measures, _placement_measures):
+        measures.update(margins(subject))
+    return measures
 
 
-def _safety(forecast: Forecast) -> tuple[float, ...]:
-    """A loss that only the replication lag bounds is taken to be shorter than any timer."""
+def _safety_score(forecast: Forecast) -> tuple[float, ...]:
+    """Return a value that is greater the less an event can lose. A loss that only the replication lag bounds is taken
+    to be shorter than any timer."""
     return (-forecast.loss, -(forecast.bound_s or 0) if forecast.loss is Loss.BOUNDED else 0)
 
 
-def _of_copies(subject: Subject) -> Iterator[tuple[str, Measure]]:
+def _replication_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
+    """Yield the title and the measure of each guarantee about copies, failover, duplicates and the fsync."""
     claims = subject.claims
-    groups, needed, bound = claims.outlook.independent_groups, claims.needed_replicas, claims.outlook.unsynced
+    needed = claims.needed_replicas
+    groups = claims.outlook.independent_groups
     yield "replicas", Measure("single-copy", (claims.replicas,), str(claims.replicas))
     yield "copies at the acknowledgement", Measure("lone-leader", (needed,), str(needed))
     yield "groups that take sends", Measure("manual-failover", (min(groups, 2),), str(groups))
     yield "automatic failover", Measure("manual-failover", (claims.fails_over,), "yes" if claims.fails_over else "no")
     yield "duplicates by retries", Measure("duplicates", (not claims.resends,), "yes" if claims.resends else "no")
-    seconds = 0.0 if claims.synced else bound.seconds if bound else math.inf
+    if claims.synced:
+        seconds = 0.0
+    else:
+        seconds = claims.outlook.unsynced.seconds if claims.outlook.unsynced else math.inf
     text = "unbounded" if seconds == math.inf else duration_text(seconds)
     yield "time until the fsync", Measure("unsynced", (-seconds,), text)
 
 
-def _of_quorums(subject: Subject) -> Iterator[tuple[str, Measure]]:
+def _quorum_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
+    """Yield titles and measures for each purpose of a quorum, such as sends or failover: whether it survives one
+    failure, and how many members it has."""
     claims = subject.claims
     for purpose, rule in QUORUM_RULES.items():
         kind = rule.id
         quorums = [quorum for quorum in claims.quorums if quorum.purpose is purpose]
-        holds = all(quorum.spare > 0 for quorum in quorums)
+        has_spare = all(quorum.spare > 0 for quorum in quorums)
         if max(subject.shape.cluster.nodes) > 1:
-            yield f"{purpose} after one failure", Measure(kind, (holds,), "available" if holds else "unavailable")
+            yield (
+                f"{purpose} after one failure",
+                Measure(kind, (has_spare,), "available" if has_spare else "unavailable"),
+            )
         if quorums and purpose is not Purpose.SENDS:
             first = quorums[0]
             yield f"{first.noun}s for {purpose}", Measure(kind, (first.members,), str(first.members))
@@ -68,30 +84,38 @@ def _of_quorums(subject: Subject) -> Iterator[tuple[str, Measure]]:
                 yield f"copies of {purpose} at a commit", Measure(kind, (first.needed,), str(first.needed))
 
 
-def _of_hazards(subject: Subject) -> Iterator[tuple[str, Measure]]:
-    """A limit with a dead-letter queue deletes nothing."""
-    deleting = [hazard for hazard in subject.claims.outlook.hazards if not hazard.is_diverted]
-    if (dead_letters := subject.claims.outlook.dead_letters) is not None:
-        yield "dead letters", Measure("dead-letters-dropped", ([*DeadLetters].index(dead_letters),), dead_letters.value)
-    least = {hazard.kind: hazard for hazard in sorted(deleting, key=lambda hazard: -hazard.amount)}
-    for kind in (kind for kind in HazardKind if kind is not HazardKind.DUPLICATES):  # `_of_copies` measures these
-        if (hazard := least.get(kind)) is None:
+def _hazard_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
+    """Yield the title and the measure for dead letters, and for the tightest limit of each kind, such as retention. A
+    limit with a dead-letter queue deletes nothing, and counts as no limit."""
+    outlook = subject.claims.outlook
+    if outlook.dead_letters is not None:
+        safety = [*DeadLetters].index(outlook.dead_letters)
+        yield "dead letters", Measure("dead-letters-dropped", (safety,), outlook.dead_letters.value)
+    deleting = [hazard for hazard in outlook.hazards if not hazard.is_diverted]
+    tightest = {hazard.kind: hazard for hazard in sorted(deleting, key=lambda hazard: -hazard.amount)}
+    for kind in HazardKind:
+        if kind is HazardKind.DUPLICATES:  # `_replication_measures` has these
+            continue
+        if (hazard := tightest.get(kind)) is None:
             yield kind.value, Measure(kind.value, (math.inf,), "no")
         else:
             yield kind.value, Measure(kind.value, (hazard.amount,), amount_text(hazard) if hazard.amount else "yes")
 
 
-def _of_places(subject: Subject) -> Iterator[tuple[str, Measure]]:
+def _placement_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
+    """Yield the title and the measure of each guarantee about where brokers run: the number of zones (more than three
+    are no better), disruption budgets, and how strictly hosts and zones are kept apart."""
     zones = len({zone.value for zone in known_zones(subject) or subject.configuration.inventory.zones[:1]})
     yield "named zones", Measure("shared-zone", (min(zones, 3),), str(zones))
     if dumped := replica_zones(subject):
         zones = len(dumped.shares)
         yield "zones of the replicas", Measure("shared-zone", (min(zones, 3),), str(zones))
-    if pods := [nodes for nodes in subject.configuration.deployment.with_role() if nodes.is_pod]:
+    brokers = subject.configuration.deployment.with_role()
+    if pods := [nodes for nodes in brokers if nodes.is_pod]:
         has_budget = all(nodes.budget for nodes in pods)
         yield "disruption budget", Measure("disruption-budget", (has_budget,), "yes" if has_budget else "no")
     for domain in ("host", "zone"):
-        facts = (one.hosts if domain == "host" else one.zones for one in subject.configuration.deployment.with_role())
+        facts = (nodes.hosts if domain == "host" else nodes.zones for nodes in brokers)
         if spreads := [fact.value for fact in facts if fact is not None]:
             worst = max(spreads, key=[*Spread].index)
             yield f"separate {domain}s", Measure(f"shared-{domain}", (-[*Spread].index(worst),), worst.value)

@@ -8,9 +8,14 @@ from lab.findings.omission import Omission, Omitted, Weight
 from lab.findings.rule import Match, Rule
 
 
-def _rule(kind: Omitted, finds: str, cost: str, change: str) -> Rule[Omission]:
+def _omission_rule(kind: Omitted, finds: str, cost: str, change: str) -> Rule[Omission]:
+    """Return the rule that reports the omissions of one ``kind``: as undecided if they may decide a loss, and else as
+    notes. The texts become the fields of the `Rule`."""
+
     def check(omission: Omission) -> Iterator[Match]:
-        place, is_deciding = omission.place, omission.weight is Weight.DECIDING
+        """Yield a match for an omission if it is of this rule's kind."""
+        place = omission.place
+        is_deciding = omission.weight is Weight.DECIDING
         if omission.kind is kind:
             yield Match(
                 omission.what,
@@ -38,37 +43,37 @@ def _rule(kind: Omitted, finds: str, cost: str, change: str) -> Rule[Omission]:
 
 
 RULES: Final = (
-    _rule(
+    _omission_rule(
         Omitted.FILE,
         "a file, profile, resource or command that the audit does not read",
         "the result does not cover it",
         "audit a dump of the running cluster",
     ),
-    _rule(
+    _omission_rule(
         Omitted.SETTING,
         "a setting that the lab neither applies nor judges",
         "no run and no forecast covers its effect",
         "test it with your own programs under `lab try`",
     ),
-    _rule(
+    _omission_rule(
         Omitted.TOPIC_OR_CLUSTER,
         "a topic or cluster whose settings cannot work or cannot be read",
         "nothing is known about its messages",
         "correct it, or add the missing files",
     ),
-    _rule(
+    _omission_rule(
         Omitted.NODE,
         "a node whose settings are unknown",
         "the result rests on the other nodes",
         "ask again when it answers, or audit the file that it starts with",
     ),
-    _rule(
+    _omission_rule(
         Omitted.SOURCE,
         "the code of a client: without the extra `source`, in a language without rules, or with an unknown library",
         "the defaults of its library are judged, and not its calls",
         "test the application with `lab try`",
     ),
-    _rule(
+    _omission_rule(
         Omitted.BROKER,
         "a broker that the lab does not know, such as Redpanda",
         "nothing is known about its messages",
@@ -78,5 +83,5 @@ RULES: Final = (
 
 
 def omission_findings(omissions: Iterable[Omission]) -> list[Finding]:
-    """Return one finding for each omission."""
+    """Return one finding for each thing that was not judged, so that it is shown and --accept can excuse it."""
     return [finding for omission in omissions for rule in RULES for finding in rule.findings(omission)]

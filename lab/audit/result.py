@@ -1,7 +1,7 @@
 """The result of an audit: groups of topics with their forecasts, and the findings."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -20,9 +20,9 @@ from lab.systems.config_parsing.configuration import Configuration
 from lab.systems.config_parsing.inventory import Client, Guess, TopicId
 
 
-@dataclass(frozen=True, eq=False)
-class Judged:
-    """What the audit says about one subject."""
+@dataclass(frozen=True, eq=False, kw_only=True)
+class JudgedTopic:
+    """The forecasts, findings and guarantees of one topic with one set of clients."""
 
     subject: Subject
     forecasts: tuple[Forecast, ...]
@@ -33,18 +33,15 @@ class Judged:
 
     @property
     def rank(self) -> tuple[int, ...]:
-        """The sort key; the worst has the smallest."""
+        """The sort key that puts the worst topic first: by the harm of single failures, then by the loss in all events,
+        and then by the number of findings of each severity."""
         single = [forecast for forecast in self.forecasts if forecast.is_single_failure]
-        return (
-            -max((forecast.loss for forecast in single), default=0),
-            -sum(forecast.loss + forecast.service for forecast in single),
-            -sum(forecast.loss for forecast in self.forecasts),
-            *(
-                -sum(one.severity is severity for one in self.findings)
-                for severity in Severity
-                if severity < Severity.FACT
-            ),
-        )
+        worst_single_loss = max((forecast.loss for forecast in single), default=0)
+        single_harm = sum(forecast.loss + forecast.service for forecast in single)
+        total_loss = sum(forecast.loss for forecast in self.forecasts)
+        severities = [finding.severity for finding in self.findings]
+        counts = [severities.count(severity) for severity in Severity if severity < Severity.FACT]
+        return tuple(-amount for amount in (worst_single_loss, single_harm, total_loss, *counts))
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,19 +49,20 @@ class Group:
     """Topics for which the same is promised. Without a topic, it stands for one with the defaults."""
 
     topics: tuple[TopicId, ...]
-    judged: Judged  # the first of them
+    judged: JudgedTopic  # the first of them
 
     @property
     def names(self) -> str:
-        """Its first topics, and how many more there are."""
+        """The names of its first three topics, and how many more there are."""
         return places_text(map(str, self.topics), 3)
 
     @property
     def settings(self) -> list[str]:
-        """The values that decide, each as KEY=VALUE."""
+        """The settings on which the group's forecast depends, each as KEY=VALUE. Those of consumers and limits are
+        listed only if the user has given them."""
         subject = self.judged.subject
         outlook = subject.claims.outlook
-        further = (*outlook.consumers_rest_on, *(one.setting for one in outlook.hazards))
+        further = (*outlook.consumers_rest_on, *(hazard.setting for hazard in outlook.hazards))
         given = [key for key in further if subject.given_value(key) is not None]
         keys = [key for key in (*outlook.rests_on, *given) if subject.values.get(key)]
         if subject.configuration.inventory.has_only_clients:  # the values of its servers are made up
@@ -86,6 +84,7 @@ class Audit:
     """All that is said about one cluster. Groups and findings begin with the worst."""
 
     findings: tuple[Finding, ...]
+    _: KW_ONLY
     groups: tuple[Group, ...] = ()
     overview: tuple[str, ...] = ()  # lines that say which cluster was understood
     system: str = ""
@@ -100,28 +99,31 @@ class Audit:
     title: str = ""  # among the clusters of its source
     command: str = ""  # audits this cluster alone
     decides: bool = True  # its exit code counts for its source
-    judge: Callable[[Subject], Judged] | None = None  # another subject of this cluster; it raises PlanError
-    judge_topic: Callable[[TopicId | None], Judged] | None = None  # with the lines of that very topic
-    judge_with: Callable[[TopicId | None, Sequence[Client]], Judged] | None = None  # likewise, with only these clients
+    # These three are the methods of the cluster's `Judge`. They judge further topics or settings, and raise PlanError.
+    judge: Callable[[Subject], JudgedTopic] | None = None
+    judge_topic: Callable[[TopicId | None], JudgedTopic] | None = None
+    judge_with_clients: Callable[[TopicId | None, Sequence[Client]], JudgedTopic] | None = None
     configuration: Configuration | None = None  # None if its settings were refused
     paths: Sequence[Path] = ()  # of its files
     known_defects: tuple[Exposure, ...] = ()  # of its release and topology, also those that lose nothing
 
-    def group_of(self, topic: TopicId | None) -> Group | None:
-        """Return the group of a topic, or without one that of the defaults; None if it was not judged."""
+    def find_group(self, topic: TopicId | None) -> Group | None:
+        """Return the group that has a topic, or for None the group of a topic with the defaults. None if that topic was
+        not judged."""
         return next((group for group in self.groups if topic in group.topics or not (topic or group.topics)), None)
 
     def is_assumed(self, topic: TopicId) -> bool:
-        """Return whether a topic only stands for those that a policy matches."""
+        """Return whether no file describes a topic, so that it only stands for the topics that a policy matches."""
         return self.configuration is not None and self.configuration.inventory.is_assumed(topic)
 
     @property
     def exit_code(self) -> ExitCode:
-        """1 with an error that is not accepted; else 3 if something that may decide was not judged."""
-        counting = [finding for finding in self.findings if not finding.is_accepted]
-        if any(finding.is_error for finding in counting):
+        """The exit code for this cluster: 1 with an error, else 3 if something that may decide a loss was not judged,
+        else 0. Accepted findings do not count."""
+        unaccepted = [finding for finding in self.findings if not finding.is_accepted]
+        if any(finding.is_error for finding in unaccepted):
             return ExitCode.INVALID
-        return ExitCode.UNKNOWN if any(finding.is_undecided for finding in counting) else ExitCode.VALID
+        return ExitCode.UNKNOWN if any(finding.is_undecided for finding in unaccepted) else ExitCode.VALID
 
     @property
     def assumed_values(self) -> list[str]:
@@ -131,7 +133,7 @@ class Audit:
 
     @property
     def has_only_clients(self) -> bool:
-        """Whether no file describes the cluster itself."""
+        """Whether the cluster is known only from its applications, since no file describes its servers."""
         return self.configuration is not None and self.configuration.inventory.has_only_clients
 
     @property
@@ -169,8 +171,8 @@ class Audits:
         order = (ExitCode.INVALID, ExitCode.UNKNOWN, ExitCode.VALID)
         return min((audit for audit in self.clusters if audit.decides), key=lambda audit: order.index(audit.exit_code))
 
-    def with_notes(self, notes: Iterable[str]) -> "Audits":
-        """Return the audits with further notes in the `worst`, which is the one that is shown."""
+    def add_notes(self, notes: Iterable[str]) -> "Audits":
+        """Return a copy in which the `worst` audit, the one that is shown, has these further notes."""
         worst = self.worst
         noted = replace(worst, notes=(*worst.notes, *notes))
         return Audits(tuple(noted if audit is worst else audit for audit in self.clusters))
@@ -191,22 +193,31 @@ class Audits:
         return {**self.worst.to_json(), "clusters": clusters}
 
 
-def merged(findings: Iterable[Finding]) -> tuple[Finding, ...]:
-    """Return the findings, the worst first, with one for those that differ only in their topics and places."""
-    alike = grouped(findings, lambda one: (one.kind, one.severity, one.is_error, one.sentence, one.change))
-    return tuple(sorted(map(_merged, alike.values()), key=lambda one: (one.severity, not one.is_error)))
+def merge_findings(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Merge the findings that differ only in their topics and places, and return them with the worst first."""
+    groups = grouped(
+        findings, lambda finding: (finding.kind, finding.severity, finding.is_error, finding.sentence, finding.change)
+    )
+    merged = map(_merge_equal_findings, groups.values())
+    return tuple(sorted(merged, key=lambda finding: (finding.severity, not finding.is_error)))
 
 
-def _merged(equal: Sequence[Finding]) -> Finding:
-    if len(equal) == 1:
-        return equal[0]
-    fixes = [
-        replace(same[0], places=tuple(dict.fromkeys(place for fix in same for place in fix.places)))
-        for same in zip(*(one.fixes for one in equal), strict=False)
-    ]
-    topics = tuple(dict.fromkeys(topic for one in equal for topic in one.topics))
-    affected = frozenset(name for one in equal for name in one.extent.affected)
-    extent = Extent(affected, equal[0].extent.spared - affected)
-    place = places_text(one.where for one in equal)
-    places = tuple(dict.fromkeys(place for one in equal for place in one.places))
-    return replace(equal[0], place=place, places=places, topics=topics, fixes=tuple(fixes), extent=extent)
+def _merge_equal_findings(findings: Sequence[Finding]) -> Finding:
+    """Return one finding for several that say the same. It has the topics, places and affected nodes of all, and so
+    have its fixes."""
+    first = findings[0]
+    if len(findings) == 1:
+        return first
+    fixes = []
+    for equal_fixes in zip(*(finding.fixes for finding in findings), strict=False):
+        fix_places = dict.fromkeys(place for fix in equal_fixes for place in fix.places)
+        fixes.append(replace(equal_fixes[0], places=tuple(fix_places)))
+    affected = frozenset(name for finding in findings for name in finding.extent.affected)
+    return replace(
+        first,
+        place=places_text(finding.where for finding in findings),
+        places=tuple(dict.fromkeys(place for finding in findings for place in finding.places)),
+        topics=tuple(dict.fromkeys(topic for finding in findings for topic in finding.topics)),
+        fixes=tuple(fixes),
+        extent=Extent(affected, first.extent.spared - affected),
+    )

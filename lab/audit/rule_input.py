@@ -8,7 +8,7 @@ from checkers.remedy import MODE, Remedy
 from checkers.text.formatting import listed
 from lab.events.added_defects import with_caveat
 from lab.events.user_topic import Subject
-from lab.findings.finding import Basis, Location
+from lab.findings.finding import Basis, Fix, Location
 from lab.findings.forecast import Forecast
 from lab.findings.rule import Match
 from lab.settings.assignments import Layer, slot_of
@@ -19,8 +19,8 @@ from lab.systems.config_parsing.inventory import Guess, TopicId
 
 
 @dataclass(frozen=True, slots=True)
-class Case:
-    """One topic of a cluster, with what its claims let one expect."""
+class RuleInput:
+    """What a rule checks: one topic with the settings of its cluster, and the forecasts for it."""
 
     subject: Subject
     forecasts: Sequence[Forecast]
@@ -29,41 +29,62 @@ class Case:
     """Returns the fewest changes with which the claims promise the event with this name; none if none do."""
 
 
-def at_setting(subject: Subject, problem: str, setting: str = "", remedy: Mapping[str, str] | None = None) -> Match:
-    """Return a match at the line of a setting, or else at the number of nodes.
+def match_at_setting(
+    subject: Subject, problem: str, setting: str = "", remedy: Mapping[str, str] | None = None
+) -> Match:
+    """Return a rule's match that points at the line of a setting, or without one at the number of nodes.
 
-    A ``remedy`` that needs more replicas or another mode gives no fixes, since its settings alone would not work.
+    ``remedy`` has the changes that cure the problem, which become the advice. If it needs more replicas or another
+    mode, the match gets no `fixes`, since the settings alone would not work.
     """
     change = Remedy.from_table(remedy or {})
     fixes = subject.fixes(change.settings)
     where, location = subject.place_of(setting)
+    return Match(
+        problem,
+        where,
+        setting=setting and subject.name_of(setting),
+        location=location,
+        places=_setting_places(subject, setting, location),
+        basis=setting_basis(subject, setting),
+        change=_advice_text(subject, change, fixes) if change else "",
+        fixes=() if change.needs_other_members else fixes,
+    )
+
+
+def _advice_text(subject: Subject, change: Remedy, fixes: Sequence[Fix]) -> str:
+    """Return a remedy as a clause: its topology, its ``fixes``, their known defects, and what clients need for it."""
     phrases = [*Remedy(topology=change.topology).phrases(), *map(str, fixes)]
-    usable_fixes = () if change.needs_other_members else fixes
     verb = "run " if change.needs_other_members and MODE not in change.topology else ""
     advice = with_caveat(verb + listed(phrases), subject.plan, change)
-    text = "; ".join(filter(None, (advice, subject.needs_of_clients(change)))) if change else ""
-    places, basis = _places_of(subject, setting, location), basis_of(subject, setting)
-    match = Match(problem, where, location=location, places=places, basis=basis, change=text, fixes=usable_fixes)
-    return replace(match, setting=setting and subject.name_of(setting))
+    return "; ".join(filter(None, (advice, subject.needs_of_clients(change))))
 
 
-def _places_of(subject: Subject, setting: str, location: Location | None) -> tuple[Place, ...]:
-    """Return the line that gives a setting or the nodes, or else the part of a file that lacks the setting."""
-    inventory, value = subject.configuration.inventory, subject.values.in_force(setting) if setting else None
-    if not setting or (value is not None and value.is_given):
-        if location is None or not location.line or (value is not None and value.origin.layer > Layer.FILE):
-            return ()
-        key = location.key or (slot_of(setting)[1] if setting else "")
-        return (Place(inventory.name_of(location.file), location.file, location.line, key),)
-    lacking = [(holder.part, holder.spelled) for holder in subject.holders.get(subject.name_of(setting), ())]
-    described = inventory.descriptions.get(TopicId(subject.topic))
-    if described is not None and subject.values.declared.scope_of(setting) is Scope.TOPIC:
-        lacking.append((described.part, slot_of(setting)[1]))
-    return tuple(replace(part.file.place(), key=key, default_of="the vendor") for part, key in lacking[:1])
+def _setting_places(subject: Subject, setting: str, location: Location | None) -> tuple[Place, ...]:
+    """Return the place that the screen quotes for a setting: the line at ``location`` that gives it, or else the file
+    that lacks it. An empty ``setting`` means the number of nodes. Empty if an option gives the value."""
+    inventory = subject.configuration.inventory
+    value = subject.values.in_force(setting) if setting else None
+    if setting and (value is None or not value.is_given):
+        return _place_lacking_setting(subject, setting)
+    if location is None or not location.line or (value is not None and value.origin.layer > Layer.FILE):
+        return ()
+    key = location.key or (slot_of(setting)[1] if setting else "")
+    return (Place(inventory.name_of(location.file), location.file, location.line, key),)
 
 
-def basis_of(subject: Subject, setting: str) -> Basis:
-    """Return what the value of a setting rests on. Without a setting, the files state the shape of the cluster."""
+def _place_lacking_setting(subject: Subject, setting: str) -> tuple[Place, ...]:
+    """Return the first file in which a setting that has its default would belong; empty if none is known."""
+    candidates = [(holder.part, holder.spelled) for holder in subject.holders.get(subject.name_of(setting), ())]
+    description = subject.configuration.inventory.descriptions.get(TopicId(subject.topic))
+    if description is not None and subject.values.declared.scope_of(setting) is Scope.TOPIC:
+        candidates.append((description.part, slot_of(setting)[1]))
+    return tuple(replace(part.file.place(), key=key, default_of="the vendor") for part, key in candidates[:1])
+
+
+def setting_basis(subject: Subject, setting: str) -> Basis:
+    """Return where the value of a setting comes from: the user, a default of the vendor or a library, or an assumption.
+    An empty ``setting`` means the shape of the cluster, which the files state."""
     if not setting or subject.given_value(setting) is not None:
         return Basis.STATED
     scope = subject.values.declared.scope_of(setting)
@@ -74,27 +95,36 @@ def basis_of(subject: Subject, setting: str) -> Basis:
     return Basis.VENDOR_DEFAULT
 
 
-def at_places(problem: str, places: Iterable[Place], key: str = "") -> Match:
-    """Return a match at these lines of the user's files."""
+def match_at_places(problem: str, places: Iterable[Place], key: str = "") -> Match:
+    """Return a rule's match that points at these lines of the user's files. ``key`` is the setting to mark in places
+    that name none."""
     first, *others = places
     location = Location(first.path, first.line or None, first.key or key)
     places = tuple(replace(place, key=place.key or key) for place in (first, *others))
     return Match(problem, places_text(map(str, (first, *others))), location=location, places=places)
 
 
-def at_fact(problem: str, fact: Fact[Any]) -> Match:
-    """Return a match at the line that states a fact, or at the resource that leaves it to a default."""
-    match = at_places(problem, [fact.place])
+def match_at_fact(problem: str, fact: Fact[Any]) -> Match:
+    """Return a rule's match that points at the line that states a fact of the deployment, or at the resource that
+    leaves it to a default."""
+    match = match_at_places(problem, [fact.place])
     if not fact.default_of:
         return match
     return replace(match, basis=Basis.VENDOR_DEFAULT, places=(replace(fact.place, key="", default_of=fact.default_of),))
 
 
-def as_assumed(match: Match, subject: Subject, setting: str) -> Match:
-    """Return the match with its condition, if it rests on a setting that no file shows."""
+def add_assumption(match: Match, subject: Subject, setting: str) -> Match:
+    """Return the match with a condition such as "if acks=1, which is assumed", if no file shows its ``setting``.
+    Otherwise return it unchanged."""
     if not setting or not subject.is_assumed(setting):
         return match
     if subject.values.declared.scope_of(setting) is Scope.TOPIC:
-        noun, default = subject.configuration.inventory.noun, subject.shown(setting).removeprefix("topic.")
+        noun = subject.configuration.inventory.noun
+        default = subject.shown(setting).removeprefix("topic.")
         return replace(match, condition=f"if your {noun}s keep the default {default}")
     return replace(match, condition=f"if {subject.shown(setting)}, which is assumed")
+
+
+# Earlier releases documented these two names for writing a rule.
+Case = RuleInput
+at_setting = match_at_setting

@@ -16,19 +16,23 @@ SCHEMA: Final = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/sche
 _NO_LINKS: Final = str.maketrans({"[": "\\[", "]": "\\]", "\\": "\\\\", "{": "{{", "}": "}}"})
 
 
-def sarif_of(findings: Sequence[Finding], fallback: Path | None) -> dict[str, Any]:
-    """Return the log of one audit. Paths are relative to the root of the current repository, or else to the current
-    folder, where they are below it. A finding without a file gets ``fallback``, since GitHub refuses one without a
-    location. Accepted findings are left out, since GitHub opens an alert even for a suppressed result."""
+def build_sarif_log(findings: Sequence[Finding], fallback: Path | None) -> dict[str, Any]:
+    """Return the findings of one audit as a SARIF log.
+
+    A finding without a file gets ``fallback``, since GitHub refuses one without a location. Accepted findings are left
+    out, since GitHub opens an alert even for a suppressed result.
+    """
     findings = [finding for finding in findings if not finding.is_accepted]
-    known, first = rules_by_id(), {finding.kind: finding for finding in reversed(findings)}
-    rules = [_described(finding, known[finding.rule]) for _, finding in sorted(first.items())]
+    catalogue = rules_by_id()
+    first_by_id = {finding.kind: finding for finding in reversed(findings)}
+    rules = [_sarif_rule(finding, catalogue[finding.rule]) for _, finding in sorted(first_by_id.items())]
     tool = {"driver": {"name": "brokerlab", "version": VERSION, "rules": rules}}
-    results = [_result(finding, fallback) for finding in findings]
+    results = [_sarif_result(finding, fallback) for finding in findings]
     return {"$schema": SCHEMA, "version": "2.1.0", "runs": [{"tool": tool, "results": results}]}
 
 
-def _described(finding: Finding, rule: Rule[Any]) -> dict[str, Any]:
+def _sarif_rule(finding: Finding, rule: Rule[Any]) -> dict[str, Any]:
+    """Return SARIF's description of the rule behind a finding."""
     return {
         "id": finding.kind,
         "shortDescription": {"text": finding.kind.replace("-", " ").capitalize()},
@@ -38,26 +42,33 @@ def _described(finding: Finding, rule: Rule[Any]) -> dict[str, Any]:
     }
 
 
-def _result(finding: Finding, fallback: Path | None) -> dict[str, Any]:
+def _sarif_result(finding: Finding, fallback: Path | None) -> dict[str, Any]:
+    """Return one finding as a result of SARIF, located in its own file or else in ``fallback``. Its fingerprint has no
+    line, so an alert stays the same when the line moves."""
     sentences = [finding.sentence, f"Fix: {finding.change}.", f"Place: {finding.where}."]
-    sentences += [f"Affects {places_text(finding.topics)}."] if finding.topics else []
-    sentences += [f"To see it: {finding.command}"] if finding.command else []
+    if finding.topics:
+        sentences.append(f"Affects {places_text(finding.topics)}.")
+    if finding.command:
+        sentences.append(f"To see it: {finding.command}")
+    fingerprint = hashlib.sha256(repr((finding.kind, finding.problem)).encode()).hexdigest()
     result: dict[str, Any] = {
         "ruleId": finding.kind,
         "level": finding.level,
         "message": {"text": " ".join(sentences).translate(_NO_LINKS)},
-        "partialFingerprints": {
-            "finding/v1": hashlib.sha256(repr((finding.kind, finding.problem)).encode()).hexdigest()
-        },
+        "partialFingerprints": {"finding/v1": fingerprint},
     }
-    path, line = (finding.location.file, finding.location.line) if finding.location else (fallback, None)
+    path = finding.location.file if finding.location else fallback
+    line = finding.location.line if finding.location else None
     if path is not None:
-        place = {"artifactLocation": {"uri": _uri(path)}, "region": {"startLine": line or 1}}
+        place = {"artifactLocation": {"uri": _file_uri(path)}, "region": {"startLine": line or 1}}
         result["locations"] = [{"physicalLocation": place}]
     return result
 
 
-def _uri(path: Path) -> str:
-    path, here = path.resolve(), Path.cwd()
+def _file_uri(path: Path) -> str:
+    """Return a path as a URI relative to the root of the current repository, or without one to the current folder. A
+    path outside of that gets an absolute URI."""
+    path = path.resolve()
+    here = Path.cwd()
     root = next((folder for folder in (here, *here.parents) if (folder / ".git").exists()), here)
     return quote(bytes(path.relative_to(root))) if path.is_relative_to(root) else path.as_uri()

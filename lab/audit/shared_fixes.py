@@ -4,7 +4,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from dataclasses import dataclass, replace
 
 from checkers.text.formatting import listed, many
-from lab.audit.result import Judged
+from lab.audit.result import JudgedTopic
 from lab.errors import PlanError
 from lab.events.user_topic import Subject
 from lab.findings.finding import Finding, Fix
@@ -16,77 +16,94 @@ _Settings = tuple[tuple[str, str], ...]
 
 def new_failures(before: Iterable[Finding], after: Iterable[Finding]) -> Iterator[tuple[Finding, list[str]]]:
     """Yield each finding that fails an audit only ``after`` a change, with the topics for which it is new."""
-    known = {(finding.kind, topic) for finding in _failing(before) for topic in finding.topics or ("",)}
-    for finding in _failing(after):
-        if harmed := [topic for topic in finding.topics or ("",) if (finding.kind, topic) not in known]:
+    failed_before = {
+        (finding.kind, topic) for finding in _failing_findings(before) for topic in finding.topics or ("",)
+    }
+    for finding in _failing_findings(after):
+        if harmed := [topic for topic in finding.topics or ("",) if (finding.kind, topic) not in failed_before]:
             yield finding, harmed
 
 
-def _failing(findings: Iterable[Finding]) -> list[Finding]:
+def _failing_findings(findings: Iterable[Finding]) -> list[Finding]:
+    """Return the findings that keep an audit from passing: the errors, and what is undecided."""
     return [finding for finding in findings if finding.is_error or finding.is_undecided]
 
 
 @dataclass(slots=True)
-class _Kind:
+class _TopicClass:
     """Topics that have the same promises and the same deciding values. The first stands for all."""
 
-    judged: Judged
+    judged: JudgedTopic
     names: list[str]
 
 
 class FixCheck:
-    """Collects the judged topics of a cluster, and then words each fix so that it harms none of them unannounced."""
+    """Checks whether a fix that changes the servers' settings would harm other topics, and rewords it if so."""
 
-    def __init__(self, judge: Callable[[Subject], Judged], noun: str) -> None:
-        self._judge, self._noun = judge, noun
-        self._kinds: dict[Hashable, _Kind] = {}
-        self._kind_of: dict[str, Hashable] = {}
+    def __init__(self, judge: Callable[[Subject], JudgedTopic], noun: str) -> None:
+        """Begin without topics. ``judge`` judges a topic with changed settings, and ``noun`` is the system's word for
+        one."""
+        self._judge = judge
+        self._noun = noun
+        self._classes: dict[Hashable, _TopicClass] = {}
+        self._class_keys: dict[str, Hashable] = {}  # by the name of a topic
         self._harms: dict[_Settings, dict[Hashable, str]] = {}
         self._changes: dict[tuple[Hashable, str], tuple[str, str]] = {}
 
-    def add(self, names: Sequence[str], judged: Judged) -> None:
-        """Take note of topics with equal settings."""
+    def add(self, names: Sequence[str], judged: JudgedTopic) -> None:
+        """Register topics with equal settings, of which ``judged`` is the first. Topics with the same replicas,
+        deciding values and rank form one class, on which a fix is tried only once."""
         subject = judged.subject
         key = (subject.claims.replicas, *map(subject.shown, subject.claims.outlook.rests_on), judged.rank)
-        self._kinds.setdefault(key, _Kind(judged, [])).names.extend(names)
-        self._kind_of |= dict.fromkeys(names, key)
+        self._classes.setdefault(key, _TopicClass(judged, [])).names.extend(names)
+        self._class_keys |= dict.fromkeys(names, key)
 
-    def checked(self, finding: Finding) -> Finding:
-        """Return a finding of topics that were added together. A fix that harms others is given for its own topics, or
-        else names the harm."""
-        if len(self._kind_of) < 2 or not finding.fixes or not finding.topics:
+    def check_fix(self, finding: Finding) -> Finding:
+        """Return a finding whose fix is reworded if it would harm other topics: it then changes only the finding's own
+        topics, or else names the harm. All topics of the finding must have been added together."""
+        if len(self._class_keys) < 2 or not finding.fixes or not finding.topics:
             return finding
-        key = (self._kind_of[finding.topics[0]], finding.change)
+        key = (self._class_keys[finding.topics[0]], finding.change)
         if key not in self._changes:
-            self._changes[key] = self._change(finding, own=key[0])
+            self._changes[key] = self._reword_fix(finding, class_key=key[0])
         change, caution = self._changes[key]
         return replace(finding, change=f"{change}; {caution}" if caution else change, caution=caution)
 
-    def _change(self, finding: Finding, own: Hashable) -> tuple[str, str]:
-        """Return the fix, and the caution if it is given for single topics."""
-        subject = self._kinds[own].judged.subject
-        shared = [fix for fix in finding.fixes if _scope_of(subject, fix.setting) is Scope.SERVER]
-        if not shared:
+    def _reword_fix(self, finding: Finding, class_key: Hashable) -> tuple[str, str]:
+        """Return the text of a finding's fix, and a caution, which may be empty. ``class_key`` is that of its topics.
+
+        If the fix's settings of the servers harm other topics, the text has the corresponding settings of a topic, and
+        the caution says why. Without such settings, the text itself names the harm.
+        """
+        subject = self._classes[class_key].judged.subject
+        server_fixes = [fix for fix in finding.fixes if _setting_scope(subject, fix.setting) is Scope.SERVER]
+        if not server_fixes:
             return finding.change, ""
-        harms = {key: harm for key, harm in self._harms_of(shared).items() if key != own}
+        harms = {key: harm for key, harm in self._harms_by_class(server_fixes).items() if key != class_key}
         if not harms:
             return finding.change, ""
-        names = [name for key in harms for name in self._kinds[key].names]
+        names = [name for key in harms for name in self._classes[key].names]
         harmed = f"{many(len(names), self._noun)} ({places_text(names, 1)})"
         harm = f"{harmed} would then {listed([*dict.fromkeys(harms.values())], 'or')}"
-        if for_topics := _for_topics(finding.fixes, subject):
-            return for_topics, f"do not set it on the servers, since {harm}"
+        if topic_fix := _topic_level_fix(finding.fixes, subject):
+            return topic_fix, f"do not set it on the servers, since {harm}"
         return f"{finding.change}; but {harm}, so change those first", ""
 
-    def _harms_of(self, fixes: Iterable[Fix]) -> Mapping[Hashable, str]:
-        """Return what these settings do to each kind of topic that they harm."""
+    def _harms_by_class(self, fixes: Iterable[Fix]) -> Mapping[Hashable, str]:
+        """Return a clause about the harm of these fixes for each class of topics that they harm. The answer is
+        cached."""
         settings = tuple((fix.setting, fix.value) for fix in fixes)
         if settings not in self._harms:
-            harms = {key: self._harm(kind.judged, dict(settings)) for key, kind in self._kinds.items()}
+            harms = {
+                key: self._describe_harm(topic_class.judged, dict(settings))
+                for key, topic_class in self._classes.items()
+            }
             self._harms[settings] = {key: harm for key, harm in harms.items() if harm}
         return self._harms[settings]
 
-    def _harm(self, judged: Judged, settings: Mapping[str, str]) -> str:
+    def _describe_harm(self, judged: JudgedTopic, settings: Mapping[str, str]) -> str:
+        """Judge a topic with changed ``settings``, and return their harm as a clause such as "fail with
+        fragile-quorum"; empty if they do none."""
         try:
             after = self._judge(judged.subject.changed(settings))
         except PlanError:
@@ -96,14 +113,16 @@ class FixCheck:
         return f"fail with {listed(kinds)}" if kinds else ""
 
 
-def _for_topics(fixes: Sequence[Fix], subject: Subject) -> str:
-    """Return the fixes with the settings of a topic in place of the servers'; nothing if topics lack one."""
-    of_topics = {setting.overrides: setting.name for setting in subject.values.declared if setting.overrides}
-    settings = {of_topics.get(subject.name_of(fix.setting), fix.setting): fix.value for fix in fixes}
-    if any(_scope_of(subject, setting) is Scope.SERVER for setting in settings):
+def _topic_level_fix(fixes: Sequence[Fix], subject: Subject) -> str:
+    """Return the fixes as text, with each setting of the servers replaced by the topic's setting that overrides it.
+    Empty if one has no such counterpart."""
+    topic_settings = {setting.overrides: setting.name for setting in subject.values.declared if setting.overrides}
+    settings = {topic_settings.get(subject.name_of(fix.setting), fix.setting): fix.value for fix in fixes}
+    if any(_setting_scope(subject, setting) is Scope.SERVER for setting in settings):
         return ""
     return listed([*map(str, subject.fixes(settings))])
 
 
-def _scope_of(subject: Subject, setting: str) -> Scope:
+def _setting_scope(subject: Subject, setting: str) -> Scope:
+    """Return whether a setting, in any spelling, belongs to servers, topics or clients."""
     return subject.values.declared.scope_of(subject.name_of(setting))

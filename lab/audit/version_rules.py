@@ -6,7 +6,7 @@ from typing import Final
 
 from checkers.remedy import MODE, Remedy
 from checkers.text.formatting import listed
-from lab.audit.rule_input import at_places, at_setting
+from lab.audit.rule_input import match_at_places, match_at_setting
 from lab.events.added_defects import with_caveat
 from lab.events.exposures import Exposure, exposures_of
 from lab.events.user_topic import Subject
@@ -38,20 +38,23 @@ _PROMISES: Final = {
     counted=Counted.IF_VERSION_CHANGED,
 )
 def known_defect(subject: Subject) -> Iterator[Match]:
+    """Yield a match for each known loss that this version and mode may have, with its remedies and the plan that
+    reproduces it."""
     for name, exposure in open_defects(subject).items():
-        loss, version = exposure.loss, subject.configuration.deployment.version
-        problem = _problem(exposure, product_of(subject.plan).version(subject.plan))
-        match = at_setting(subject, problem, remedy=exposure.remedies[0].settings if exposure.remedies else {})
-        placed = at_places(problem, [version.place]) if version else replace(match, place="the version")
+        loss = exposure.loss
+        version = subject.configuration.deployment.version
+        problem = _defect_problem_text(exposure, product_of(subject.plan).version(subject.plan))
+        match = match_at_setting(subject, problem, remedy=exposure.remedies[0].settings if exposure.remedies else {})
+        placed = match_at_places(problem, [version.place]) if version else replace(match, place="the version")
         yield replace(
             placed,
             suffix=name,
             places=placed.places if version else (),
             basis=Basis.STATED if exposure.remedies else Basis.VENDOR_DEFAULT,  # else no owner can avoid it
             is_general=_was_seen_only_later(subject, name),
-            severity=_severity(exposure),
+            severity=_defect_severity(exposure),
             cost=loss.what.rstrip("."),
-            change=_change(subject, exposure),
+            change=_defect_advice_text(subject, exposure),
             fixes=match.fixes,
             command=f"lab run {loss.run}",
             source=loss.source or f"reproduced by the lab in {listed(loss.seen_in)}",
@@ -67,15 +70,16 @@ def known_defect(subject: Subject) -> Iterator[Match]:
     counted=Counted.NEVER,
 )
 def unsafe_operation(subject: Subject) -> Iterator[Match]:
+    """Yield a match for each usual step of operators that known defects make lose messages, with a safe procedure."""
     losses = [exposure.loss for exposure in open_defects(subject).values() if exposure.breaks_promise]
     for operation in dict.fromkeys(loss.operation for loss in losses if loss.operation):
-        alike = [loss for loss in losses if loss.operation == operation]
+        causes = [loss for loss in losses if loss.operation == operation]
         yield Match(
             operation,
             "the version",
-            change=alike[0].procedure,
-            command=f"lab run {alike[0].run}",
-            source="; ".join(loss.source for loss in alike),
+            change=causes[0].procedure,
+            command=f"lab run {causes[0].run}",
+            source="; ".join(loss.source for loss in causes),
         )
 
 
@@ -88,20 +92,22 @@ def unsafe_operation(subject: Subject) -> Iterator[Match]:
     counted=Counted.NEVER,
 )
 def deprecated_mode(subject: Subject) -> Iterator[Match]:
+    """Yield a match if the vendor has deprecated the cluster's mode. Its advice warns of the other modes' defects."""
     product = product_of(subject.plan)
     if (mode := product.mode(subject.plan)) is None or not product.is_deprecated(subject.plan):
         return
     change = deprecated_mode.change
     for other in (other for other in product.modes() if not other.is_deprecated):
         change = with_caveat(change, subject.plan, Remedy(topology={MODE: other.name}))
-    yield replace(at_setting(subject, f"the vendor has deprecated the mode {mode.name}"), change=change)
+    yield replace(match_at_setting(subject, f"the vendor has deprecated the mode {mode.name}"), change=change)
 
 
 RULES: Final = (known_defect, unsafe_operation, deprecated_mode)
 
 
 def version_findings(subjects: Sequence[Subject]) -> list[Finding]:
-    """Return the findings of a cluster from one topic of each group, the worst topic first.
+    """Return the findings about a cluster's version and mode. ``subjects`` has one topic of each group, the worst
+    first.
 
     A defect is reported once, for the topic that it harms most. That is often not the worst topic, which is promised
     the least.
@@ -119,7 +125,8 @@ def is_broken_promise(finding: Finding) -> bool:
 
 
 def open_defects(subject: Subject) -> dict[str, Exposure]:
-    """Return the defects that this version may have and that no setting remedies, by the ends of their ids."""
+    """Return the known defects that this version may have and that the settings do not remedy. The keys are the
+    suffixes that their findings add to `known-defect`."""
     defects: dict[str, Exposure] = {}
     for exposure in exposures_of(subject, {}):
         if exposure.is_open_defect:
@@ -128,23 +135,27 @@ def open_defects(subject: Subject) -> dict[str, Exposure]:
 
 
 def _was_seen_only_later(subject: Subject, name: str) -> bool:
-    """Return whether nothing shows that a defect is as old as the cluster's series of releases, such as 2.3."""
+    """Return whether the defect ``name`` is known only from later series of releases than the cluster's, such as 2.4
+    for a cluster of 2.3."""
     series = version_numbers(product_of(subject.plan).version(subject.plan))[:2]
     losses = [exposure.loss for exposure in exposures_of(subject, {}) if exposure.loss.finding_id == name]
-    known = [
+    known_series = [
         version_numbers(version)[:2] for loss in losses for version in (*loss.seen_in, loss.affects.first) if version
     ]
-    return bool(series and known) and series < min(known)
+    return bool(series and known_series) and series < min(known_series)
 
 
-def _severity(exposure: Exposure) -> Severity:
+def _defect_severity(exposure: Exposure) -> Severity:
+    """Return the severity of a known defect: `BREAKS_PROMISE` if it breaks what the settings promise, a warning if only
+    some versions have it, and else a note."""
     if exposure.breaks_promise:
         return BREAKS_PROMISE
     return Severity.RISK if exposure.loss.affects.first or exposure.loss.affects.last else Severity.FACT
 
 
-def _problem(exposure: Exposure, version: str) -> str:
-    """Return what is lost, and whether that was seen in this very version or is only not ruled out for it."""
+def _defect_problem_text(exposure: Exposure, version: str) -> str:
+    """Return the problem of a defect's finding: what is lost, and whether that was seen in this ``version`` or is only
+    not ruled out for it."""
     loss = exposure.loss
     lost = "messages"
     if exposure.breaks_promise and loss.breaks:
@@ -154,9 +165,11 @@ def _problem(exposure: Exposure, version: str) -> str:
     return f"a defect can lose {lost}; it was seen in {listed(loss.seen_in)}, and is not ruled out for this version"
 
 
-def _change(subject: Subject, exposure: Exposure) -> str:
-    """Return what avoids a defect, with the drawbacks and the further defects of that, and what lowers its risk."""
-    loss, remedies = exposure.loss, exposure.remedies
+def _defect_advice_text(subject: Subject, exposure: Exposure) -> str:
+    """Return the advice against a defect: its remedies with their drawbacks and their own defects, and what lowers its
+    risk."""
+    loss = exposure.loss
+    remedies = exposure.remedies
     ways = [with_caveat(listed(remedy.phrases()), subject.plan, remedy) for remedy in remedies]
     change = " or ".join(filter(None, (*ways, loss.procedure))) or _NO_REMEDY
     remarks = [*(remedy.drawback for remedy in remedies), loss.mitigation]

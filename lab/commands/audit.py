@@ -14,7 +14,7 @@ from lab.errors import ExitCode, PlanError, report_write_errors
 if TYPE_CHECKING:
     from lab.audit.proof.rows import Row
     from lab.audit.result import Audit, Audits
-    from lab.audit.sources import Choices
+    from lab.audit.sources import AuditOptions
     from lab.findings.finding import Finding
     from lab.systems.rocketmq.deployment.cluster import Cluster
 
@@ -61,27 +61,27 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
     With --baseline it exits with 1 if SOURCE promises less; else with 3 if a change was not compared; else with 0.
     """
     from lab.audit.report import audits_text
-    from lab.audit.sources import Choices
+    from lab.audit.sources import AuditOptions
 
     if as_json and as_markdown:
         raise PlanError("--json and --markdown exclude each other")
     _refuse_misuse(source, baseline, asked)
     if asked["prove"]:
         enter_namespace()
-    choices = Choices(**{field.name: asked[field.name] for field in fields(Choices)})
+    choices = AuditOptions(**{field.name: asked[field.name] for field in fields(AuditOptions)})
     accepted = [word.strip() for words in asked["accept"] for word in words.split(",") if word.strip()]
     audits = _with_accepted(_audits(source, asked["name_servers"], choices), accepted)
     if asked["save"] or asked["prove"] or asked["patch"]:
         _require_one_cluster(audits)
     rows, notes = _save_and_prove(audits.worst, asked) if asked["save"] or asked["prove"] else ([], [])
-    audits = audits.with_notes(notes)
+    audits = audits.add_notes(notes)
     result = audits.worst
     further: dict[str, Any] = {"proof": [row.to_json() for row in rows], "notes": list(result.notes)}
     if source is not None and baseline is not None:
         from lab.audit.baseline.report import baseline_text
-        from lab.audit.baseline.sources import comparison_of
+        from lab.audit.baseline.sources import compare_with_baseline
 
-        comparison = comparison_of(
+        comparison = compare_with_baseline(
             audits, source, baseline, choices, accepted, lambda path, chosen: _audits(path, None, chosen)
         )
         findings, code = [*comparison.regressions, *comparison.not_compared], comparison.exit_code
@@ -115,9 +115,9 @@ def _refuse_misuse(source: Path | None, baseline: str | None, asked: dict[str, A
         raise PlanError("standard input is in no git revision; give --baseline a folder or a file")
 
 
-def _audits(source: Path | None, name_servers: str | None, choices: "Choices") -> "Audits":
+def _audits(source: Path | None, name_servers: str | None, choices: "AuditOptions") -> "Audits":
     """Return the audits of a running cluster, of a topology that --save wrote, or of any other source."""
-    from lab.audit.sources import audits_of, audits_of_unwrapped
+    from lab.audit.sources import audit_source, audit_unwrapped
     from lab.plans.plan import ROCKETMQ
     from lab.systems.rocketmq.deployment.cluster import is_topology, read_cluster
     from lab.systems.rocketmq.deployment.described import unwrapped_cluster
@@ -127,17 +127,19 @@ def _audits(source: Path | None, name_servers: str | None, choices: "Choices") -
     elif source is not None and is_topology(source):
         cluster = read_cluster(source)
     else:
-        return audits_of(source, choices)
-    return audits_of_unwrapped(ROCKETMQ, unwrapped_cluster(cluster, source, choices.version), source, choices)
+        return audit_source(source, choices)
+    return audit_unwrapped(ROCKETMQ, unwrapped_cluster(cluster, source, choices.version), source, choices)
 
 
 def _with_accepted(audits: "Audits", accepted: Sequence[str]) -> "Audits":
-    from lab.audit.accepting import unused_notes, with_accepted
+    from lab.audit.accepting import mark_accepted, unused_accept_notes
     from lab.audit.baseline import rules as baseline_rules
 
-    clusters = (replace(audit, findings=tuple(with_accepted(audit.findings, accepted))) for audit in audits.clusters)
+    clusters = (replace(audit, findings=tuple(mark_accepted(audit.findings, accepted))) for audit in audits.clusters)
     audits = replace(audits, clusters=tuple(clusters))
-    return audits.with_notes(unused_notes(audits.findings, accepted, exempt=[rule.id for rule in baseline_rules.RULES]))
+    return audits.add_notes(
+        unused_accept_notes(audits.findings, accepted, exempt=[rule.id for rule in baseline_rules.RULES])
+    )
 
 
 def _require_one_cluster(audits: "Audits") -> None:
@@ -177,11 +179,11 @@ def _write_patch(
 
 
 def _write_sarif(path: Path, findings: "Sequence[Finding]", source: Path | None, result: "Audit") -> None:
-    from lab.audit.sarif import sarif_of
+    from lab.audit.sarif import build_sarif_log
 
     first_file = source / result.files[0] if source and source.is_dir() and result.files else source
     with report_write_errors(path):
-        path.write_text(json.dumps(sarif_of(findings, first_file), indent=1), encoding="utf-8")
+        path.write_text(json.dumps(build_sarif_log(findings, first_file), indent=1), encoding="utf-8")
 
 
 def _save_and_prove(result: "Audit", asked: dict[str, Any]) -> "tuple[list[Row], list[str]]":
@@ -199,5 +201,12 @@ def _save_and_prove(result: "Audit", asked: dict[str, Any]) -> "tuple[list[Row],
     execution = Execution(jobs=asked["jobs"], scheduler=asked["scheduler"], fresh=asked["fresh"])
     given = {"system": asked["system"], "release": asked["version"], "monitor": asked["monitor"]}
     options = {name: value for name, value in given.items() if value}
-    request = ProofRequest(asked["to"], Path(RUNS), execution, asked["only"], asked["quick"], **options)
+    request = ProofRequest(
+        folder=asked["to"],
+        runs_folder=Path(RUNS),
+        execution=execution,
+        only=asked["only"],
+        quick=asked["quick"],
+        **options,
+    )
     return prove_and_report(cluster, result.findings, request)

@@ -96,16 +96,16 @@ def _names_files(source: str) -> bool:
 
 
 def _new_plan_from_files(file: Path | None, source: Path, *, system: str | None, **options: Any) -> NoReturn:
-    """Write a plan with the cluster of a user's files. ``options`` are those of `configuration_of`."""
+    """Write a plan with the cluster of a user's files. ``options`` are those of `read_configuration`."""
     from lab.commands.commented_plan import commented_plan, secret_slots
     from lab.commands.plan_of_files import runnable_configuration
-    from lab.discovery.reading import configuration_of
+    from lab.discovery.reading import read_configuration
     from lab.settings.assignments import key_of
 
     if file is None:
         raise click.UsageError(f"name the file to write, for example: lab new mine.toml --from {source}")
     path = shlex.quote(str(file))
-    read = configuration_of(source, system=system, program=f"lab new {path} --from", **options)
+    read = read_configuration(source, system=system, program=f"lab new {path} --from", **options)
     configuration = runnable_configuration(read)
     _write_new(file, commented_plan(configuration, file))
     lines = [f"wrote {file}; its comments say what was assumed, replaced and left out"]

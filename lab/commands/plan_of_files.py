@@ -12,7 +12,7 @@ import msgspec
 from checkers.claims import Claims
 from lab.assessment.added_settings import added_settings, origins_with_added
 from lab.assessment.cluster_variant import BY_HAND, COMMON_LOAD, CONSUMERS, OWN_LOAD
-from lab.discovery.applied_options import source_of
+from lab.discovery.applied_options import mistake_source
 from lab.errors import PlanError, SetupError
 from lab.events import EVENTS, Step, Target
 from lab.events.program_steps import KILL_LEADER
@@ -76,7 +76,7 @@ def _with_defaults(table: Mapping[str, Any], defaults: Mapping[str, Any]) -> dic
 
 
 def _plan(tables: Mapping[str, Any], configuration: Configuration) -> Plan:
-    return plan_to_show(tables, source_of(configuration))
+    return plan_to_show(tables, mistake_source(configuration))
 
 
 def _claims(plan: Plan, settings: Resolved) -> Claims:

@@ -9,8 +9,8 @@ from lab.assessment.cluster_variant import BY_HAND, CONSUMERS, Variant
 from lab.cluster_server.cluster_arguments import with_proxy
 from lab.cluster_server.trial import Application, checked_trial
 from lab.commands.run_and_judge import tables_to_run
-from lab.discovery.applied_options import source_of
-from lab.discovery.reading import configuration_of
+from lab.discovery.applied_options import mistake_source
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.events import Target
 from lab.events.faults import Step, duration
@@ -44,13 +44,13 @@ def _names_users_files(path: Path) -> bool:
 
 
 def _tables_of_files(path: Path, options: RunOptions, topic: str) -> tuple[dict[str, Any], Source]:
-    configuration = configuration_of(
+    configuration = read_configuration(
         path, system=options.system, version=options.version, settings=options.settings, topic=topic, mode=options.mode
     )
     time_limit = options.time_limit or RELEASE_TIME_LIMIT
     of_faults = RunOptions(nemesis=options.nemesis, time_limit=time_limit, seed=options.seed)
     tables = with_changes(configuration.tables, configuration.inventory.for_programs)
-    return apply_options(tables, of_faults), source_of(configuration)
+    return apply_options(tables, of_faults), mistake_source(configuration)
 
 
 def _with_default_faults(

@@ -24,44 +24,46 @@ from lab.systems.interface.plan_settings import origins_in
 from lab.systems.interface.secret_settings import secret_keys
 from lab.systems.registry import product_named
 
-_OF_ONE_RUN: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions")
+_PER_EVENT_KEYS: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions")
 """The keys of a plan that an assessment sets for each event."""
 
 
-def configuration_of_containers(compose: Path, options: RunOptions, topic: str | None) -> Configuration:
-    """Return the cluster of a compose file whose containers run."""
+def containers_configuration(compose: Path, options: RunOptions, topic: str | None) -> Configuration:
+    """Return the configuration that runs the containers of a compose file, with the options applied. Raises PlanError
+    if the file is missing, or --system is given too."""
     if options.system:
         raise PlanError(f"{compose} is a compose file, and so the system; leave out --system")
     if not compose.is_file():
         raise PlanError(f"{compose} does not exist")
     name = compose.absolute().parent.name if compose.stem in ("compose", "docker-compose") else compose.stem
-    return configuration_of_options(
+    return default_configuration(
         Configuration(name, {}, files=[compose.name]), replace(options, system=str(compose)), topic
     )
 
 
-def checked_with_server(configuration: Configuration) -> Configuration:
-    """Raise PlanError for what only the server or its system file can refuse. A missing server is only noted."""
+def check_against_server(configuration: Configuration) -> Configuration:
+    """Check what only the server or its system file can refuse, and return the configuration. Raises PlanError for a
+    refusal. If the server is not installed, that is only noted in `missing`."""
     try:
-        check_tables(configuration.tables, source_of(configuration), may_start=False)
+        check_tables(configuration.tables, mistake_source(configuration), may_start=False)
     except SetupError as error:
         return replace(configuration, missing=str(error))
     return configuration
 
 
-def source_of(configuration: Configuration) -> Source:
-    """Return the source that mistakes in a configuration name."""
+def mistake_source(configuration: Configuration) -> Source:
+    """Return the `Source` by which messages about mistakes in a configuration name the user's files and lines."""
     tables = as_meant(configuration.tables)
     return Source(configuration.name, tables, what="files", origins=configuration.value_origins)
 
 
-def configuration_of_options(named: Configuration, options: RunOptions, topic: str | None) -> Configuration:
-    """Return the default cluster with the options laid over it."""
-    return completed_configuration(replace(named, tables=default_tables(options)), options, Source(OPTIONS), topic)
+def default_configuration(empty: Configuration, options: RunOptions, topic: str | None) -> Configuration:
+    """Return the system's default cluster with the options applied. ``empty`` gives it its name and its files."""
+    return complete_configuration(replace(empty, tables=default_tables(options)), options, Source(OPTIONS), topic)
 
 
-def configuration_of_plan(path: Path, options: RunOptions, topic: str | None) -> Configuration:
-    """Return the cluster of a plan, without its faults."""
+def plan_configuration(path: Path, options: RunOptions, topic: str | None) -> Configuration:
+    """Return the cluster of a plan file with the options applied. The plan's faults are left out."""
     source = read_source(path)
     origins: dict[str, list[Location]] = {}
     value_origins = {slot: Origin(Layer.PLAN, path.name, source.lines.get(slot, 0)) for slot in slots_in(source.tables)}
@@ -72,47 +74,56 @@ def configuration_of_plan(path: Path, options: RunOptions, topic: str | None) ->
     configuration = Configuration(
         path.stem, source.tables, left_out=left_out, origins=origins, value_origins=value_origins, files=[path.name]
     )
-    return completed_configuration(configuration, options, source, topic)
+    return complete_configuration(configuration, options, source, topic)
 
 
-def completed_configuration(
+def complete_configuration(
     configuration: Configuration, options: RunOptions, source: Source, topic: str | None
 ) -> Configuration:
-    """Lay the options over a configuration, check it, and say which defaults of the lab it relies on."""
-    tables = apply_options({key: part for key, part in configuration.tables.items() if key not in _OF_ONE_RUN}, options)
-    assumed = [*_with_version(tables, is_plan=bool(source.tables)), *configuration.assumed]
+    """Apply the options to a configuration, check it, and add sentences about the lab's defaults that it relies on.
+    Raises PlanError, which names the mistakes by ``source``."""
+    cluster_tables = {key: table for key, table in configuration.tables.items() if key not in _PER_EVENT_KEYS}
+    tables = apply_options(cluster_tables, options)
+    assumed = [*_fill_in_version(tables, is_plan=bool(source.tables)), *configuration.assumed]
     if topic and isinstance(tables.setdefault("load", {}), dict):
         tables["load"]["topic"] = topic
     plan = plan_of_tables(tables, source)
-    cluster = plan.cluster
-    given: Mapping[str, Any] = tables.setdefault("cluster", {})
-    if product_named(cluster.system).survey is not None:
-        assumed.append("The services run as the file says. A first start tells the system, its version and its nodes.")
-    elif not {"replicas", "sizes"} & set(given):
-        assumed.append(f"The number of brokers is the lab's default, {sum(cluster.nodes)}.")
-    tables["cluster"]["system"] = cluster.system  # a path is absolute now
-    value_origins = origins_in(source_of(configuration), tables) | option_origins(tables, options)
-    settings = _resolved(plan, value_origins)
+    assumed += _assumed_nodes_sentences(plan, tables.setdefault("cluster", {}))
+    tables["cluster"]["system"] = plan.cluster.system  # a path is absolute now
+
+    value_origins = origins_in(mistake_source(configuration), tables) | option_origins(tables, options)
+    settings = _resolve_settings(plan, value_origins)
     declare_secrets(secret_keys(plan, settings.declared))
     for table, key in settings.replaced_slots():
         tables.get(table, {}).pop(key, None)
         value_origins.pop((table, key), None)
     overruled = {settings.declared.name_of(key) for key in parse_properties(options.settings)}
-    origins = {key: at for key, at in configuration.origins.items() if settings.declared.name_of(key) not in overruled}
+    origins = {
+        key: places for key, places in configuration.origins.items() if settings.declared.name_of(key) not in overruled
+    }
     assumed += deviation_sentences(settings)
     completed = replace(configuration, tables=tables, assumed=assumed, origins=origins, value_origins=value_origins)
     return completed.with_settings(settings)
 
 
-def _resolved(plan: Plan, origins: Origins) -> Resolved:
-    """Return the values in force, or none for a compose file, whose settings only a start tells."""
+def _assumed_nodes_sentences(plan: Plan, cluster_table: Mapping[str, Any]) -> list[str]:
+    """Return the sentence that says where the number of nodes comes from, unless the ``cluster_table`` states it."""
+    if product_named(plan.cluster.system).survey is not None:
+        return ["The services run as the file says. A first start tells the system, its version and its nodes."]
+    if "replicas" in cluster_table or "sizes" in cluster_table:
+        return []
+    return [f"The number of brokers is the lab's default, {sum(plan.cluster.nodes)}."]
+
+
+def _resolve_settings(plan: Plan, origins: Origins) -> Resolved:
+    """Return the values in force. A compose file has none, since only a start tells its settings."""
     product = product_named(plan.cluster.system)
     return Resolved(Declarations()) if product.survey is not None else product.resolved_settings(plan, origins)
 
 
-def _with_version(tables: dict[str, Any], *, is_plan: bool) -> list[str]:
-    """Give the tables a current release unless they have a version, and return the sentence about it. A plan gets
-    the one that `lab run` gives it."""
+def _fill_in_version(tables: dict[str, Any], *, is_plan: bool) -> list[str]:
+    """Write a version into ``tables`` if they have none, and return the sentence that says so, as a list. A plan gets
+    the version that `lab run` gives it, and anything else a current release."""
     cluster = tables.get("cluster")
     if not isinstance(cluster, dict) or cluster.get("version"):
         return []

@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Final
 
 from checkers.text.escaping import printable
-from lab.discovery.found import Found, Survey
+from lab.discovery.found import FoundCluster, Survey
 from lab.discovery.layout import is_development
-from lab.discovery.unread import Unread, UnreadForm, quoted
+from lab.discovery.unread import Unread, UnreadForm, shell_argument
 from lab.errors import PlanError
 from lab.settings.formats.text_files import places_text
 from lab.systems.config_parsing.dump_commands import command_lines
@@ -31,64 +31,78 @@ class Choice:
     cluster: str | None = None
 
     def command(self, program: str, source: Path) -> str:
-        """Return the command that reads this cluster."""
+        """Return the command line that reads this cluster of a source. ``program`` is its beginning, such as "lab
+        audit"."""
         options = {"--system": self.system, "--cluster": self.cluster}
         words = [f"{option} {shlex.quote(value)}" for option, value in options.items() if value]
-        return " ".join([program, quoted(source), *words])
+        return " ".join([program, shell_argument(source), *words])
 
 
 class NoSingleCluster(PlanError):
     """A source has several clusters, or one in a form that must be rendered or dumped."""
 
     def __init__(
-        self, text: str, choices: Sequence[Choice] = (), unread: Sequence[Unread] = (), clusters: Sequence[Found] = ()
+        self,
+        text: str,
+        choices: Sequence[Choice] = (),
+        unread: Sequence[Unread] = (),
+        clusters: Sequence[FoundCluster] = (),
     ) -> None:
+        """Keep what the message lists, for programs: the options that pick each cluster, and the unread forms."""
         super().__init__(text)
-        self.choices, self.unread, self.clusters = choices, unread, clusters
+        self.choices = choices
+        self.unread = unread
+        self.clusters = clusters
 
 
-def chosen_cluster(survey: Survey, source: Path, wanted: Choice, program: str) -> Found | None:
-    """Return the cluster to read; None if the source says nothing about brokers. Those for development count only if
-    there is no other. ``program`` begins the commands in messages. Raises NoSingleCluster."""
+def choose_cluster(survey: Survey, source: Path, wanted: Choice, program: str) -> FoundCluster | None:
+    """Return the one cluster of a source that the user means; None if the source says nothing about brokers.
+
+    Clusters for development count only if there is no other. Raises NoSingleCluster if there are several, or if the
+    servers must be rendered or dumped first. ``program`` begins the commands in its message.
+    """
     if not survey.clusters and not survey.unread:
         return None
-    offer = Offer(survey, source, program)
-    clusters, unread = offer.matching(wanted)
+    menu = ClusterMenu(survey, source, program)
+    clusters, unread = menu.matching(wanted)
     deployed = [cluster for cluster in clusters if not cluster.is_for_development]
-    deployed_forms = _rival_forms(survey, deployed, unread)
+    rival_forms = _rival_forms(survey, deployed, unread)
     if wanted.cluster not in (None, ALL):
         return clusters[0]
-    if len(deployed) == 1 and not deployed_forms:
-        return offer.with_skipped(deployed[0], [cluster for cluster in clusters if cluster not in deployed])
+    if len(deployed) == 1 and not rival_forms:
+        return menu.note_skipped(deployed[0], [cluster for cluster in clusters if cluster not in deployed])
     if len(clusters) == 1 and not unread:
-        return _with_doubt_about_purpose(clusters[0])
+        return _note_development_purpose(clusters[0])
     if not clusters:
-        raise offer.refusal("describes its servers in a form that the lab does not read", (), deployed_forms or unread)
-    several = "systems" if len({*(one.system for one in clusters), *(one.system for one in unread)}) > 1 else "clusters"
-    raise offer.refusal(f"has files of several {several}; choose one", clusters, deployed_forms or unread)
+        raise menu.refusal("describes its servers in a form that the lab does not read", (), rival_forms or unread)
+    systems = {cluster.system for cluster in clusters} | {form.system for form in unread}
+    several = "systems" if len(systems) > 1 else "clusters"
+    raise menu.refusal(f"has files of several {several}; choose one", clusters, rival_forms or unread)
 
 
-def audited_clusters(survey: Survey, source: Path, wanted: Choice) -> dict[Found, Choice]:
+def audited_clusters(survey: Survey, source: Path, wanted: Choice) -> dict[FoundCluster, Choice]:
     """Return each cluster that an audit reads, with the shortest choice that picks it. Those for development count
     only if nothing else is deployed. Raises NoSingleCluster if there is none."""
     program = "lab audit"
     try:
-        only = chosen_cluster(survey, source, wanted, program)
+        single = choose_cluster(survey, source, wanted, program)
     except NoSingleCluster:
-        clusters, unread = (offer := Offer(survey, source, program)).matching(wanted)
+        menu = ClusterMenu(survey, source, program)
+        clusters, unread = menu.matching(wanted)
         deployed = [cluster for cluster in clusters if not cluster.is_for_development]
         if not deployed and (not clusters or any(form.is_certain for form in _rival_forms(survey, (), unread))):
             raise
         if wanted.cluster != ALL:
-            return {cluster: offer.choice(cluster) for cluster in deployed or clusters}
+            return {cluster: menu.choice(cluster) for cluster in deployed or clusters}
         if len({cluster.system for cluster in clusters}) < len(clusters):
             raise
         return {cluster: Choice(cluster.system, ALL) for cluster in clusters}
-    return {} if only is None else {only: wanted}
+    return {} if single is None else {single: wanted}
 
 
-def _rival_forms(survey: Survey, deployed: Sequence[Found], unread: Sequence[Unread]) -> list[Unread]:
-    """Return the unread forms that may describe another deployed cluster than these."""
+def _rival_forms(survey: Survey, deployed: Sequence[FoundCluster], unread: Sequence[Unread]) -> list[Unread]:
+    """Return those of the ``unread`` forms, such as charts, that may describe another deployed cluster than the
+    ``deployed`` ones, so that the user must choose."""
     forms = [form for form in unread if not is_development(survey.environments[form.names[0]])]
     if not any(cluster.unwrapped.has_servers for cluster in deployed):
         return forms
@@ -96,9 +110,10 @@ def _rival_forms(survey: Survey, deployed: Sequence[Found], unread: Sequence[Unr
     return [form for form in forms if form.is_certain or form.system in systems]
 
 
-def _with_doubt_about_purpose(found: Found) -> Found:
-    sentence = f"The only cluster in these files seems to be for tests or development: {found.names[0]}."
-    return with_conditions(found, [sentence])
+def _note_development_purpose(cluster: FoundCluster) -> FoundCluster:
+    """Return a source's only cluster, with a condition which says that it seems to be for tests or development."""
+    sentence = f"The only cluster in these files seems to be for tests or development: {cluster.names[0]}."
+    return prepend_conditions(cluster, [sentence])
 
 
 def dump_lines(system: str, program: str) -> list[str]:
@@ -106,56 +121,63 @@ def dump_lines(system: str, program: str) -> list[str]:
     return [*command_lines(product_named(system).dump_commands()), f"{program} ."]
 
 
-class Offer:
-    """The clusters of a source as a user is offered them."""
+class ClusterMenu:
+    """The clusters of a source as the user can choose among them: their labels, their commands, and the refusal that
+    lists them."""
 
     def __init__(self, survey: Survey, source: Path, program: str) -> None:
-        self._survey, self.source, self._program = survey, source, program
-        self.labels = {one: [*_labels(one), str(number)] for number, one in enumerate(survey.clusters, 1)}
+        """Give each cluster the labels that --cluster takes for it. ``program`` begins the commands that are
+        offered."""
+        self._survey = survey
+        self.source = source
+        self._program = program
+        self.labels = {
+            cluster: [*_cluster_labels(cluster), str(number)] for number, cluster in enumerate(survey.clusters, 1)
+        }
 
-    def matching(self, wanted: Choice) -> tuple[list[Found], list[Unread]]:
-        """Return the clusters and unread forms that the options leave. Raises NoSingleCluster if they match nothing,
-        or a name is that of several clusters."""
+    def matching(self, wanted: Choice) -> tuple[list[FoundCluster], list[Unread]]:
+        """Return the clusters and the unread forms that --system and --cluster select. Raises NoSingleCluster if they
+        select nothing, or if several clusters have the name."""
         clusters = [cluster for cluster in self._survey.clusters if wanted.system in (None, cluster.system)]
         unread = [form for form in self._survey.unread if wanted.system in (None, form.system)]
         if not clusters and not unread:
-            words = f"has no files of {wanted.system}, but these"
-            raise self.refusal(words, self._survey.clusters, self._survey.unread)
+            problem = f"has no files of {wanted.system}, but these"
+            raise self.refusal(problem, self._survey.clusters, self._survey.unread)
         if wanted.cluster in (None, ALL):
             return clusters, unread
         label = posixpath.normpath(str(wanted.cluster))
         named = [cluster for cluster in clusters if label in self.labels[cluster]]
         if len(named) == 1:
             return named, []
-        words = f"has {'several clusters' if named else 'no cluster'} called {wanted.cluster}; choose one of these"
-        raise self.refusal(words, named or clusters, () if named else unread)
+        problem = f"has {'several clusters' if named else 'no cluster'} called {wanted.cluster}; choose one of these"
+        raise self.refusal(problem, named or clusters, () if named else unread)
 
-    def choice(self, found: Found) -> Choice:
-        """Return the shortest options that pick a cluster."""
-        rivals = [one for one in self._survey.clusters if one is not found and one.system == found.system]
-        unread = {one.system for one in self._survey.unread}
-        systems = unread | {one.system for one in self._survey.clusters}
+    def choice(self, cluster: FoundCluster) -> Choice:
+        """Return the fewest options that pick a cluster: --system if the source has several systems, and --cluster with
+        an unambiguous label if that system has anything else."""
+        rivals = [other for other in self._survey.clusters if other is not cluster and other.system == cluster.system]
+        unread_systems = {form.system for form in self._survey.unread}
+        systems = unread_systems | {other.system for other in self._survey.clusters}
         ambiguous = {ALL, *(label for rival in rivals for label in self.labels[rival])}
-        label = next((label for label in self.labels[found] if label not in ambiguous), None)
-        return Choice(found.system if len(systems) > 1 else None, label if rivals or found.system in unread else None)
+        label = next((label for label in self.labels[cluster] if label not in ambiguous), None)
+        needs_label = rivals or cluster.system in unread_systems
+        return Choice(cluster.system if len(systems) > 1 else None, label if needs_label else None)
 
-    def with_skipped(self, found: Found, skipped: Sequence[Found]) -> Found:
-        """Return a cluster with sentences about those for development beside it."""
+    def note_skipped(self, cluster: FoundCluster, skipped: Sequence[FoundCluster]) -> FoundCluster:
+        """Return a cluster with sentences that name the ``skipped`` clusters for development beside it, and their
+        commands."""
         sentences = [
-            f"{one.names[0]} is skipped as a cluster for tests or development; `{self.command(one)}` reads it."
-            for one in skipped[:SKIPPED_MAX]
+            f"{other.names[0]} is skipped as a cluster for tests or development; `{self.command(other)}` reads it."
+            for other in skipped[:SKIPPED_MAX]
         ]
-        return replace(found, unwrapped=replace(found.unwrapped, assumed=[*sentences, *found.unwrapped.assumed]))
+        return replace(cluster, unwrapped=replace(cluster.unwrapped, assumed=[*sentences, *cluster.unwrapped.assumed]))
 
-    def refusal(self, words: str, clusters: Sequence[Found], unread: Sequence[Unread]) -> NoSingleCluster:
-        """Return the error that lists clusters and unread forms, each with its next command."""
-        forms = _merged(unread)
-        lines = [f"{'standard input' if str(self.source) == '-' else self.source} {words}"]
-        for found in sorted(clusters, key=lambda one: one.is_for_development)[:LISTED_MAX]:
-            lines += [f"{cluster_title(found)}:", f"  {self.command(found)}"]
-        alike = [(one.system, one.environment) for one in clusters if one.unwrapped.form in (Form.NATIVE, Form.DUMP)]
-        if len(set(alike)) < len(alike):
-            lines.append(f"If the folders are the nodes of one cluster, --cluster {ALL} reads them together.")
+    def refusal(self, problem: str, clusters: Sequence[FoundCluster], unread: Sequence[Unread]) -> NoSingleCluster:
+        """Return the error that says that the source has a ``problem``, and lists these clusters and unread forms, each
+        with the command to run next."""
+        forms = _merge_forms(unread)
+        lines = [f"{'standard input' if str(self.source) == '-' else self.source} {problem}"]
+        lines += self._cluster_lines(clusters)
         sections = dict.fromkeys(tuple(self._form_lines(form, forms)) for form in forms[:LISTED_MAX])
         lines += [line for section in sections for line in section]
         if more := len(clusters[LISTED_MAX:]) + len(forms[LISTED_MAX:]):
@@ -165,68 +187,100 @@ class Offer:
             lines += [f"  {line}" for line in dump_lines(system, self._program)]
         return NoSingleCluster("\n  ".join(map(printable, lines)), [*map(self.choice, clusters)], forms, clusters)
 
-    def command(self, found: Found) -> str:
+    def command(self, cluster: FoundCluster) -> str:
         """Return the command that reads a cluster."""
-        return self.choice(found).command(self._program, self.source)
+        return self.choice(cluster).command(self._program, self.source)
+
+    def _cluster_lines(self, clusters: Sequence[FoundCluster]) -> Iterator[str]:
+        """Yield the title and the command of each cluster, the deployed ones first, and a hint if several may be the
+        nodes of one cluster."""
+        for cluster in sorted(clusters, key=lambda cluster: cluster.is_for_development)[:LISTED_MAX]:
+            yield f"{cluster_title(cluster)}:"
+            yield f"  {self.command(cluster)}"
+        possible_nodes = [
+            (cluster.system, cluster.environment)
+            for cluster in clusters
+            if cluster.unwrapped.form in (Form.NATIVE, Form.DUMP)
+        ]
+        if len(set(possible_nodes)) < len(possible_nodes):
+            yield f"If the folders are the nodes of one cluster, --cluster {ALL} reads them together."
 
     def _form_lines(self, form: Unread, listed: Sequence[Unread]) -> Iterator[str]:
-        """A chart with several systems has the same lines for each, and its output is offered as a choice again."""
-        alike = [one for one in listed if one.commands and (one.names, one.commands) == (form.names, form.commands)]
-        titles = " and for ".join(sorted(system_title(one.system) for one in alike or [form]))
+        """Yield the lines that say what an unread form is, and how to get files from it that the lab reads.
+
+        A chart with several systems is ``listed`` once for each. All of them get the same lines, which are printed
+        once; the rendered output is then offered as a choice again.
+        """
+        same_files = [
+            other for other in listed if other.commands and (other.names, other.commands) == (form.names, form.commands)
+        ]
+        titles = " and for ".join(sorted(system_title(other.system) for other in same_files or [form]))
         subject = f"{form.names[0]} is {form.form} for {titles}"
         if others := places_text(form.names[1:], 2):
             subject += f", with the Helm values {others}" if form.form is UnreadForm.CHART else f" (also {others})"
         if form.commands:
             yield f"{subject}. Render it{' with one of these' if len(form.commands) > 1 else ''}:"
-            systems = {one.system for one in self._survey.unread if one.commands == form.commands}
-            reader = Choice(form.system if len(systems) > len(alike) else None).command(self._program, Path("-"))
-            yield from [f"  {form.preparation}  # first"] if form.preparation else []
+            systems = {other.system for other in self._survey.unread if other.commands == form.commands}
+            reader = Choice(form.system if len(systems) > len(same_files) else None).command(self._program, Path("-"))
+            if form.preparation:
+                yield f"  {form.preparation}  # first"
             yield from (f"  {command} | {reader}" for command in form.commands[:LISTED_MAX])
-        elif form.form is UnreadForm.OPERATOR:
+        else:
+            yield from self._unrenderable_form_lines(form, subject)
+        yield from (f"It has settings of {name}, which the lab cannot build." for name in form.unbuilt)
+
+    def _unrenderable_form_lines(self, form: Unread, subject: str) -> Iterator[str]:
+        """Yield the advice for a form that no known command renders, which is mostly to dump the running cluster.
+        ``subject`` is the clause that says what the form is."""
+        if form.form is UnreadForm.OPERATOR:
             yield f"{form.names[0]} is for {form.service}, which the lab does not read. Dump the running cluster."
         elif form.service:
             tool = " in Terraform" if ".tf" in form.names[0] else ""
             yield f"{form.names[0]} defines {form.service}{tool}, a managed service."
             yield "The settings in that file are not judged. Dump the running cluster."
             yield "The lab then runs its settings; the provider's storage and failover are not reproduced."
-            yield from filter(None, [readers()[form.system].signs.managed_note])
+            if note := readers()[form.system].signs.managed_note:
+                yield note
         elif form.form is UnreadForm.COMPOSE:
             yield f"{subject}. Dump the running cluster, or let the lab run its containers:"
-            yield f"  lab assess {quoted(self.source / form.names[0] if self.source.is_dir() else self.source)}"
+            yield f"  lab assess {shell_argument(self.source / form.names[0] if self.source.is_dir() else self.source)}"
         elif form.form is UnreadForm.TEMPLATE:
             yield f"{subject}. Render it, copy the finished file from a server, or dump the running cluster."
         else:
             yield f"{subject}. Copy the finished files from a server, or dump the running cluster."
-        yield from (f"It has settings of {name}, which the lab cannot build." for name in form.unbuilt)
 
 
-def _merged(unread: Sequence[Unread]) -> list[Unread]:
-    """Return one entry for the files that need the same command. Doubtful ones count only without certain ones."""
-    certain = {one.system for one in unread if one.is_certain}
+def _merge_forms(unread: Sequence[Unread]) -> list[Unread]:
+    """Return the unread forms, with those merged that need the same command. A doubtful form is dropped if its system
+    has a certain one."""
+    certain_systems = {form.system for form in unread if form.is_certain}
     merged: dict[object, Unread] = {}
-    for one in sorted(unread, key=lambda one: [*UnreadForm].index(one.form)):
-        if one.is_certain or one.system not in certain:
-            key = (one.system, one.service, *one.commands, one.form is UnreadForm.RESOURCE)
-            first = merged.setdefault(key, one)
-            names, unbuilt = dict.fromkeys([*first.names, *one.names]), dict.fromkeys([*first.unbuilt, *one.unbuilt])
+    for form in sorted(unread, key=lambda form: [*UnreadForm].index(form.form)):
+        if form.is_certain or form.system not in certain_systems:
+            key = (form.system, form.service, *form.commands, form.form is UnreadForm.RESOURCE)
+            first = merged.setdefault(key, form)
+            names = dict.fromkeys([*first.names, *form.names])
+            unbuilt = dict.fromkeys([*first.unbuilt, *form.unbuilt])
             merged[key] = replace(first, names=[*names], unbuilt=[*unbuilt])
     return [*merged.values()]
 
 
-def _labels(found: Found) -> list[str]:
-    """Return what --cluster takes for a cluster, the most telling first."""
-    name, environment, file = found.unwrapped.name, found.environment, next(iter(found.names), "")
-    folder = posixpath.commonpath([*map(posixpath.dirname, found.names)] or [""])
-    own = [file, name] if found.unwrapped.form in (Form.COMPOSE, Form.SCRIPT) else [name, folder, file]
-    qualified = [f"{place}:{name or folder}" for place in (environment, file) if place]
-    return [*filter(None, [environment, *own, *qualified])]
+def _cluster_labels(cluster: FoundCluster) -> list[str]:
+    """Return the values of --cluster that name a cluster, the most telling first: its environment, its name, its
+    folder, its main file, and combinations of these."""
+    name = cluster.unwrapped.name
+    file = next(iter(cluster.names), "")
+    folder = posixpath.commonpath([*map(posixpath.dirname, cluster.names)] or [""])
+    plain = [file, name] if cluster.unwrapped.form in (Form.COMPOSE, Form.SCRIPT) else [name, folder, file]
+    qualified = [f"{prefix}:{name or folder}" for prefix in (cluster.environment, file) if prefix]
+    return [*filter(None, [cluster.environment, *plain, *qualified])]
 
 
-def cluster_title(found: Found) -> str:
+def cluster_title(cluster: FoundCluster) -> str:
     """Return the system, the form and the files of a cluster in one line."""
-    form = found.unwrapped.form if found.unwrapped.has_servers else "only topics or clients"
-    purpose = ", for tests or development" if found.is_for_development else ""
-    return f"{system_title(found.system)}, {form} ({places_text(found.names, 3)}){purpose}"
+    form = cluster.unwrapped.form if cluster.unwrapped.has_servers else "only topics or clients"
+    purpose = ", for tests or development" if cluster.is_for_development else ""
+    return f"{system_title(cluster.system)}, {form} ({places_text(cluster.names, 3)}){purpose}"
 
 
 def system_title(system: str) -> str:
@@ -234,6 +288,7 @@ def system_title(system: str) -> str:
     return readers()[system].signs.title or system
 
 
-def with_conditions(found: Found, sentences: Sequence[str]) -> Found:
-    """Return a cluster whose result begins with these sentences."""
-    return replace(found, unwrapped=replace(found.unwrapped, conditions=[*sentences, *found.unwrapped.conditions]))
+def prepend_conditions(cluster: FoundCluster, sentences: Sequence[str]) -> FoundCluster:
+    """Return a cluster with these sentences before its other conditions, which are printed at the top of its result."""
+    unwrapped = replace(cluster.unwrapped, conditions=[*sentences, *cluster.unwrapped.conditions])
+    return replace(cluster, unwrapped=unwrapped)

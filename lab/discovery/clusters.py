@@ -3,74 +3,128 @@ another, apart from a dump with the one deployment beside it."""
 
 import posixpath
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from lab.discovery.found import Found, Survey
+from lab.discovery.found import FoundCluster, Survey
 from lab.discovery.helm import is_rendered
-from lab.discovery.joining import with_mounted_files_joined, with_scripted_topics
-from lab.discovery.layout import environments_of, is_development, is_named_for_deployment
+from lab.discovery.joining import add_scripted_topics, join_mounted_files
+from lab.discovery.layout import file_environments, is_development, is_named_for_deployment
 from lab.discovery.listing import Listing
-from lab.discovery.native_files import SystemFiles
-from lab.discovery.pieces import separate_dumps, unwrapped_pieces
+from lab.discovery.native_files import NativeFileSorter
+from lab.discovery.pieces import separate_dumps, unwrap_environments
 from lab.discovery.unread import Unread, UnreadForm
-from lab.discovery.unread_forms import TEMPLATE_ENDING, unknown_deployments, unread_files
+from lab.discovery.unread_forms import TEMPLATE_ENDING, find_unread_files, unknown_deployments
+from lab.settings.formats.text_files import TextFile
 from lab.systems.config_parsing.file_reading import may_be_configuration
 from lab.systems.config_parsing.unwrapping import Form
 from lab.systems.registry import readers, recognized_systems
 
 
-def survey_of(listing: Listing, *, as_one: bool = False) -> Survey:
-    """Return the clusters of a source. With ``as_one``, its folders are taken for parts of one cluster whatever they
-    are called. Raises FormatError."""
+def survey_source(listing: Listing, *, as_one: bool = False) -> Survey:
+    """Find the clusters in a source's files, and the forms that must be rendered or dumped first. With ``as_one``, all
+    folders are taken for parts of one cluster, whatever they are called. Raises FormatError."""
     names = [*(file.name for file in listing.files), *listing.unloaded]
-    environments = dict.fromkeys(names, "") if as_one or not listing.source.is_dir() else environments_of(names)
-    unread = unread_files(listing.files)
+    environments = dict.fromkeys(names, "") if as_one or not listing.source.is_dir() else file_environments(names)
+    unread = find_unread_files(listing.files)
     files = [file for file in listing.files if file.name not in unread.withheld]
-    pieces = [*unwrapped_pieces(files, environments)]
+
+    pieces = [*unwrap_environments(files, environments)]
     if not as_one:
         pieces = [part for piece in pieces for part in separate_dumps(piece, files)]
-    taken = {name for piece in pieces for name in piece.names}
-    free = [file for file in files if file.name not in taken]
-    native = recognized_systems([file for file in free if listing.is_single or may_be_configuration(file)])
-    recognized = {file.name for own in native.values() for file in own}
-    forms = [one for one in unread.found if one.form is not UnreadForm.VARIABLES or one.names[0] not in taken]
-    servers = {name: [file.name for file in own if readers()[name].is_server(file)] for name, own in native.items()}
-    forms += [one for file in free if file.name not in recognized for one in unknown_deployments(file, servers)]
-    clusters: list[Found] = []
-    for system in readers():
-        own_pieces = [piece for piece in pieces if piece.system == system]
-        if own_pieces or system in native:
-            clusters += SystemFiles(system, native.get(system, []), free, environments).clusters(own_pieces, as_one)
-    rendered = {file.name for file in files if file.name in taken and is_rendered(file)}
+    unwrapped_names = {name for piece in pieces for name in piece.names}
+    remaining = [file for file in files if file.name not in unwrapped_names]
+    native = recognized_systems([file for file in remaining if listing.is_single or may_be_configuration(file)])
+    forms = [
+        form for form in unread.found if form.form is not UnreadForm.VARIABLES or form.names[0] not in unwrapped_names
+    ]
+    forms += _unrecognized_deployments(remaining, native)
+    clusters = _build_clusters(pieces, native, remaining, environments, as_one=as_one)
+
+    rendered = {file.name for file in files if file.name in unwrapped_names and is_rendered(file)}
     superseded = [
         form
         for form in forms
-        if any(_stands_for(cluster, form, environments[form.names[0]], rendered) for cluster in clusters)
+        if any(_supersedes(cluster, form, environments[form.names[0]], rendered) for cluster in clusters)
     ]
     forms = [form for form in forms if form not in superseded]
-    whole = [one for one in clusters if not any(_is_part_of(one, form, environments[form.names[0]]) for form in forms)]
-    native_names = {system: [file.name for file in its_files] for system, its_files in native.items()}
-    whole = with_scripted_topics(with_mounted_files_joined(whole, files), files, environments)
+    return Survey(
+        clusters=_finish_clusters(clusters, forms, files, environments),
+        unread=forms,
+        environments=environments,
+        withheld=unread.withheld,
+        superseded=superseded,
+        native={system: [file.name for file in system_files] for system, system_files in native.items()},
+        charts=unread.charts,
+        unlisted=unread.unlisted,
+    )
+
+
+def _unrecognized_deployments(files: Sequence[TextFile], native: Mapping[str, Sequence[TextFile]]) -> list[Unread]:
+    """Return an unread form for each manifest or compose file among the ``files`` that seems to run servers, although
+    nothing could unwrap it. ``native`` has the native files of each system."""
+    native_names = {file.name for system_files in native.values() for file in system_files}
+    server_names = {
+        system: [file.name for file in system_files if readers()[system].is_server(file)]
+        for system, system_files in native.items()
+    }
+    return [form for file in files if file.name not in native_names for form in unknown_deployments(file, server_names)]
+
+
+def _build_clusters(
+    pieces: Sequence[FoundCluster],
+    native: Mapping[str, Sequence[TextFile]],
+    remaining: Sequence[TextFile],
+    environments: Mapping[str, str],
+    *,
+    as_one: bool,
+) -> list[FoundCluster]:
+    """Return the clusters of all systems, made of the unwrapped ``pieces`` and of each system's ``native`` files.
+    ``remaining`` are all files that were not unwrapped."""
+    clusters: list[FoundCluster] = []
+    for system in readers():
+        system_pieces = [piece for piece in pieces if piece.system == system]
+        if system_pieces or system in native:
+            sorter = NativeFileSorter(system, native.get(system, []), remaining, environments)
+            clusters += sorter.clusters(system_pieces, as_one)
+    return clusters
+
+
+def _finish_clusters(
+    clusters: Sequence[FoundCluster],
+    forms: Sequence[Unread],
+    files: Sequence[TextFile],
+    environments: Mapping[str, str],
+) -> list[FoundCluster]:
+    """Return the final clusters of a source. Drop those that are only a part of one of the unread ``forms``, add
+    mounted files and the topics of scripts, and mark the single nodes for development."""
+    whole = [
+        cluster
+        for cluster in clusters
+        if not any(_is_part_of_form(cluster, form, environments[form.names[0]]) for form in forms)
+    ]
+    whole = add_scripted_topics(join_mounted_files(whole, files), files, environments)
     renderable = [form for form in forms if form.commands and not is_development(environments[form.names[0]])]
-    whole = _with_single_nodes_marked(whole, renderable)
-    return Survey(whole, forms, environments, unread.withheld, superseded, native_names, unread.charts, unread.unlisted)
+    return _mark_development_nodes(whole, renderable)
 
 
-def _with_single_nodes_marked(clusters: Sequence[Found], renderable: Sequence[Unread]) -> list[Found]:
-    """Return the clusters. A single node in a compose file is for development if a replicated cluster, a chart or a
-    kustomization deploys the same broker, unless its name says otherwise."""
-    deployed = {one.system for one in clusters if not one.is_for_development and _node_count(one) > 1}
-    deployed |= {form.system for form in renderable if form.is_certain}
+def _mark_development_nodes(clusters: Sequence[FoundCluster], renderable: Sequence[Unread]) -> list[FoundCluster]:
+    """Return the clusters, with a single node of a compose file marked as one for development if a replicated cluster
+    or a ``renderable`` form, such as a chart, deploys the same system. A name such as "prod" prevents that."""
+    deployed_systems = {
+        cluster.system for cluster in clusters if not cluster.is_for_development and _node_count(cluster) > 1
+    }
+    deployed_systems |= {form.system for form in renderable if form.is_certain}
+    marked = []
+    for cluster in clusters:
+        is_single = cluster.unwrapped.form is Form.COMPOSE and _node_count(cluster) == 1
+        if is_single and cluster.system in deployed_systems and not any(map(is_named_for_deployment, cluster.names)):
+            cluster = replace(cluster, is_beside_deployment=True)
+        marked.append(cluster)
+    return marked
 
-    def is_beside_deployment(one: Found) -> bool:
-        is_single = one.unwrapped.form is Form.COMPOSE and _node_count(one) == 1
-        return is_single and one.system in deployed and not any(map(is_named_for_deployment, one.names))
 
-    return [replace(one, is_beside_deployment=True) if is_beside_deployment(one) else one for one in clusters]
-
-
-def _node_count(cluster: Found) -> int:
+def _node_count(cluster: FoundCluster) -> int:
     """Return how many brokers a cluster deploys, or else how many native files of servers it has; 0 if unknown."""
     if cluster.unwrapped.form is Form.NATIVE:
         return sum(map(readers()[cluster.system].is_server, {*cluster.unwrapped.servers, *cluster.beside}))
@@ -78,9 +132,13 @@ def _node_count(cluster: Found) -> int:
     return count.value if count else 0
 
 
-def _stands_for(cluster: Found, form: Unread, environment: str, rendered: set[str]) -> bool:
-    """Return whether a cluster is what a form yields: its dump, or its output in the same folder or at the top."""
-    if not cluster.is_of(form.system) or not cluster.unwrapped.has_servers:
+def _supersedes(cluster: FoundCluster, form: Unread, environment: str, rendered: set[str]) -> bool:
+    """Return whether a cluster makes an unread ``form``, such as a chart, unnecessary: it is the dump of what the form
+    deploys, or its output in the same folder or at the top of the source.
+
+    ``environment`` is that of the form, and ``rendered`` has the names of the files that Helm has written.
+    """
+    if cluster.system != form.system or not cluster.unwrapped.has_servers:
         return False
     if cluster.environment not in ("", environment) and (environment or cluster.is_for_development):
         return False
@@ -88,15 +146,16 @@ def _stands_for(cluster: Found, form: Unread, environment: str, rendered: set[st
         return True
     if not form.is_certain:
         return cluster.unwrapped.form is not Form.COMPOSE or form.form is UnreadForm.VARIABLES
-    near = [name for name in cluster.names if posixpath.dirname(name) in ("", posixpath.dirname(form.names[0]))]
+    nearby_names = [name for name in cluster.names if posixpath.dirname(name) in ("", posixpath.dirname(form.names[0]))]
     if form.form is UnreadForm.TEMPLATE:
-        return TEMPLATE_ENDING.sub("", posixpath.basename(form.names[0])) in map(posixpath.basename, near)
-    return bool(form.commands) and not rendered.isdisjoint(near)
+        return TEMPLATE_ENDING.sub("", posixpath.basename(form.names[0])) in map(posixpath.basename, nearby_names)
+    return bool(form.commands) and not rendered.isdisjoint(nearby_names)
 
 
-def _is_part_of(cluster: Found, form: Unread, environment: str) -> bool:
-    """Return whether native files are only a part of what a form deploys, so that alone they give another cluster."""
-    if not cluster.is_of(form.system) or cluster.unwrapped.form is not Form.NATIVE:
+def _is_part_of_form(cluster: FoundCluster, form: Unread, environment: str) -> bool:
+    """Return whether a cluster's native files are only a part of what an unread ``form`` deploys, so that judging them
+    alone would give another cluster. ``environment`` is that of the form."""
+    if cluster.system != form.system or cluster.unwrapped.form is not Form.NATIVE:
         return False
     if not cluster.unwrapped.has_servers:
         is_shared = not cluster.environment and not is_development(environment)
@@ -114,5 +173,6 @@ def _is_part_of(cluster: Found, form: Unread, environment: str) -> bool:
 
 
 def _role_folder(name: str) -> str:
-    """Return the folder of a file; Ansible and Puppet keep those of one server in files/ and templates/."""
+    """Return the folder of a file, without a last step files/ or templates/, in which Ansible and Puppet keep the files
+    of one server."""
     return re.sub(r"(?:^|/)(?:files|templates)$", "", posixpath.dirname(name))

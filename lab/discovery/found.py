@@ -4,7 +4,7 @@ import posixpath
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from lab.discovery.layout import environment_of_topics, is_development, is_named_for_development, nearness
+from lab.discovery.layout import is_development, is_named_for_development, nearness, topic_file_environment
 from lab.discovery.listing import YAML
 from lab.discovery.unread import Unread
 from lab.settings.formats.text_files import TextFile
@@ -12,15 +12,15 @@ from lab.systems.config_parsing.unwrapping import Form, Unwrapped
 from lab.systems.registry import readers
 
 
-@dataclass(frozen=True, slots=True, eq=False)
-class Found:
-    """A cluster. ``names`` are the files that define it, and ``beside`` the user's own files that its reader gets."""
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+class FoundCluster:
+    """A cluster, or a part of one, whose files were found in a source and are not yet read."""
 
     system: str
-    environment: str
+    environment: str = ""  # such as "production"; empty if its files are shared by all environments
     unwrapped: Unwrapped
-    names: Sequence[str]
-    beside: Sequence[TextFile] = ()
+    names: Sequence[str]  # of the files that define it, the main one first
+    beside: Sequence[TextFile] = ()  # further files of the user that its reader gets
     scripted: Sequence[TextFile] = ()  # the topics that plain commands create, as native files
     is_of_applications: bool = False  # only the libraries of applications show that it exists
     is_beside_deployment: bool = False  # a single node of Compose, whose broker other files deploy with replicas
@@ -31,28 +31,27 @@ class Found:
         files = (*self.unwrapped.servers, *self.unwrapped.topics, *self.beside)
         return {*self.names, *self.unwrapped.sources, *(file.name for file in files)}
 
-    def is_of(self, system: str) -> bool:
-        """Return whether it is a cluster of this system."""
-        return self.system == system
-
-    def is_same(self, other: "Found") -> bool:
-        """Return whether two are the same cluster, apart from the sentences that a choice adds."""
-        keys = [(found.system, found.environment, found.unwrapped.name, found.names) for found in (self, other)]
+    def is_same(self, other: "FoundCluster") -> bool:
+        """Return whether two objects stand for the same cluster, even if choosing it has added sentences to one of
+        them."""
+        keys = [
+            (cluster.system, cluster.environment, cluster.unwrapped.name, cluster.names) for cluster in (self, other)
+        ]
         return keys[0] == keys[1] and self.unwrapped.deployment is other.unwrapped.deployment
 
     @property
     def is_for_development(self) -> bool:
-        """Whether it lies in a folder for tests or examples, is a compose file with such a name, or is a single node
-        beside the deployed cluster."""
-        composed = [posixpath.basename(name) for name in self.names if "compose" in name and name.endswith(YAML)]
-        return self.is_beside_deployment or any(map(is_development, (self.environment, *composed)))
+        """Whether the cluster is for tests or development: its folder or its compose file is named so, or it is a
+        single node beside the deployed cluster."""
+        compose_files = [posixpath.basename(name) for name in self.names if "compose" in name and name.endswith(YAML)]
+        return self.is_beside_deployment or any(map(is_development, (self.environment, *compose_files)))
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Survey:
     """All that a source says about brokers."""
 
-    clusters: Sequence[Found]
+    clusters: Sequence[FoundCluster]
     unread: Sequence[Unread]
     environments: Mapping[str, str]  # by the name of each file
     withheld: Collection[str] = ()  # the names of the files that would be misread as they stand
@@ -62,8 +61,9 @@ class Survey:
     unlisted: Mapping[str, str] = field(default_factory=dict)  # likewise
 
     @property
-    def sole_decider(self) -> Found | None:
-        """The cluster that alone decides an audit, if there is one; see `Signs.decides_alone`."""
+    def sole_decider(self) -> FoundCluster | None:
+        """The cluster that alone gives an audit its exit code: the only deployed one of a system with
+        `Signs.decides_alone`, unless it is a dump. None if there is no such cluster."""
         candidates = [
             cluster
             for cluster in self.clusters
@@ -74,32 +74,38 @@ class Survey:
         return candidates[0] if len(candidates) == 1 and candidates[0].unwrapped.form is not Form.DUMP else None
 
 
-def nearest_clusters(part: Found, clusters: Sequence[Found]) -> list[Found]:
-    """Return the clusters to which topics, clients or a dump belong: the nearest ones of their environment."""
-    fitting = [cluster for cluster in clusters if part.environment in ("", cluster.environment)]
-    if len(fitting) < 2 or not part.names:
-        return fitting
-    distances = {cluster: nearness(part.names[0], cluster.names) for cluster in fitting}
-    best = max(distances.values())
-    return [cluster for cluster in fitting if distances[cluster] == best or best[0] == 0]
+def nearest_clusters(part: FoundCluster, clusters: Sequence[FoundCluster]) -> list[FoundCluster]:
+    """Return the clusters to which a ``part`` (topics, clients or a dump) belongs: those of its environment that share
+    the most folders with it. If none shares a folder, it belongs to all of its environment."""
+    candidates = [cluster for cluster in clusters if part.environment in ("", cluster.environment)]
+    if len(candidates) < 2 or not part.names:
+        return candidates
+    closeness = {cluster: nearness(part.names[0], cluster.names) for cluster in candidates}
+    best = max(closeness.values())
+    shared_folders, _ = best
+    return [cluster for cluster in candidates if closeness[cluster] == best or shared_folders == 0]
 
 
-def clusters_concerned(system: str, name: str, environment: str, clusters: Sequence[Found]) -> list[Found]:
-    """Return the clusters that a script or a resource in a file is meant for: those of that file, or the nearest."""
+def clusters_concerned(
+    system: str, name: str, environment: str, clusters: Sequence[FoundCluster]
+) -> list[FoundCluster]:
+    """Return the clusters that a script or a resource in the file ``name`` is meant for: those that this file defines,
+    or else the nearest ones. ``environment`` is that of the file."""
     if defined := [cluster for cluster in clusters if name in cluster.names]:
         return defined
     if not any(cluster.environment == environment for cluster in clusters):
-        environment = environment_of_topics(name, environment, readers()[system].signs.words)
-    part = Found(system, environment, Unwrapped(Form.NATIVE, "", ()), [name])
+        environment = topic_file_environment(name, environment, readers()[system].signs.words)
+    part = FoundCluster(system=system, environment=environment, unwrapped=Unwrapped(Form.NATIVE, "", ()), names=[name])
     if environment and not is_development(environment) and not nearest_clusters(part, clusters):
         return [cluster for cluster in clusters if not cluster.environment]
     deployed = [cluster for cluster in clusters if environment or not cluster.is_for_development]
     return nearest_clusters(part, deployed or clusters)
 
 
-def is_for_development(system: str, name: str, environment: str, cluster: Found) -> bool:
-    """Return whether a file is meant for tests or development, unlike a cluster."""
+def is_development_file(system: str, name: str, environment: str, cluster: FoundCluster) -> bool:
+    """Return whether the file ``name`` is meant for tests or development while the ``cluster`` is not, so that the file
+    does not count for it. ``environment`` is that of the file."""
     if cluster.is_for_development or name in cluster.names:
         return False
-    environment = environment_of_topics(name, environment, readers()[system].signs.words)
+    environment = topic_file_environment(name, environment, readers()[system].signs.words)
     return is_development(environment) or is_named_for_development(name)

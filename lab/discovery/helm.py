@@ -5,7 +5,7 @@ import posixpath
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from lab.discovery.listing import LEVELS_MAX, WRITTEN_MAX, YAML, is_compose
 from lab.discovery.unread import (
@@ -16,9 +16,9 @@ from lab.discovery.unread import (
     is_manifest,
     named_systems,
     plain_text,
-    quoted,
+    shell_argument,
     systems_where,
-    unbuilt_in,
+    unbuildable_topologies,
 )
 from lab.settings.formats.text_files import TextFile, text_file
 from lab.settings.formats.yaml_documents import documents_of, list_of, table_of
@@ -41,29 +41,24 @@ _RELEASE: Final = re.compile(r"(?m)^kind: *(?:HelmRelease|HelmChart|Application|
 
 
 def find_helm(files: Sequence[TextFile], unread: UnreadFiles) -> None:
-    """Add the charts, releases and values among the files."""
+    """Record in ``unread`` the Helm charts, releases, Helmfiles and values among the files, and withhold from the
+    readers the files that they would misread."""
     charts = [file for file in files if file.path.name == CHART]
-    for chart in sorted(charts, key=lambda file: len(file.name)):
+    for chart in sorted(charts, key=lambda file: len(file.name)):  # an outer chart withholds those inside it
         if chart.name not in unread.withheld:
-            prefix = chart.name.removesuffix(CHART)
-            own = [file for file in files if file.name.startswith(prefix) and _is_of_chart(file, prefix)]
-            unread.withheld |= {file.name for file in own}
-            names = [*dict.fromkeys([chart.name, *(file.name for file in own)])]
-            unread.charts |= dict.fromkeys(names, names)
-            unread.found += _of_chart(chart, own)
+            _record_chart(chart, files, unread)
     for file in files:
-        name = file.path.name.lower()
-        if file.name in unread.withheld or not name.endswith((*YAML, ".gotmpl")) or len(file.text) > WRITTEN_MAX:
+        is_yaml = file.path.name.lower().endswith((*YAML, ".gotmpl"))
+        if file.name in unread.withheld or not is_yaml or len(file.text) > WRITTEN_MAX:
             continue
         if is_manifest(file) and _RELEASE.search(file.text):
-            unread.found += _of_releases(file)
+            unread.found += _release_forms(file)
         elif "releases:" in file.text and "chart:" in file.text and not is_manifest(file):
             unread.withheld.add(file.name)
-            command = _helmfile_command(file.path, "ENVIRONMENT" if "environments:" in file.text else "")
-            unread.found += [Unread(UnreadForm.HELMFILE, one, [file.name], [command]) for one in deployed_systems(file)]
+            unread.found += _helmfile_forms(file)
         elif _is_values(file):
             unread.withheld.add(file.name)
-            unread.found += _of_values(file)
+            unread.found += _values_forms(file)
 
 
 def is_rendered(file: TextFile) -> bool:
@@ -71,8 +66,26 @@ def is_rendered(file: TextFile) -> bool:
     return "# Source: " in file.text and is_manifest(file)
 
 
-def _is_of_chart(file: TextFile, prefix: str) -> bool:
-    """Return whether a file below a chart's folder is a part of it, and no dump, export or output."""
+def _record_chart(chart: TextFile, files: Sequence[TextFile], unread: UnreadFiles) -> None:
+    """Record in ``unread`` the chart with this Chart.yaml, and withhold those of the source's files that are its
+    parts."""
+    prefix = chart.name.removesuffix(CHART)
+    parts = [file for file in files if file.name.startswith(prefix) and _belongs_to_chart(file, prefix)]
+    unread.withheld |= {file.name for file in parts}
+    names = [*dict.fromkeys([chart.name, *(file.name for file in parts)])]
+    unread.charts |= dict.fromkeys(names, names)
+    unread.found += _chart_forms(chart, parts)
+
+
+def _helmfile_forms(file: TextFile) -> Iterator[Unread]:
+    """Yield an unread form for each system that a Helmfile deploys, with the command that renders it."""
+    command = _helmfile_command(file.path, "ENVIRONMENT" if "environments:" in file.text else "")
+    for system in deployed_systems(file):
+        yield Unread(UnreadForm.HELMFILE, system, [file.name], commands=[command])
+
+
+def _belongs_to_chart(file: TextFile, prefix: str) -> bool:
+    """Return whether a file below a chart's folder ``prefix`` is a part of the chart, and no dump, export or output."""
     name = file.name.removeprefix(prefix)
     if name == CHART or name.startswith(("templates/", "charts/", "crds/")):
         return True
@@ -82,6 +95,8 @@ def _is_of_chart(file: TextFile, prefix: str) -> bool:
 
 
 def _is_values(file: TextFile) -> bool:
+    """Return whether a YAML file has Helm values, by its name or by typical keys. Spring's files, compose files and
+    Kubernetes resources do not."""
     name = file.path.name.lower()
     if name.startswith(("application", "bootstrap")) or "compose" in name or re.search(r"(?m)^kind:", file.text):
         return False
@@ -90,129 +105,195 @@ def _is_values(file: TextFile) -> bool:
     return not is_manifest(file) and not is_compose(file) and _KEY_OF_VALUES.search(file.text) is not None
 
 
-def _of_chart(chart: TextFile, files: Sequence[TextFile]) -> Iterator[Unread]:
-    systems: dict[str, None] = {}
-    for file in files:
-        if file.path.name in (CHART, "requirements.yaml"):
-            systems |= dict.fromkeys(deployed_systems(file, "name"))
-        elif file.name.endswith(YAML):
-            systems |= dict.fromkeys(deployed_systems(file))
-            if "kind: StatefulSet" in file.text:
-                systems |= dict.fromkeys(named_systems(file.path, 2))
+def _chart_forms(chart: TextFile, files: Sequence[TextFile]) -> Iterator[Unread]:
+    """Yield an unread form for each system that a chart deploys. ``files`` are its parts. The form has a command to
+    render the chart with each further file of values, and one for its defaults."""
     folder = chart.path.parent
     beside = [file for file in files if folder in file.path.parents[:2] and file.path.parent.name not in _NO_VALUES]
     values = [file for file in beside if file.name.endswith(YAML) and _is_values(file)]
     defaults = [file.name for file in values if file.path == folder / "values.yaml"]
     commands = [template_command(folder, file.path) for file in values if file.name not in defaults]
     commands.append(template_command(folder))
-    parts = [file.name for file in files]
-    for system in systems:
-        yield Unread(UnreadForm.CHART, system, [chart.name, *defaults], commands, _preparation(folder), parts=parts)
+    for system in dict.fromkeys(_systems_in_chart(files)):
+        yield Unread(
+            UnreadForm.CHART,
+            system,
+            [chart.name, *defaults],
+            commands=commands,
+            preparation=_dependency_command(folder),
+            parts=[file.name for file in files],
+        )
 
 
-def _of_values(file: TextFile) -> Iterator[Unread]:
-    keys = re.findall(r"(?m)^([\w-]+):[ \t]*$(?!\s+enabled: *false)", text := plain_text(file))
-    deployed = deployed_systems(file) or systems_where(lambda signs: re.search(signs.keys, text))
-    steps = [re.sub(r"[._-]?values[._-]?", ".", step).strip(".") for step in file.path.resolve().parts[-3:]]
-    named = systems_where(lambda signs: any(re.match(rf"(?:{signs.servers})(?:-\d+)?(?:\.|$)", one) for one in steps))
-    nested = systems_where(lambda signs: any(re.fullmatch(signs.servers, key) for key in keys))
-    is_for_tool = _is_for_tool(file, text)
-    named = [] if is_for_tool else named
-    systems = dict.fromkeys([*deployed, *named, *nested]) or ([] if is_for_tool else named_systems(file.path, 1))
+def _systems_in_chart(files: Sequence[TextFile]) -> Iterator[str]:
+    """Yield the systems that a chart's files name as a dependency, as an image, or in the path of a StatefulSet. A
+    system may come several times."""
+    for file in files:
+        if file.path.name in (CHART, "requirements.yaml"):
+            yield from deployed_systems(file, "name")
+        elif file.name.endswith(YAML):
+            yield from deployed_systems(file)
+            if "kind: StatefulSet" in file.text:
+                yield from named_systems(file.path, 2)
+
+
+def _values_forms(file: TextFile) -> Iterator[Unread]:
+    """Yield an unread form for each system that a file of Helm values outside of any chart configures."""
+    systems = _systems_in_values(file)
     if not systems:
         return
-    preparation = ""
-    if chart := _above(file.path, (CHART,)):
-        command, preparation = template_command(chart.parent, file.path), _preparation(chart.parent)
-    elif helmfile := _above(file.path, HELMFILES):
+    command, preparation = _values_commands(file)
+    for system, is_certain in systems.items():
+        yield Unread(
+            UnreadForm.VALUES,
+            system,
+            [file.name],
+            commands=[command],
+            preparation=preparation,
+            unbuilt=unbuildable_topologies(system, [file]),
+            is_certain=is_certain,
+        )
+
+
+def _systems_in_values(file: TextFile) -> dict[str, bool]:
+    """Return the systems that a file of Helm values may configure, each with whether that is certain.
+
+    Images, settings of servers and the name of a chart in the path make it certain. A top-level key or a folder with
+    the system's name only suggests it. The path tells nothing if the values are those of a tool.
+    """
+    text = plain_text(file)
+    deployed = deployed_systems(file) or systems_where(lambda signs: re.search(signs.keys, text))
+    is_for_tool = _is_for_tool(file, text)
+    steps = [re.sub(r"[._-]?values[._-]?", ".", step).strip(".") for step in file.path.resolve().parts[-3:]]
+    in_path = systems_where(
+        lambda signs: any(re.match(rf"(?:{signs.servers})(?:-\d+)?(?:\.|$)", step) for step in steps)
+    )
+    certain = deployed if is_for_tool else [*deployed, *in_path]
+    enabled_keys = re.findall(r"(?m)^([\w-]+):[ \t]*$(?!\s+enabled: *false)", text)
+    possible = systems_where(lambda signs: any(re.fullmatch(signs.servers, key) for key in enabled_keys))
+    if not (certain or possible or is_for_tool):
+        possible = named_systems(file.path, 1)
+    return {system: system in certain for system in (*certain, *possible)}
+
+
+def _values_commands(file: TextFile) -> tuple[str, str]:
+    """Return the command that renders a file of Helm values, and the command that must run before it, which may be
+    empty. It uses the chart or the Helmfile above the file, or else a packaged chart beside it."""
+    if chart := _find_above(file.path, (CHART,)):
+        return template_command(chart.parent, file.path), _dependency_command(chart.parent)
+    if helmfile := _find_above(file.path, HELMFILES):
         environment = re.search(r"/env(?:ironment)?s?/([^/]+)/", str(file.path.resolve()))
-        command = _helmfile_command(helmfile, environment[1] if environment else "")
-    elif file.name.endswith(".gotmpl"):
-        command = "helmfile template"
-    else:
-        packaged = sorted(file.path.parent.glob("*-[0-9]*.tgz"), key=lambda path: version_numbers(path.name))
-        values = quoted(file.path) if file.path.exists() else "VALUES"
-        command = f"helm template RELEASE {quoted(packaged[-1]) if packaged else 'CHART'} -f {values}"
-    for system in systems:
-        unbuilt, is_certain = unbuilt_in(system, [file]), system in (*deployed, *named)
-        yield Unread(UnreadForm.VALUES, system, [file.name], [command], preparation, "", unbuilt, is_certain)
+        return _helmfile_command(helmfile, environment[1] if environment else ""), ""
+    if file.name.endswith(".gotmpl"):
+        return "helmfile template", ""
+    packaged = sorted(file.path.parent.glob("*-[0-9]*.tgz"), key=lambda path: version_numbers(path.name))
+    values = shell_argument(file.path) if file.path.exists() else "VALUES"
+    return f"helm template RELEASE {shell_argument(packaged[-1]) if packaged else 'CHART'} -f {values}", ""
 
 
 def _is_for_tool(file: TextFile, text: str) -> bool:
-    """Return whether values are those of an operator or a tool, whatever the folder above them is called."""
+    """Return whether a file of values configures an operator or a tool such as a dashboard, and no broker. ``text`` is
+    its `plain_text`."""
     return bool(_TOOL.search("/".join(file.path.resolve().parts[-2:]).lower()) or _KEY_OF_OPERATOR.search(text))
 
 
-def _of_releases(file: TextFile) -> Iterator[Unread]:
+def _release_forms(file: TextFile) -> Iterator[Unread]:
+    """Yield an unread form for each broker's chart that a resource of Flux or Argo CD in a manifest installs."""
     if not deployed_systems(file, "chart|name|repository"):
         return
     for document in documents_of(file.text):
-        metadata, spec = table_of(document.get("metadata")), table_of(document.get("spec"))
-        name = _word(metadata.get("name"), "NAME")
         if document.get("kind") in ("HelmRelease", "HelmChart"):
-            chart = table_of(table_of(spec.get("chart")).get("spec")).get("chart")
-            charts = [chart, spec.get("chart"), table_of(spec.get("chartRef")).get("name"), name]
-            target = _word(spec.get("targetNamespace"), "") if document["kind"] == "HelmRelease" else ""
-            release = _word(spec.get("releaseName"), f"{target}-{name}".lstrip("-"))
-            namespace = _word(spec.get("storageNamespace") or metadata.get("namespace"), "NAMESPACE")
-            form, command = UnreadForm.FLUX, f"helm get manifest {release} -n {namespace}"
-            origin = table_of(table_of(spec.get("chart")).get("spec")) or spec
-            chart = _chart_arguments(origin.get("chart"), origin.get("repo"), origin.get("version"))
+            yield from _flux_forms(file, document)
         elif document.get("kind") in ("Application", "ApplicationSet"):
-            if template := table_of(spec.get("template")):
-                spec, name = table_of(template.get("spec")), "NAME"
-            sources = [table_of(source) for source in (spec.get("source"), *list_of(spec.get("sources")))]
-            charts = [source.get("chart") for source in sources]
-            origin = next((source for source in sources if _systems_of_charts([source.get("chart")])), {})
-            release = _word(table_of(origin.get("helm")).get("releaseName"), name)
-            chart = _chart_arguments(origin.get("chart"), origin.get("repoURL"), origin.get("targetRevision"))
-            form, command = UnreadForm.ARGO, f"argocd app manifests {name}"
-        else:
-            continue
-        commands = [command, f"helm template {release} {chart} -f VALUES"]
-        yield from (Unread(form, system, [file.name], commands) for system in _systems_of_charts(charts))
+            yield from _argo_forms(file, document)
+
+
+def _flux_forms(file: TextFile, resource: dict[Any, Any]) -> Iterator[Unread]:
+    """Yield an unread form for each system that a HelmRelease or a HelmChart installs, with commands that print its
+    manifests from the cluster or from the chart."""
+    metadata = table_of(resource.get("metadata"))
+    spec = table_of(resource.get("spec"))
+    chart_spec = table_of(table_of(spec.get("chart")).get("spec"))
+    name = _safe_word(metadata.get("name"), "NAME")
+    target = _safe_word(spec.get("targetNamespace"), "") if resource["kind"] == "HelmRelease" else ""
+    release = _safe_word(spec.get("releaseName"), f"{target}-{name}".lstrip("-"))
+    namespace = _safe_word(spec.get("storageNamespace") or metadata.get("namespace"), "NAMESPACE")
+    origin = chart_spec or spec
+    chart = _chart_arguments(origin.get("chart"), origin.get("repo"), origin.get("version"))
+    commands = [f"helm get manifest {release} -n {namespace}", f"helm template {release} {chart} -f VALUES"]
+    chart_names = [chart_spec.get("chart"), spec.get("chart"), table_of(spec.get("chartRef")).get("name"), name]
+    for system in _chart_systems(chart_names):
+        yield Unread(UnreadForm.FLUX, system, [file.name], commands=commands)
+
+
+def _argo_forms(file: TextFile, resource: dict[Any, Any]) -> Iterator[Unread]:
+    """Yield an unread form for each system that an Application or an ApplicationSet of Argo CD installs, with commands
+    that print its manifests from Argo CD or from the chart."""
+    spec = table_of(resource.get("spec"))
+    name = _safe_word(table_of(resource.get("metadata")).get("name"), "NAME")
+    if template := table_of(spec.get("template")):  # an ApplicationSet generates the names
+        spec = table_of(template.get("spec"))
+        name = "NAME"
+    sources = [table_of(source) for source in (spec.get("source"), *list_of(spec.get("sources")))]
+    origin = next((source for source in sources if _chart_systems([source.get("chart")])), {})
+    release = _safe_word(table_of(origin.get("helm")).get("releaseName"), name)
+    chart = _chart_arguments(origin.get("chart"), origin.get("repoURL"), origin.get("targetRevision"))
+    commands = [f"argocd app manifests {name}", f"helm template {release} {chart} -f VALUES"]
+    for system in _chart_systems([source.get("chart") for source in sources]):
+        yield Unread(UnreadForm.ARGO, system, [file.name], commands=commands)
 
 
 def _chart_arguments(chart: object, repository: object, version: object) -> str:
-    """Return the arguments of Helm that name a chart. An address with a user or a query may hold a secret."""
-    name, address = _word(chart, "CHART"), str(repository)
+    """Return the arguments of Helm that name a chart, its repository and its version. An address with a user or a query
+    is left out, since it may hold a secret."""
+    name = _safe_word(chart, "CHART")
+    address = str(repository)
     if re.fullmatch(r"https?://[\w.-]+(?::\d+)?[\w./-]*", address):
         name = f"{name} --repo {address}"
     elif re.fullmatch(r"(?:oci://)?[\w-]+\.[\w./-]+", address):
         name = f"oci://{address.removeprefix('oci://').rstrip('/')}/{name}"
-    return f"{name} --version {version}" if _word(version, "") else name
+    return f"{name} --version {version}" if _safe_word(version, "") else name
 
 
-def _systems_of_charts(charts: Sequence[object]) -> list[str]:
+def _chart_systems(charts: Sequence[object]) -> list[str]:
+    """Return the systems whose servers the charts with these names run. Values that are no text are ignored."""
     names = [posixpath.basename(chart) for chart in charts if isinstance(chart, str)]
     return systems_where(lambda signs: any(re.fullmatch(signs.servers, name) for name in names))
 
 
-def _word(value: object, otherwise: str) -> str:
-    """Return a name from a resource if it can stand in a command."""
-    return value if isinstance(value, str) and re.fullmatch(r"\w[\w.-]*", value) else otherwise
+def _safe_word(value: object, placeholder: str) -> str:
+    """Return a value from a resource if it is a plain word that can stand in a shell command, and else the
+    placeholder."""
+    return value if isinstance(value, str) and re.fullmatch(r"\w[\w.-]*", value) else placeholder
 
 
 def template_command(chart: Path, values: Path | None = None) -> str:
     """Return the command that renders the chart in a folder."""
     folder = chart if chart.is_absolute() or str(chart).startswith(".") else f"./{chart}"
-    return f"helm template {quoted(folder)}" + (f" -f {quoted(values)}" if values else "")
+    return f"helm template {shell_argument(folder)}" + (f" -f {shell_argument(values)}" if values else "")
 
 
 def _helmfile_command(helmfile: Path, environment: str) -> str:
-    return f"helmfile -f {quoted(helmfile)}{f' -e {quoted(environment)}' if environment else ''} template"
+    """Return the command that renders a Helmfile, for an ``environment`` unless that is empty."""
+    return (
+        f"helmfile -f {shell_argument(helmfile)}{f' -e {shell_argument(environment)}' if environment else ''} template"
+    )
 
 
-def _preparation(chart: Path) -> str:
-    """Return the command that downloads the charts on which one depends, if any of them is missing."""
-    paths = [path for path in (chart / CHART, chart / "requirements.yaml") if path.is_file()]
-    documents = [one for path in paths if (file := text_file(path, path.name)) for one in documents_of(file.text)]
-    needed = [_word(table_of(one).get("name"), "") for top in documents for one in list_of(top.get("dependencies"))]
+def _dependency_command(chart: Path) -> str:
+    """Return the command that downloads the dependencies of the chart in a folder; empty if all are there."""
+    needed = []
+    for path in (chart / CHART, chart / "requirements.yaml"):
+        if path.is_file() and (file := text_file(path, path.name)):
+            for document in documents_of(file.text):
+                needed += [
+                    _safe_word(table_of(entry).get("name"), "") for entry in list_of(document.get("dependencies"))
+                ]
     present = {re.sub(r"-v?\d+\.\d.*\.tgz$", "", path.name) for path in chart.glob("charts/*")}
-    return "" if present.issuperset(needed) else f"helm dependency update {quoted(chart)}"
+    return "" if present.issuperset(needed) else f"helm dependency update {shell_argument(chart)}"
 
 
-def _above(path: Path, names: Sequence[str]) -> Path | None:
+def _find_above(path: Path, names: Sequence[str]) -> Path | None:
     """Return the nearest file with one of these names in the folders above a file, within its repository."""
     for folder in path.resolve().parents[:LEVELS_MAX]:
         for name in names:

@@ -11,9 +11,9 @@ _DEVELOPMENT: Final = re.compile(
     r"|molecule|examples?|samples?|demos?|docs?|sandbox|minikube"
 )
 _DEPLOYED: Final = re.compile(r"(?:prod|production|prd|live|staging|stage|stg|preprod|nonprod|uat|qa|acceptance)\d*")
-_OF_A_HOST: Final = re.compile(r"(?<![a-z])(?:(?:vm|host|machine|node|server|srv|broker)[-_]?\d|master|primary|slave)")
-_AS_SUFFIX: Final = re.compile(r"dev|devel|develop|development|local|tests?|testing|e2e|sandbox|minikube")
-_OF_TEST_SCRIPTS: Final = re.compile(r"smoke|(?:smoke|load|perf)tests?|bench|benchmarks?")
+_HOST_NAME: Final = re.compile(r"(?<![a-z])(?:(?:vm|host|machine|node|server|srv|broker)[-_]?\d|master|primary|slave)")
+_DEVELOPMENT_STAGE: Final = re.compile(r"dev|devel|develop|development|local|tests?|testing|e2e|sandbox|minikube")
+_TEST_SCRIPT: Final = re.compile(r"smoke|(?:smoke|load|perf)tests?|bench|benchmarks?")
 _GENERAL: Final = re.compile(
     r"\d+|(?:env|environment|cluster|stack|setup|conf|config|data|resource|manifest|topic|queue|stream|docker|compose"
     r"|k8s|integration|unit)s?"
@@ -21,41 +21,41 @@ _GENERAL: Final = re.compile(
 _HOLD_ENVIRONMENTS: Final = frozenset({"environments", "envs", "env", "overlays", "clusters", "inventories", "regions"})
 _SHARED: Final = frozenset({"base", "common", "shared", "all"})
 _DOCUMENT: Final = re.compile(r"(?:^|/)(?:readme|notes|changelog|howto)[^/]*$|\.(?:txt|log|out|example|sample)$")
-_OF_A_NODE: Final = re.compile(
+_NODE_WORD: Final = re.compile(
     r"(?:node|server|srv|host|vm|broker|controller|namesrv|nameserver|master|primary|slave|replica|secondary|leader"
     r"|follower|sentinel|conf|config|configuration|etc|opt|usr|local|data|kraft|r?mq|one|two|three|[a-z])s?"
 )
 
 
-def environments_of(names: Collection[str]) -> dict[str, str]:
+def file_environments(names: Collection[str]) -> dict[str, str]:
     """Return the environment of each file, such as "production"; empty for one that all environments share.
 
-    The name of a file counts only beside its like, as redis-prod.conf does beside redis-dev.conf or redis.conf. Alone,
-    test-orders.json is just a topic.
+    Its folders tell that. Its own name counts only beside a variant of it, as redis-prod.conf does beside
+    redis-dev.conf or redis.conf. Alone, test-orders.json is just a topic.
     """
-    split = {name: _without_environment(name) for name in names}
+    split_names = {name: _split_off_environment(name) for name in names}
     variants: dict[str, set[str]] = {}
-    for rest, own in split.values():
-        variants.setdefault(rest, set()).add(own)
+    for stem, named_environment in split_names.values():
+        variants.setdefault(stem, set()).add(named_environment)
     environments = {}
-    for name, (rest, own) in split.items():
-        of_folder = environment_of_folder(posixpath.dirname(name))
-        of_file = own if len(variants[rest]) > 1 else ""
-        environments[name] = "/".join(filter(None, (of_folder, of_file)))
+    for name, (stem, named_environment) in split_names.items():
+        from_folder = folder_environment(posixpath.dirname(name))
+        from_name = named_environment if len(variants[stem]) > 1 else ""
+        environments[name] = "/".join(filter(None, (from_folder, from_name)))
     return environments
 
 
 def is_development(environment: str) -> bool:
     """Return whether an environment, or the name of a file, is one for tests, examples or development."""
     return any(
-        any(map(_DEVELOPMENT.fullmatch, _words(step))) and not any(map(_DEPLOYED.fullmatch, _words(step)))
+        any(map(_DEVELOPMENT.fullmatch, _split_words(step))) and not any(map(_DEPLOYED.fullmatch, _split_words(step)))
         for step in environment.split("/")
     )
 
 
 def is_named_for_deployment(name: str) -> bool:
     """Return whether the path of a file names production, a stage on the way there, or one of several hosts."""
-    return any(map(_DEPLOYED.fullmatch, _words(name))) or _OF_A_HOST.search(name.lower()) is not None
+    return any(map(_DEPLOYED.fullmatch, _split_words(name))) or _HOST_NAME.search(name.lower()) is not None
 
 
 def is_document(name: str) -> bool:
@@ -68,74 +68,94 @@ def is_named_for_development(name: str) -> bool:
     base = posixpath.basename(name)
     if "compose" in base:
         return is_development(base)
-    if base.endswith((".sh", ".bash")) and any(map(_OF_TEST_SCRIPTS.fullmatch, _words(base))):
-        return not any(map(_DEPLOYED.fullmatch, _words(base)))
-    return is_development(base) and any(map(_AS_SUFFIX.fullmatch, _words(base)))
+    if base.endswith((".sh", ".bash")) and any(map(_TEST_SCRIPT.fullmatch, _split_words(base))):
+        return not any(map(_DEPLOYED.fullmatch, _split_words(base)))
+    return is_development(base) and any(map(_DEVELOPMENT_STAGE.fullmatch, _split_words(base)))
 
 
 def is_stage(environment: str) -> bool:
     """Return whether an environment is a stage on the way to production, such as dev, and no folder such as docs."""
-    return any(map(_AS_SUFFIX.fullmatch, _words(environment)))
+    return any(map(_DEVELOPMENT_STAGE.fullmatch, _split_words(environment)))
 
 
-def environment_of_topics(name: str, environment: str, system_words: Collection[str]) -> str:
-    """Return the environment of a file of topics without the words that are only a part of an application's name, as
-    in docs-indexer/. Those of docs/, test-data/ and orders-dev/ stay."""
+def topic_file_environment(name: str, environment: str, system_words: Collection[str]) -> str:
+    """Return the ``environment`` of the topic file ``name``, without the words that only happen to be in an
+    application's name, as "docs" is in docs-indexer/. The words of docs/, test-data/ and orders-dev/ stay."""
     incidental: set[str] = set()
     meant: set[str] = set()
-    for words in map(_words, name.split("/")[:-1]):
-        own = {word for word in words if _DEVELOPMENT.fullmatch(word)}
-        others = [word for word in words if word not in (*own, *system_words) and not _GENERAL.fullmatch(word)]
-        (incidental if others and not _AS_SUFFIX.fullmatch(words[-1]) else meant).update(own)
+    for words in map(_split_words, name.split("/")[:-1]):
+        development_words = {word for word in words if _DEVELOPMENT.fullmatch(word)}
+        known_words = (*development_words, *system_words)
+        names_application = any(word not in known_words and not _GENERAL.fullmatch(word) for word in words)
+        if names_application and not _DEVELOPMENT_STAGE.fullmatch(words[-1]):
+            incidental |= development_words
+        else:
+            meant |= development_words
     return "/".join(step for step in environment.split("/") if step not in incidental - meant)
 
 
-def home_of(name: str, system_words: Collection[str]) -> tuple[str, ...]:
-    """Return the folder of a server's file without what tells nodes apart: orders/redis-1/conf and orders/sentinel
-    have the same, and cache/redis-1 has another. So has a layout that is named after its masters, such as 2m-2s."""
+def cluster_folder_key(name: str, system_words: Collection[str]) -> tuple[str, ...]:
+    """Return the words of a server file's folder that tell its cluster, without those that only tell nodes apart.
+
+    orders/redis-1/conf and orders/sentinel have the same key, and cache/redis-1 has another. So has a layout that is
+    named after its masters, such as 2m-2s.
+    """
     words = re.findall(r"cluster[-_]?(?:\d+|[a-z]\b)|\b\d+m(?:-\d+s)?\b|[^\W\d_]+", posixpath.dirname(name).lower())
-    return tuple(word for word in words if word not in system_words and not _OF_A_NODE.fullmatch(word))
+    return tuple(word for word in words if word not in system_words and not _NODE_WORD.fullmatch(word))
 
 
 def nearness(name: str, others: Iterable[str]) -> tuple[int, bool]:
-    """Return how many leading folders a file shares with the nearest of others, and whether that one has no more."""
+    """Return how near a file is to the nearest of the ``others``; greater is nearer. The pair has the number of leading
+    folders that they share, and whether that other file lies directly in the last shared one."""
     folder = name.split("/")[:-1]
-    folders = {tuple(other.split("/")[:-1]) for other in others}
-    shared = ((_shared_steps(folder, other), len(other)) for other in folders)
-    return max(((count, count == length) for count, length in shared), default=(0, False))
+    best = (0, False)
+    for other_folder in {tuple(other.split("/")[:-1]) for other in others}:
+        shared = _common_prefix_length(folder, other_folder)
+        best = max(best, (shared, shared == len(other_folder)))
+    return best
 
 
-def _shared_steps(first: Iterable[str], second: Iterable[str]) -> int:
-    return [*(one == other for one, other in zip(first, second, strict=False)), False].index(False)
+def _common_prefix_length(first: Iterable[str], second: Iterable[str]) -> int:
+    """Return how many leading items two sequences have in common."""
+    length = 0
+    for item, other_item in zip(first, second, strict=False):
+        if item != other_item:
+            break
+        length += 1
+    return length
 
 
 @functools.lru_cache(maxsize=4096)
-def environment_of_folder(folder: str) -> str:
-    """Return the environment that the path of a folder names; empty if it names none."""
+def folder_environment(folder: str) -> str:
+    """Return the environment that a folder's path names, by a word such as "prod" or as a subfolder of one such as
+    overlays/. Several are joined by slashes; empty if it names none."""
     steps = folder.replace("usr/local", "usr").split("/")
-    found = []
+    environments = []
     for parent, step in zip(["", *steps], steps, strict=False):
         if parent in _HOLD_ENVIRONMENTS and step not in _SHARED:
-            found.append(step)
+            environments.append(step)
         else:
-            own = step.lstrip(".").partition(".")[0]  # a host's domain, as in mq1.example.org, tells nothing
-            found += filter(_is_environment, _words(own))
-    return "/".join(dict.fromkeys(found))
+            label = step.lstrip(".").partition(".")[0]  # a host's domain, as in mq1.example.org, tells nothing
+            environments += filter(_is_environment, _split_words(label))
+    return "/".join(dict.fromkeys(environments))
 
 
-def _without_environment(name: str) -> tuple[str, str]:
-    """Return the name of a file without the words of environments, and these. Spring and compose layer their files."""
+def _split_off_environment(name: str) -> tuple[str, str]:
+    """Split a file's name into the rest and the words that name an environment: redis-prod.conf gives "/redis-conf" and
+    "prod". Spring's and Compose's files are not split, since their variants complete each other."""
     folder, _, base = name.rpartition("/")
     if base.startswith(("application", "bootstrap", ".env")) or "compose" in base:
         return name, ""
-    words = _words(base)
-    own = [*filter(_is_environment, words)]
-    return f"{folder}/{'-'.join(word for word in words if word not in own)}", "-".join(own)
+    words = _split_words(base)
+    environment_words = [*filter(_is_environment, words)]
+    return f"{folder}/{'-'.join(word for word in words if word not in environment_words)}", "-".join(environment_words)
 
 
 def _is_environment(word: str) -> bool:
+    """Return whether a word names an environment, such as "dev" or "prod"."""
     return bool(_DEVELOPMENT.fullmatch(word) or _DEPLOYED.fullmatch(word))
 
 
-def _words(step: str) -> list[str]:
-    return re.findall(r"[^\W_]+", step.lower())
+def _split_words(text: str) -> list[str]:
+    """Return the runs of letters and digits in a text, in lower case."""
+    return re.findall(r"[^\W_]+", text.lower())

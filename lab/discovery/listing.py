@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final
 
-from lab.discovery.layout import environment_of_folder
+from lab.discovery.layout import folder_environment
 from lab.errors import PlanError
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import BACKUPS, TextFile, decoded_file, text_file
@@ -77,8 +77,9 @@ class Listing:
             return "stdin"
         return self.source.resolve().name if self.source.is_dir() else self.source.stem
 
-    def lay_over(self, edited: Mapping[Path, bytes]) -> None:
-        """Give the files with these resolved paths another content. An included file outside the source is added."""
+    def apply_edits(self, edited: Mapping[Path, bytes]) -> None:
+        """Replace the content of the files that ``edited`` has by their resolved paths, in memory only. One that the
+        listing lacks, such as an included file outside of the source, is added."""
         paths = [file.path.resolve() for file in self.files]
         self.files = [
             decoded_file(edited[path], file.name, file.path) if path in edited else file
@@ -87,21 +88,30 @@ class Listing:
         self.files += [decoded_file(raw, path.name, path) for path, raw in edited.items() if path not in paths]
 
 
-def listing_of(source: Path) -> Listing:
-    """Return the files of a source; of a compose file also those that it mounts. Raises PlanError beyond a limit."""
+def load_listing(source: Path) -> Listing:
+    """Load the files of a folder, a single file or a pipe. For a compose file, also load those that it mounts. Raises
+    PlanError beyond a limit of size."""
     if is_stream(source):
-        file = _streamed_file(source)
+        file = _read_stream_as_file(source)
         return Listing(source, [file.name], [file], is_single=True)
     listing = Listing(source, is_single=not source.is_dir())
-    _load_all(listing, [(source.name, str(source))] if listing.is_single else [*_walk(source, "")])
+    _load_files(listing, [(source.name, str(source))] if listing.is_single else [*_walk(source, "")])
     if listing.is_single and listing.files and is_compose(listing.files[0]):
         listing.is_single = False
-        for name in sorted({".env", *mounted_names(listing.files[0])}):
-            path = source.parent / name
-            below = _walk(path, f"{name}/") if path.is_dir() else [(name, str(path))] * path.is_file()
-            known = set(listing.names)
-            _load_all(listing, [pair for pair in below if pair[0] not in known])
+        _load_mounted_files(listing, listing.files[0])
     return listing
+
+
+def _load_mounted_files(listing: Listing, compose: TextFile) -> None:
+    """Add to the listing of a single compose file its .env, and the files and folders that it refers to."""
+    for name in sorted({".env", *mounted_names(compose)}):
+        path = listing.source.parent / name
+        if path.is_dir():
+            entries = [*_walk(path, f"{name}/")]
+        else:
+            entries = [(name, str(path))] if path.is_file() else []
+        known = set(listing.names)
+        _load_files(listing, [entry for entry in entries if entry[0] not in known])
 
 
 def is_stream(source: Path) -> bool:
@@ -123,17 +133,18 @@ def mounted_names(compose: TextFile) -> set[str]:
 
 
 def mounting_files(source: Path, mounted: Collection[Path]) -> Iterator[TextFile]:
-    """Yield the compose files in the folders above a source that mount one of these files, or its folder."""
+    """Yield the compose files in the folders above a source, within its repository, that mount one of the files
+    ``mounted`` or its folder."""
     targets = {target for path in mounted for target in (path.resolve(), path.resolve().parent)}
-    inner = source.resolve()
-    for folder in inner.parents[:LEVELS_MAX]:
-        if (inner / ".git").exists():
+    subfolder = source.resolve()
+    for folder in subfolder.parents[:LEVELS_MAX]:
+        if (subfolder / ".git").exists():
             return
         for path in sorted(folder.glob("*compose*.y*ml")):
             file = text_file(path, str(path)) if path.is_file() and os.access(path, os.R_OK) else None
             if file is not None and not targets.isdisjoint(map(Path, mounted_names(file))):
                 yield replace(file, name=os.path.relpath(path))
-        inner = folder
+        subfolder = folder
 
 
 def names_below(folder: Path) -> list[str]:
@@ -142,10 +153,11 @@ def names_below(folder: Path) -> list[str]:
 
 
 def _walk(folder: Path, prefix: str) -> Iterator[tuple[str, str]]:
-    """Yield the name and the path of each file below a folder, without hidden, former and disabled ones."""
+    """Yield the name, with ``prefix`` in front, and the path of each file below a folder. Hidden files, backups and
+    disabled files are skipped. Raises PlanError beyond `PATHS_MAX`."""
     count = 0
     for parent, folders, names in os.walk(folder, followlinks=True):
-        folders[:] = [name for name in folders if _is_entered(Path(parent, name), folder)]
+        folders[:] = [name for name in folders if _should_enter(Path(parent, name), folder)]
         if (count := count + len(names) + 1) > PATHS_MAX:
             raise PlanError(f"{folder} holds more than {PATHS_MAX:,} files; name the folder of the cluster")
         below = f"{os.path.relpath(parent, folder)}/".removeprefix("./")
@@ -154,8 +166,12 @@ def _walk(folder: Path, prefix: str) -> Iterator[tuple[str, str]]:
                 yield f"{prefix}{below}{name}", f"{parent}/{name}"
 
 
-def _is_entered(folder: Path, top: Path) -> bool:
-    """A link is followed unless it leads back up, or to files that count for its environment under their own names."""
+def _should_enter(folder: Path, top: Path) -> bool:
+    """Return whether the walk below ``top`` goes into a folder. Folders of tools and caches are skipped.
+
+    A symbolic link is followed unless it leads back up, or to files that already count for its environment under their
+    own names.
+    """
     if _SKIPPED_FOLDERS.fullmatch(folder.name):
         return False
     if not folder.is_symlink():
@@ -165,19 +181,22 @@ def _is_entered(folder: Path, top: Path) -> bool:
         return False
     if not target.is_relative_to(top.resolve()):
         return True
-    own, linked = target.relative_to(top.resolve()), folder.relative_to(top)
-    is_hidden = any(map(_SKIPPED_FOLDERS.fullmatch, own.parts))
-    return is_hidden or environment_of_folder(str(own)) not in ("", environment_of_folder(str(linked)))
+    target_name = target.relative_to(top.resolve())
+    link_name = folder.relative_to(top)
+    is_hidden = any(map(_SKIPPED_FOLDERS.fullmatch, target_name.parts))
+    return is_hidden or folder_environment(str(target_name)) not in ("", folder_environment(str(link_name)))
 
 
-def _load_all(listing: Listing, paths: list[tuple[str, str]]) -> None:
+def _load_files(listing: Listing, paths: list[tuple[str, str]]) -> None:
+    """Add files, given by name and path, to a listing. All are named, but only those that may describe brokers are
+    loaded. Raises PlanError beyond `TOTAL_MAX`."""
     total = 0
     for name, path in sorted(paths, key=lambda pair: pair[0].split("/")):
         listing.names.append(name)
         if _OTHER_CONTENT.search(name) and not listing.is_single:
             continue
         try:
-            file = _loaded(listing, name, Path(path))
+            file = _load_file(listing, name, Path(path))
         except OSError as error:
             if listing.is_single or name.lower().endswith((*WRITTEN, *YAML, ".json", ".txt")):
                 listing.unloaded[name] = f"it cannot be read ({error.strerror}); name a folder with a readable copy"
@@ -190,8 +209,9 @@ def _load_all(listing: Listing, paths: list[tuple[str, str]]) -> None:
             raise PlanError(f"{listing.source} holds {limit}; name the folder of the cluster")
 
 
-def _loaded(listing: Listing, name: str, path: Path) -> TextFile | None:
-    """Return a text file, or note why one that may describe brokers is not loaded. Raises OSError."""
+def _load_file(listing: Listing, name: str, path: Path) -> TextFile | None:
+    """Return the text of a file; None if it is binary, too large, or large and not about brokers. If such a file may
+    describe brokers, note the reason in `Listing.unloaded`. Raises OSError."""
     if not path.is_file():
         if name.endswith(WRITTEN) and _names_system(name):
             listing.unloaded[name] = "it links to no file; put a copy of the file in its place"
@@ -216,6 +236,7 @@ def _loaded(listing: Listing, name: str, path: Path) -> TextFile | None:
 
 
 def _names_system(name: str) -> bool:
+    """Return whether the base name of a file has the name of a known system."""
     return any(reader.signs.is_named_in(posixpath.basename(name)) for reader in readers().values())
 
 
@@ -225,10 +246,11 @@ def _may_describe_brokers(head: TextFile) -> bool:
         return True
     if re.match(r"\W?\d{4}[-/]\d\d[-/]\d\d", head.text):
         return False
-    return _names_system(head.name) or _is_unwrapped(head) or bool(recognized_systems([head]))
+    return _names_system(head.name) or _can_be_unwrapped(head) or bool(recognized_systems([head]))
 
 
-def _is_unwrapped(head: TextFile) -> bool:
+def _can_be_unwrapped(head: TextFile) -> bool:
+    """Return whether any system recognizes the beginning of a large file as a manifest, a compose file or a dump."""
     source = SourceFiles([head])
     try:
         return any(any(unwrap(source)) for system in readers() for unwrap in product_named(system).unwrappers())
@@ -236,8 +258,10 @@ def _is_unwrapped(head: TextFile) -> bool:
         return True
 
 
-def _streamed_file(source: Path) -> TextFile:
-    raw = _streamed_bytes(source)
+def _read_stream_as_file(source: Path) -> TextFile:
+    """Return the content of a pipe as a file, named stdin.json, stdin.yaml or stdin.txt by its look. Raises PlanError
+    if it is empty or too large."""
+    raw = _read_stream(source)
     if len(raw) > FILE_MAX:
         limit = f"more than the limit of {FILE_MAX // MIB} MiB"
         raise PlanError(f"standard input has {limit}; print only the resources of one namespace or release")
@@ -253,9 +277,9 @@ def _streamed_file(source: Path) -> TextFile:
     return decoded_file(raw, name, Path(name))
 
 
-def _streamed_bytes(source: Path) -> bytes:
-    """Return all of a pipe, and put an unnamed file with its content in its place. The lab reads its sources again
-    after it has started itself in a namespace."""
+def _read_stream(source: Path) -> bytes:
+    """Return the content of a pipe, and replace the pipe with an unnamed file that has the same content. That is needed
+    since the lab reads its source again after it has restarted itself in a namespace."""
     try:
         descriptor = int(source.name) if source.name.isdecimal() else sys.stdin.fileno()
     except io.UnsupportedOperation:  # a program has put a buffer in place of standard input

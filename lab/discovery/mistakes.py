@@ -21,19 +21,24 @@ ADMISSION_ASSUMED: Final = (
 
 
 def apply_mistakes(reading: Reading) -> None:
-    """Fill ``cluster.node_values`` from the mistakes that a reader has found, after it has set the numbers of nodes."""
-    cluster, unbuilt = reading.tables["cluster"], reading.inventory.unbuilt
+    """Give the lab's cluster the setup mistakes that a reader has found, such as equal ids, in ``cluster.node_values``.
+
+    A mistake that cannot be rebuilt becomes an assumption, or marks the cluster as one that the lab cannot build. The
+    reader must have set the numbers of nodes.
+    """
+    cluster = reading.tables["cluster"]
     if cluster.get("replicas", 1) > 1:
         reading.assumed.append(ADMISSION_ASSUMED)
         reading.guess(Guess.ADMISSION, "nodes admit each other")
-    for mistake in unbuilt.mistakes:
+    for mistake in reading.inventory.unbuilt.mistakes:
         if mistake.node_values:
             node_values = cluster.setdefault("node_values", {})
             node_values |= {kind: [*numbers] for kind, numbers in mistake.node_values.items()}
-            node_values |= {NO_FAILOVER: [1]} if mistake.damage is Damage.NO_FAILOVER else {}
+            if mistake.damage is Damage.NO_FAILOVER:
+                node_values[NO_FAILOVER] = [1]
         elif mistake.assumption:
             if mistake.assumption not in reading.assumed:
                 reading.assumed.append(mistake.assumption)
         elif mistake.damage.breaks_cluster and reading.replicas != 1:
-            words = f"{mistake.problem}. The lab's own cluster would not have this mistake; `lab audit` judges it"
-            reading.cannot_build(places_text(map(str, mistake.places)), words)
+            reason = f"{mistake.problem}. The lab's own cluster would not have this mistake; `lab audit` judges it"
+            reading.cannot_build(places_text(map(str, mistake.places)), reason)

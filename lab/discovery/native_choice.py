@@ -4,12 +4,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from lab.discovery.choice import ALL, Choice, Offer, cluster_title, with_conditions
-from lab.discovery.clusters import survey_of
-from lab.discovery.found import Found, Survey
+from lab.discovery.choice import ALL, Choice, ClusterMenu, cluster_title, prepend_conditions
+from lab.discovery.clusters import survey_source
+from lab.discovery.found import FoundCluster, Survey
 from lab.discovery.layout import is_development
 from lab.discovery.listing import Listing, is_compose
-from lab.discovery.omissions.forms import form_clause, next_step_for
+from lab.discovery.omissions.forms import form_clause, form_next_step
 from lab.discovery.unread import UnreadForm, is_manifest
 from lab.settings.formats import spring
 from lab.settings.formats.text_files import TextFile, places_text
@@ -20,57 +20,61 @@ from lab.systems.registry import readers, recognized_systems
 NAMED_MAX: Final = 5
 
 
-def cluster_of_native_files(listing: Listing, survey: Survey, wanted: Choice, program: str) -> Found | None:
-    """Return the cluster of the native files, with conditions that name what is left out. None if the files are those
-    of several systems or clusters."""
+def choose_native_cluster(listing: Listing, survey: Survey, wanted: Choice, program: str) -> FoundCluster | None:
+    """Return the cluster that a folder's native files describe, although charts or other clusters lie beside them; its
+    conditions name what is left out. None if the native files belong to several systems or clusters."""
     if wanted.cluster not in (None, ALL) or not listing.source.is_dir():
         return None
     files = [file for file in listing.files if file.name not in survey.withheld]
-    native = _native_files(files, wanted.system)
+    native = _native_names_by_system(files, wanted.system)
     if len(native) != 1:
         return None
     ((system, names),) = native.items()
-    candidates = _deployed_with(survey, system, names)
+    candidates = _deployed_clusters_using(survey, system, names)
     is_plain = all(cluster.unwrapped.form is not Form.DUMP for cluster in candidates)
     if len(candidates) != 1 and is_plain and not readers()[system].signs.decides_alone:
         plain = [file for file in files if not is_compose(file) and not is_manifest(file)]
         plain = [file for file in plain if may_be_configuration(file)]
-        candidates = _deployed_with(survey_of(replace(listing, files=plain)), system, names)
+        candidates = _deployed_clusters_using(survey_source(replace(listing, files=plain)), system, names)
     if len(candidates) != 1:
         return None
-    sentences = [*dict.fromkeys(_left_out(candidates[0], survey, Offer(survey, listing.source, program), program))]
+    menu = ClusterMenu(survey, listing.source, program)
+    sentences = [*dict.fromkeys(_left_out_sentences(candidates[0], survey, menu, program))]
     if more := len(sentences[NAMED_MAX:]):
         sentences[NAMED_MAX:] = [f"{more} more are left out; `lab audit` lists them all."]
-    return with_conditions(candidates[0], sentences)
+    return prepend_conditions(candidates[0], sentences)
 
 
-def _native_files(files: Sequence[TextFile], wanted: str | None) -> dict[str, set[str]]:
-    """Return the names of the native files of each system that may be meant."""
+def _native_names_by_system(files: Sequence[TextFile], wanted_system: str | None) -> dict[str, set[str]]:
+    """Return the names of each system's native files, or only those of ``wanted_system``. For some systems, Spring's
+    settings alone do not count (see `Signs.clients_are_rivals`)."""
     recognized = recognized_systems([file for file in files if may_be_configuration(file)])
     return {
-        system: {file.name for file in its_files}
-        for system, its_files in recognized.items()
-        if wanted in (None, system)
+        system: {file.name for file in system_files}
+        for system, system_files in recognized.items()
+        if wanted_system in (None, system)
         if readers()[system].signs.clients_are_rivals
-        or not all(spring.FILE_NAME.fullmatch(file.path.name) for file in its_files)
+        or not all(spring.FILE_NAME.fullmatch(file.path.name) for file in system_files)
     }
 
 
-def _deployed_with(survey: Survey, system: str, names: set[str]) -> list[Found]:
+def _deployed_clusters_using(survey: Survey, system: str, names: set[str]) -> list[FoundCluster]:
+    """Return the clusters of a system, apart from those for development, that one of the files ``names`` defines."""
     return [
         cluster
         for cluster in survey.clusters
-        if cluster.is_of(system) and not cluster.is_for_development and not names.isdisjoint(cluster.names)
+        if cluster.system == system and not cluster.is_for_development and not names.isdisjoint(cluster.names)
     ]
 
 
-def _left_out(chosen: Found, survey: Survey, offer: Offer, program: str) -> Iterator[str]:
-    """Yield a sentence for each other cluster and each unread form, with its command."""
+def _left_out_sentences(chosen: FoundCluster, survey: Survey, menu: ClusterMenu, program: str) -> Iterator[str]:
+    """Yield a sentence for each deployed cluster other than the ``chosen`` one, and for each unread form, with the
+    command that reads it."""
     for cluster in survey.clusters:
         if cluster is not chosen and not cluster.is_for_development:
-            yield f"Left out: {cluster_title(cluster)}; `{offer.command(cluster)}` reads it."
+            yield f"Left out: {cluster_title(cluster)}; `{menu.command(cluster)}` reads it."
     for form in survey.unread:
         if not is_development(survey.environments[form.names[0]]):
-            step, command = next_step_for(form, offer.source, program)
+            step, command = form_next_step(form, menu.source, program)
             names = places_text(form.names[:1] if form.form is UnreadForm.COMPOSE else form.names, 2)
             yield f"Left out: {names}, {form_clause(form)}; {step}{f': `{command}`' if command else ''}."

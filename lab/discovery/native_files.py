@@ -6,9 +6,9 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from lab.discovery.found import Found, nearest_clusters
-from lab.discovery.joining import joined, with_dumps_joined
-from lab.discovery.layout import environment_of_topics, is_development, is_stage, nearness
+from lab.discovery.found import FoundCluster, nearest_clusters
+from lab.discovery.joining import join_dumps, merge_unwrapped
+from lab.discovery.layout import is_development, is_stage, nearness, topic_file_environment
 from lab.discovery.server_groups import server_groups
 from lab.discovery.unread import plain_text
 from lab.settings.formats import spring
@@ -18,135 +18,189 @@ from lab.systems.config_parsing.unwrapping import Form, Unwrapped
 from lab.systems.registry import readers
 
 
-class SystemFiles:
+class NativeFileSorter:
     """Sorts the native files of one system into clusters. Those of topics and clients go to the nearest servers."""
 
     def __init__(
-        self, system: str, own: Sequence[TextFile], free: Sequence[TextFile], environments: Mapping[str, str]
+        self, system: str, native: Sequence[TextFile], remaining: Sequence[TextFile], environments: Mapping[str, str]
     ) -> None:
-        self._system, self._reader, self._environments = system, readers()[system], environments
-        servers = [file for file in own if self._reader.is_server(file)]
-        self._included = _included(servers)
+        """Divide the files by what they describe. ``native`` are those that the system's reader recognizes, and
+        ``remaining`` all files of the source that were not unwrapped."""
+        self._system = system
+        self._reader = readers()[system]
+        self._environments = environments
+        servers = [file for file in native if self._reader.is_server(file)]
+        self._included = _included_files(servers)
         self._servers = [file for file in servers if file not in self._included]
-        of_servers = set(servers)
-        self._topics = [file for file in own if file not in of_servers]
-        names = {file.name for file in own}
-        self._others = [file for file in free if file.name not in names]
-        self._applications = [file for file in self._others if spring.FILE_NAME.fullmatch(file.path.name)]
+        server_set = set(servers)
+        self._topics_and_clients = [file for file in native if file not in server_set]
+        native_names = {file.name for file in native}
+        self._unrecognized = [file for file in remaining if file.name not in native_names]
+        self._spring_files = [file for file in self._unrecognized if spring.FILE_NAME.fullmatch(file.path.name)]
 
-    def clusters(self, pieces: Sequence[Found], as_one: bool) -> list[Found]:
-        """Return the clusters of the native files and of what the unwrappers have made."""
+    def clusters(self, pieces: Sequence[FoundCluster], as_one: bool) -> list[FoundCluster]:
+        """Return the system's clusters, each with its topics and clients. ``pieces`` are what was unwrapped from
+        manifests and dumps. With ``as_one``, all native servers form one cluster."""
+        clusters = self._server_clusters(pieces, as_one)
+        parts = self._serverless_parts(pieces, clusters)
+        clusters = self._add_environment_clusters(clusters, parts)
+        parts += [self._correct_environment(self._file_part(file), clusters) for file in self._spring_files]
+        parts_by_cluster: dict[FoundCluster, list[FoundCluster]] = {cluster: [] for cluster in clusters}
+        for part in parts:
+            for cluster in nearest_clusters(part, _owner_clusters(part, clusters)) or nearest_clusters(part, clusters):
+                parts_by_cluster[cluster].append(part)
+        return [self._attach_parts(cluster, parts_by_cluster[cluster], clusters) for cluster in clusters]
+
+    def _server_clusters(self, pieces: Sequence[FoundCluster], as_one: bool) -> list[FoundCluster]:
+        """Return a cluster for each unwrapped piece with servers and for each group of native servers, with dumps
+        joined to their deployments."""
         groups = server_groups(self._servers, self._reader.signs, self._environments)
         if as_one and self._servers:
             groups = [self._servers]
-        clusters = [*(piece for piece in pieces if piece.unwrapped.has_servers), *self._with_coordinators(groups)]
-        clusters = with_dumps_joined(clusters)
-        parts = [part for piece in pieces if not piece.unwrapped.has_servers for part in _by_folder(piece)]
-        parts += [replace(self._native([file]), beside=[file]) for file in self._topics]
-        has_stages = any(found.environment and not found.is_for_development for found in (*clusters, *parts))
-        parts = [_of_named_cluster(self._of_application(part, clusters), clusters, has_stages) for part in parts]
-        clusters = self._for_each_environment(clusters, parts)
-        parts += [
-            self._of_application(replace(self._native([file]), beside=[file]), clusters) for file in self._applications
-        ]
-        own: dict[Found, list[Found]] = {cluster: [] for cluster in clusters}
-        for part in parts:
-            for cluster in nearest_clusters(part, _named_by(part, clusters)) or nearest_clusters(part, clusters):
-                own[cluster].append(part)
-        return [self._completed(cluster, own[cluster], clusters) for cluster in clusters]
+        unwrapped = [piece for piece in pieces if piece.unwrapped.has_servers]
+        return join_dumps([*unwrapped, *self._join_coordinators(groups)])
 
-    def _of_application(self, part: Found, clusters: Sequence[Found]) -> Found:
-        """Topics and clients without servers of their own are skipped only if their folder is clearly not deployed."""
+    def _serverless_parts(self, pieces: Sequence[FoundCluster], clusters: Sequence[FoundCluster]) -> list[FoundCluster]:
+        """Return the topics and clients that come without servers, each part with the environment in which its cluster
+        is to be found."""
+        parts = [part for piece in pieces if not piece.unwrapped.has_servers for part in _split_by_folder(piece)]
+        parts += map(self._file_part, self._topics_and_clients)
+        has_stages = any(item.environment and not item.is_for_development for item in (*clusters, *parts))
+        return [_assign_to_owner(self._correct_environment(part, clusters), clusters, has_stages) for part in parts]
+
+    def _correct_environment(self, part: FoundCluster, clusters: Sequence[FoundCluster]) -> FoundCluster:
+        """Return a part with topics or clients, without the words of its environment that only belong to an
+        application's name. It is thus skipped only if its folder is clearly not deployed.
+
+        It stays as it is if it shares a folder for development with servers.
+        """
         if not part.names or not part.environment:
             return part
-        words = self._reader.signs.words
-        environment = environment_of_topics(part.names[0], part.environment, words)
-        servers = (name for cluster in nearest_clusters(part, clusters) for name in cluster.names)
-        shared_folder = "/".join(part.names[0].split("/")[: nearness(part.names[0], servers)[0]])
-        return part if is_development(shared_folder) else replace(part, environment=environment)
+        name = part.names[0]
+        server_names = (server for cluster in nearest_clusters(part, clusters) for server in cluster.names)
+        shared_depth, _ = nearness(name, server_names)
+        if is_development("/".join(name.split("/")[:shared_depth])):
+            return part
+        return replace(part, environment=topic_file_environment(name, part.environment, self._reader.signs.words))
 
-    def _with_coordinators(self, groups: Sequence[Sequence[TextFile]]) -> list[Found]:
-        """Return a cluster for each group. Sentinels or controllers alone join the nearest servers that lack them."""
-        mark = re.compile(self._reader.signs.coordinators, re.MULTILINE)
-        coordinators = {file for file in self._servers if mark.search(plain_text(file))}
-        clusters = {self._of_servers(files): [*files] for files in groups}
-        lacking = [cluster for cluster, files in clusters.items() if coordinators.isdisjoint(files)]
-        for alone in [cluster for cluster, files in clusters.items() if coordinators.issuperset(files)]:
-            shared = [cluster for cluster in lacking if not cluster.environment and not alone.is_for_development]
-            if nearest := nearest_clusters(alone, lacking):
-                files = clusters.pop(alone)
-                clusters |= {
-                    cluster: [*clusters.get(cluster, cluster.unwrapped.servers), *files] for cluster in nearest
-                }
+    def _join_coordinators(self, groups: Sequence[Sequence[TextFile]]) -> list[FoundCluster]:
+        """Return a cluster for each group of server files. A group with only Sentinels or controllers joins the nearest
+        groups that lack them."""
+        pattern = re.compile(self._reader.signs.coordinators, re.MULTILINE)
+        coordinators = {file for file in self._servers if pattern.search(plain_text(file))}
+        files_by_cluster = {self._native_cluster(files): [*files] for files in groups}
+        lacking = [cluster for cluster, files in files_by_cluster.items() if coordinators.isdisjoint(files)]
+        only_coordinators = [cluster for cluster, files in files_by_cluster.items() if coordinators.issuperset(files)]
+        for group in only_coordinators:
+            shared = [cluster for cluster in lacking if not cluster.environment and not group.is_for_development]
+            if nearest := nearest_clusters(group, lacking):
+                files = files_by_cluster.pop(group)
+                for cluster in nearest:
+                    files_by_cluster[cluster] = [*files_by_cluster.get(cluster, cluster.unwrapped.servers), *files]
             elif len(shared) == 1:  # the environments differ only in their coordinators
-                clusters[alone] += shared[0].unwrapped.servers
-                clusters.pop(shared[0], None)
-        return [*map(self._of_servers, clusters.values())]
+                files_by_cluster[group] += shared[0].unwrapped.servers
+                files_by_cluster.pop(shared[0], None)
+        return [*map(self._native_cluster, files_by_cluster.values())]
 
-    def _native(self, files: Sequence[TextFile]) -> Found:
-        names = [file.name for file in files]
-        return Found(self._system, self._environments[names[0]], Unwrapped(Form.NATIVE, "", ()), names)
+    def _file_part(self, file: TextFile) -> FoundCluster:
+        """Return one file of topics or clients as a part that still needs a cluster."""
+        return FoundCluster(
+            system=self._system,
+            environment=self._environments[file.name],
+            unwrapped=Unwrapped(Form.NATIVE, "", ()),
+            names=[file.name],
+            beside=[file],
+        )
 
-    def _of_servers(self, files: Sequence[TextFile]) -> Found:
-        return replace(self._native(files), unwrapped=Unwrapped(Form.NATIVE, "", (), servers=files))
+    def _native_cluster(self, servers: Sequence[TextFile]) -> FoundCluster:
+        """Return the cluster of these native files of servers, in the environment of the first."""
+        return FoundCluster(
+            system=self._system,
+            environment=self._environments[servers[0].name],
+            unwrapped=Unwrapped(Form.NATIVE, "", (), servers=servers),
+            names=[file.name for file in servers],
+        )
 
-    def _for_each_environment(self, clusters: Sequence[Found], parts: Sequence[Found]) -> list[Found]:
-        """Give each environment that has only topics or clients the shared servers, or else default ones."""
+    def _add_environment_clusters(
+        self, clusters: Sequence[FoundCluster], parts: Sequence[FoundCluster]
+    ) -> list[FoundCluster]:
+        """Return the clusters, with further ones for each environment that has only topics or clients (``parts``). Such
+        an environment gets a copy of the shared servers, or else default servers."""
         shared = [cluster for cluster in clusters if not cluster.environment]
-        lacking = dict.fromkeys(part.environment for part in parts if not nearest_clusters(part, clusters))
-        deployed = [environment for environment in lacking if environment and not is_development(environment)]
+        serverless = dict.fromkeys(part.environment for part in parts if not nearest_clusters(part, clusters))
+        deployed = [environment for environment in serverless if environment and not is_development(environment)]
         if shared and not deployed:
             return [*clusters]
         added = []
-        for environment in deployed or lacking:
-            names = [name for part in parts if part.environment == environment for name in part.names]
-            default = Found(self._system, environment, Unwrapped(Form.NATIVE, "", ()), names)
-            added += [replace(cluster, environment=environment) for cluster in shared] or [default]
+        for environment in deployed or serverless:
+            if shared:
+                added += [replace(cluster, environment=environment) for cluster in shared]
+            else:
+                names = [name for part in parts if part.environment == environment for name in part.names]
+                no_servers = Unwrapped(Form.NATIVE, "", ())
+                added.append(
+                    FoundCluster(system=self._system, environment=environment, unwrapped=no_servers, names=names)
+                )
         return [*(cluster for cluster in clusters if cluster.environment), *added]
 
-    def _completed(self, cluster: Found, parts: Sequence[Found], clusters: Sequence[Found]) -> Found:
-        """Add topics and clients, and for native servers the files that they may include or be started by."""
-        whole = cluster.unwrapped
+    def _attach_parts(
+        self, cluster: FoundCluster, parts: Sequence[FoundCluster], clusters: Sequence[FoundCluster]
+    ) -> FoundCluster:
+        """Return a cluster with its topics and clients (``parts``). Native servers also get the files that they may
+        include or be started by. ``clusters`` are all of the system."""
+        unwrapped = cluster.unwrapped
         for part in parts:
             if part.unwrapped.form is not Form.NATIVE:
-                whole = joined(whole, part.unwrapped)
+                unwrapped = merge_unwrapped(unwrapped, part.unwrapped)
         beside = [file for part in parts for file in part.beside]
-        if cluster.unwrapped.form is Form.NATIVE or any(file.origin is None for file in whole.servers):
-            beside += _included([*whole.servers, *self._included]) & self._included
-            foreign = {posixpath.dirname(name) for other in clusters for name in other.names}
-            foreign -= {"", *map(posixpath.dirname, cluster.names)}
-            prefixes = tuple(f"{one}/" for one in foreign if not any(n.startswith(f"{one}/") for n in cluster.names))
-            beside += [
-                file
-                for file in self._others
-                if self._environments[file.name] in ("", cluster.environment)
-                and not file.name.startswith(prefixes)
-                and not _is_nearer_to_other(file, cluster, clusters)
-                and not spring.FILE_NAME.fullmatch(file.path.name)
-            ]
-        return replace(cluster, unwrapped=whole, beside=beside)
+        if cluster.unwrapped.form is Form.NATIVE or any(file.origin is None for file in unwrapped.servers):
+            beside += _included_files([*unwrapped.servers, *self._included]) & self._included
+            beside += self._unrecognized_files_near(cluster, clusters)
+        return replace(cluster, unwrapped=unwrapped, beside=beside)
+
+    def _unrecognized_files_near(self, cluster: FoundCluster, clusters: Sequence[FoundCluster]) -> list[TextFile]:
+        """Return the unrecognized files, such as start scripts, that may belong to a cluster: those of its environment
+        that neither lie in the folder of another cluster nor are nearer to one."""
+        other_folders = {posixpath.dirname(name) for other in clusters for name in other.names}
+        other_folders -= {"", *map(posixpath.dirname, cluster.names)}
+        prefixes = [f"{folder}/" for folder in other_folders]
+        foreign = tuple(prefix for prefix in prefixes if not any(name.startswith(prefix) for name in cluster.names))
+        return [
+            file
+            for file in self._unrecognized
+            if self._environments[file.name] in ("", cluster.environment)
+            and not file.name.startswith(foreign)
+            and not _is_nearer_to_other(file, cluster, clusters)
+            and not spring.FILE_NAME.fullmatch(file.path.name)
+        ]
 
 
-def _named_by(part: Found, clusters: Sequence[Found]) -> list[Found]:
-    """Return the clusters that have the name which the resources of topics give as theirs."""
+def _owner_clusters(part: FoundCluster, clusters: Sequence[FoundCluster]) -> list[FoundCluster]:
+    """Return the clusters that the topic resources of a ``part`` name as their own, as Strimzi's do in a label."""
     owner = part.unwrapped.owner
     return [cluster for cluster in clusters if owner and cluster.unwrapped.name == owner]
 
 
-def _of_named_cluster(part: Found, clusters: Sequence[Found], has_stages: bool) -> Found:
-    """Return topics that name a deployed cluster as a part of it, even in a folder such as docs/. Beside prod/,
-    though, dev/ is another stage, whose cluster may have the same name."""
-    if not (named := _named_by(part, clusters)):
+def _assign_to_owner(part: FoundCluster, clusters: Sequence[FoundCluster], has_stages: bool) -> FoundCluster:
+    """Return a part with topics, moved to the shared environment if it names a deployed cluster as its owner but lies
+    in a folder such as docs/.
+
+    If the source ``has_stages`` such as prod/, then dev/ is not moved: it is another stage, whose cluster may have the
+    same name.
+    """
+    owners = _owner_clusters(part, clusters)
+    if not owners:
         return part
     part = replace(part, unwrapped=replace(part.unwrapped, conditions=()))  # they say that the cluster is missing
     is_other_stage = has_stages and is_stage(part.environment)
-    if is_development(part.environment) and not is_other_stage and not nearest_clusters(part, named):
-        return replace(part, environment="") if any(not found.is_for_development for found in named) else part
-    return part
+    is_stray = is_development(part.environment) and not is_other_stage and not nearest_clusters(part, owners)
+    has_deployed_owner = any(not owner.is_for_development for owner in owners)
+    return replace(part, environment="") if is_stray and has_deployed_owner else part
 
 
-def _by_folder(piece: Found) -> list[Found]:
-    """Split the topics of manifests, since those of each folder may have other servers beside them."""
+def _split_by_folder(piece: FoundCluster) -> list[FoundCluster]:
+    """Split the topics that were unwrapped from manifests into one part for each folder, since each folder may have
+    other servers beside it."""
     folders = grouped(piece.unwrapped.topics, lambda file: posixpath.dirname(file.place().name))
     if piece.unwrapped.form is not Form.MANIFEST or len(folders) < 2:
         return [piece]
@@ -157,20 +211,23 @@ def _by_folder(piece: Found) -> list[Found]:
     return parts
 
 
-def _included(servers: Sequence[TextFile]) -> set[TextFile]:
-    """Return the files that servers in other folders include, and which therefore are no clusters of their own."""
+def _included_files(servers: Sequence[TextFile]) -> set[TextFile]:
+    """Return those files of servers that another one includes, and that are therefore no servers of their own. If all
+    include each other, none is returned."""
     included: set[TextFile] = set()
     for file in servers:
         for target in re.findall(r"""(?im)^[ \t]*include[ \t]+["']?([^\s"';]+)""", file.text):
             relative = posixpath.normpath(posixpath.join(posixpath.dirname(file.name), target))
-            exact = [one for one in servers if fnmatch.fnmatchcase(one.name, relative)]
-            named = exact or [one for one in servers if one.path.name == posixpath.basename(target) and one != file]
+            exact = [other for other in servers if fnmatch.fnmatchcase(other.name, relative)]
+            named = exact or [
+                other for other in servers if other.path.name == posixpath.basename(target) and other != file
+            ]
             if exact or len(named) == 1:
                 included.update(named)
     return included if len(included) < len(set(servers)) else set()
 
 
-def _is_nearer_to_other(file: TextFile, cluster: Found, clusters: Sequence[Found]) -> bool:
+def _is_nearer_to_other(file: TextFile, cluster: FoundCluster, clusters: Sequence[FoundCluster]) -> bool:
     """Return whether a file shares more folders with another cluster of the same environment."""
     rivals = [other for other in clusters if other is not cluster and other.environment == cluster.environment]
     if not rivals:

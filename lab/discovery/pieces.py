@@ -3,8 +3,8 @@
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from lab.discovery.found import Found
-from lab.discovery.layout import home_of, is_development
+from lab.discovery.found import FoundCluster
+from lab.discovery.layout import cluster_folder_key, is_development
 from lab.discovery.listing import YAML, is_compose, mounted_names
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import TextFile
@@ -13,75 +13,100 @@ from lab.systems.config_parsing.unwrapping import Form, SourceFiles, Unwrapped
 from lab.systems.registry import product_named, readers
 
 
-def unwrapped_pieces(files: Sequence[TextFile], environments: Mapping[str, str]) -> Iterator[Found]:
-    """Yield what the unwrappers make of each environment. One that is incomplete alone gets the shared files, too."""
-    groups = {"": [], **grouped(files, lambda file: environments[file.name])}
-    shared = _unwrapped(_with_mounted(groups[""], files), "")
-    completed: set[tuple[str, str]] = set()
-    for environment, own in groups.items():
-        if not environment:
-            continue
+def unwrap_environments(files: Sequence[TextFile], environments: Mapping[str, str]) -> Iterator[FoundCluster]:
+    """Yield the clusters and topics that the manifests, compose files and dumps of each environment describe, and last
+    those of the shared files.
+
+    Manifests that are incomplete alone are unwrapped again together with the shared files. A FormatError in an
+    environment for development only skips that environment.
+    """
+    files_by_environment = grouped(files, lambda file: environments[file.name])
+    shared_files = files_by_environment.pop("", [])
+    shared = _unwrap(_add_mounted_files(shared_files, files), "")
+    completed_keys: set[tuple[str, str]] = set()
+    for environment, environment_files in files_by_environment.items():
         try:
-            pieces = _unwrapped(_with_mounted(own, files), environment)
+            pieces = _unwrap(_add_mounted_files(environment_files, files), environment)
         except FormatError:
             if is_development(environment):
                 continue
             raise
         incomplete = [
-            one for one in (*pieces, *shared) if one.unwrapped.mistakes and one.unwrapped.form is Form.MANIFEST
+            piece for piece in (*pieces, *shared) if piece.unwrapped.mistakes and piece.unwrapped.form is Form.MANIFEST
         ]
         if incomplete and not is_development(environment):
-            related = [file for file in groups[""] if _mentions(file, {one.system for one in incomplete})]
-            sound = [one for one in _unwrapped([*related, *own], environment) if not one.unwrapped.mistakes]
-            better = {_key(one): one for one in sound if any(environments.get(name) for name in one.names)}
-            better = {key: one for key, one in better.items() if key in map(_key, incomplete)}
-            pieces = [*(one for one in pieces if _key(one) not in better), *better.values()]
-            completed |= better.keys()
+            related = [file for file in shared_files if _may_complete(file, {piece.system for piece in incomplete})]
+            retried = _unwrap([*related, *environment_files], environment)
+            completed = _completed_pieces(retried, incomplete, environments)
+            pieces = [*(piece for piece in pieces if _piece_key(piece) not in completed), *completed.values()]
+            completed_keys |= completed.keys()
         yield from pieces
-    yield from (one for one in shared if not (one.unwrapped.mistakes and _key(one) in completed))
+    yield from (piece for piece in shared if not (piece.unwrapped.mistakes and _piece_key(piece) in completed_keys))
 
 
-def separate_dumps(piece: Found, files: Sequence[TextFile]) -> list[Found]:
-    """Split a dump whose outputs repeat in folders that are not those of nodes. The servers of two clusters may well
-    have the same names."""
-    homes = {name: home_of(name, readers()[piece.system].signs.words) for name in sorted(piece.names)}
-    outputs = {(home, posixpath.basename(name)) for name, home in homes.items()}
+def _completed_pieces(
+    retried: Sequence[FoundCluster], incomplete: Sequence[FoundCluster], environments: Mapping[str, str]
+) -> dict[tuple[str, str], FoundCluster]:
+    """Return, by system and name, those ``retried`` pieces that replace an ``incomplete`` one. They must have no
+    mistake, and use at least one file that is not shared."""
+    incomplete_keys = {*map(_piece_key, incomplete)}
+    return {
+        _piece_key(piece): piece
+        for piece in retried
+        if _piece_key(piece) in incomplete_keys
+        and not piece.unwrapped.mistakes
+        and any(environments.get(name) for name in piece.names)
+    }
+
+
+def separate_dumps(piece: FoundCluster, files: Sequence[TextFile]) -> list[FoundCluster]:
+    """Return a piece, split into several if it is the dumps of several clusters: the same outputs repeat in folders
+    that are not those of nodes. Names do not tell, since the servers of two clusters may have the same ones."""
+    folder_keys = {name: cluster_folder_key(name, readers()[piece.system].signs.words) for name in sorted(piece.names)}
+    outputs = {(key, posixpath.basename(name)) for name, key in folder_keys.items()}
     if piece.unwrapped.form is not Form.DUMP or len(outputs) == len({name for _, name in outputs}):
         return [piece]
-    groups = ([file for file in files if homes.get(file.name) == home] for home in sorted({*homes.values()}))
-    return [part for group in groups for part in _unwrapped(group, piece.environment) if part.system == piece.system]
+    groups = ([file for file in files if folder_keys.get(file.name) == key] for key in sorted({*folder_keys.values()}))
+    return [part for group in groups for part in _unwrap(group, piece.environment) if part.system == piece.system]
 
 
-def _key(found: Found) -> tuple[str, str]:
-    return found.system, found.unwrapped.name
+def _piece_key(piece: FoundCluster) -> tuple[str, str]:
+    """Return what identifies an unwrapped piece across environments: its system and its name."""
+    return piece.system, piece.unwrapped.name
 
 
-def _mentions(file: TextFile, systems: Iterable[str]) -> bool:
+def _may_complete(file: TextFile, systems: Iterable[str]) -> bool:
+    """Return whether a file is a manifest that may complete a cluster of one of the ``systems``: it names that system,
+    or has a ConfigMap or a Secret."""
     words = [word for system in systems for word in readers()[system].signs.words]
     return "apiVersion" in file.text and any(word in file.text for word in (*words, "kind: ConfigMap", "kind: Secret"))
 
 
-def _with_mounted(own: Sequence[TextFile], files: Sequence[TextFile]) -> list[TextFile]:
-    """Return the files of an environment, and those of others that its compose files mount."""
-    mounted = tuple(f"{name}/" for file in own if is_compose(file) for name in mounted_names(file))
+def _add_mounted_files(environment_files: Sequence[TextFile], files: Sequence[TextFile]) -> list[TextFile]:
+    """Return the files of an environment, and those among all ``files`` that its compose files mount from elsewhere."""
+    mounted = tuple(f"{name}/" for file in environment_files if is_compose(file) for name in mounted_names(file))
     if not mounted:
-        return [*own]
+        return [*environment_files]
     others = [file for file in files if f"{file.name}/".startswith(mounted) and not file.name.endswith(YAML)]
-    return [*{file.name: file for file in (*own, *others)}.values()]
+    return [*{file.name: file for file in (*environment_files, *others)}.values()]
 
 
-def _unwrapped(files: Sequence[TextFile], environment: str) -> list[Found]:
-    shared = SourceFiles(files)
+def _unwrap(files: Sequence[TextFile], environment: str) -> list[FoundCluster]:
+    """Run the unwrappers of all systems on the files of one environment, and return each cluster or set of topics that
+    they find."""
+    source_files = SourceFiles(files)
     return [
-        Found(system, environment, piece, _main_file_first(piece))
+        FoundCluster(system=system, environment=environment, unwrapped=piece, names=_main_file_first(piece))
         for system in readers()
         for unwrap in product_named(system).unwrappers()
-        for piece in unwrap(shared)
+        for piece in unwrap(source_files)
     ]
 
 
 def _main_file_first(piece: Unwrapped) -> list[str]:
-    of_nodes = {nodes.count.place.name for nodes in piece.deployment.nodes if nodes.count}
+    """Return the names of a piece's source files, beginning with the main one: the top compose file, or a manifest with
+    the number of nodes. Other YAML files come next."""
+    node_files = {nodes.count.place.name for nodes in piece.deployment.nodes if nodes.count}
     is_layered = piece.form is Form.COMPOSE  # its name is that of the file which completes the others
-    main = {piece.name} if is_layered else of_nodes
+    main = {piece.name} if is_layered else node_files
     return sorted(piece.sources, key=lambda name: (name not in main, not name.endswith(YAML), name))

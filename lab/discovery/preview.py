@@ -11,7 +11,8 @@ from lab.systems.config_parsing.configuration import Configuration
 
 
 def configuration_text(configuration: Configuration) -> str:
-    """Return what was read, assumed, replaced and left out, and the tables that every event gets."""
+    """Return the output of a dry run: what was read, assumed, replaced and left out, and the tables of the cluster that
+    every event gets."""
     lists = {
         "Files that were read": configuration.files,
         "Settings that decide": [*map(str, configuration.deciding_settings)],
@@ -22,7 +23,7 @@ def configuration_text(configuration: Configuration) -> str:
         "Missing on this machine": [*filter(None, [configuration.missing])],
     }
     first_lines = map(printable, (*configuration.topic_lines, *configuration.conditions))
-    parts = ["\n".join([f"{configuration.name}: {_system(configuration)}", *first_lines])]
+    parts = ["\n".join([f"{configuration.name}: {_system_name(configuration)}", *first_lines])]
     parts += [
         "\n".join([f"{title}:", *(f"  - {printable(line)}" for line in lines)])
         for title, lines in lists.items()
@@ -33,10 +34,10 @@ def configuration_text(configuration: Configuration) -> str:
 
 
 def configuration_json(configuration: Configuration) -> dict[str, Any]:
-    """Return the same as plain JSON values."""
+    """Return what a dry run shows of a configuration as plain JSON values, with passwords masked."""
     return {
         "name": configuration.name,
-        "system": _system(configuration),
+        "system": _system_name(configuration),
         "version": configuration.tables["cluster"].get("version"),
         **configuration.to_json(),
         "missing": configuration.missing or None,
@@ -44,5 +45,6 @@ def configuration_json(configuration: Configuration) -> dict[str, Any]:
     }
 
 
-def _system(configuration: Configuration) -> str:
+def _system_name(configuration: Configuration) -> str:
+    """Return the name of a configuration's system; for a system file or a compose file, without its folder."""
     return Path(configuration.tables["cluster"].get("system", Cluster().system)).name

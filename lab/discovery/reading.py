@@ -1,38 +1,33 @@
 """Turns what a user names (configuration files, a compose file, a plan, or options alone) into a `Configuration`."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-import msgspec
-
-from checkers.claims import Claims
 from checkers.text.escaping import printable
 from lab.discovery.applied_options import (
-    checked_with_server,
-    completed_configuration,
-    configuration_of_containers,
-    configuration_of_options,
-    configuration_of_plan,
-    source_of,
+    check_against_server,
+    complete_configuration,
+    containers_configuration,
+    default_configuration,
+    plan_configuration,
 )
 from lab.discovery.choice import Choice, NoSingleCluster, cluster_title
-from lab.discovery.found import Found, Survey
+from lab.discovery.found import FoundCluster, Survey
 from lab.discovery.listing import Listing, is_stream
 from lab.discovery.omissions import SourceOmissions
 from lab.discovery.preview import configuration_text as configuration_text
+from lab.discovery.releases import choose_available_release, warn_of_assumed_version
 from lab.discovery.user_files import (
-    UnappliedFiles,
-    UsersCluster,
-    compose_file_in,
+    find_compose_file,
+    find_users_cluster,
+    find_users_clusters,
     is_compose_file,
-    users_cluster,
-    users_clusters,
 )
-from lab.discovery.versions import fetched_instead_of, former_major_release, nearest_releases
-from lab.discovery.zones import with_zones
+from lab.discovery.users_cluster import UnappliedFiles, UsersCluster
+from lab.discovery.versions import already_fetched_release
+from lab.discovery.zones import apply_zones_option
 from lab.errors import PlanError
-from lab.plan_checks.checked_plan import plan_of_tables
 from lab.plan_checks.options import RunOptions, parse_properties
 from lab.plans.mistakes import Source
 from lab.plans.planfile import stands_for_default_plan
@@ -42,11 +37,9 @@ from lab.systems.config_parsing.configuration import Configuration, Named
 from lab.systems.config_parsing.file_reading import NODES_MAX
 from lab.systems.config_parsing.inventory import Inventory
 from lab.systems.config_parsing.unwrapping import Unwrapped
-from lab.systems.fetching import obtain_server
-from lab.systems.registry import product_named
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class SourceCluster:
     """One of the clusters that an audit judges. It has either a configuration or an error."""
 
@@ -60,7 +53,7 @@ class SourceCluster:
     paths: Sequence[Path] = ()  # of the files that were read, or that would have been
 
 
-def configuration_of(
+def read_configuration(
     source: Path | None,
     *,
     system: str | None = None,
@@ -84,33 +77,40 @@ def configuration_of(
     PlanError with all mistakes.
     """
     _check_replicas(replicas)
-    named = Named(source, system, version, tuple(settings), topic, cluster, replicas, mode, program=program)
-    configuration = replace(_of_named(named, None, with_server=with_server, for_run=for_run), named=named)
-    return with_zones(_with_fetched_release(configuration, named) if with_server else configuration, zones)
+    named = Named(
+        source,
+        system=system,
+        version=version,
+        settings=tuple(settings),
+        topic=topic,
+        cluster=cluster,
+        replicas=replicas,
+        mode=mode,
+        program=program,
+    )
+    configuration = replace(_read_named(named, None, with_server=with_server, for_run=for_run), named=named)
+    if with_server:
+        configuration = _prefer_fetched_release(configuration, named)
+    return apply_zones_option(configuration, zones)
 
 
-def clusters_of(named: Named, zones: str | None) -> list[SourceCluster]:
-    """Return the deployed clusters of a source for an audit; a plan, or options alone, give one. Raises PlanError if
-    there is none, or the options do not fit them."""
+read_configuration = read_configuration  # its name in earlier releases
+
+
+def read_clusters(named: Named, zones: str | None) -> list[SourceCluster]:
+    """Read each deployed cluster of a source for an audit. A plan, or options alone, give one cluster. Raises PlanError
+    if there is none, or if the options do not fit them."""
     _check_replicas(named.replicas)
-    source, wanted = named.source, Choice(named.system, named.cluster)
-    has_files = source is not None and _has_users_files(source, runs_containers=False)
-    if source is None or not has_files or not (users := users_clusters(source, wanted)):
-        plan = compose_file_in(source, named.system, "lab audit") if source and has_files else source
-        configuration = with_zones(replace(_without_users_files(named, plan), named=named), zones)
-        system = configuration.tables["cluster"]["system"]
-        return [SourceCluster(wanted, configuration.name, system, configuration, None, configuration.inventory)]
-    described = [pair for pair in users if not pair[0].found.is_of_applications]
-    if described and (named.settings or named.mode or named.replicas or named.version or named.topic or zones):
-        users = described  # the options are meant for these
-    has_decider = any(cluster.is_sole_decider for cluster, _ in users)
-    clusters = []
-    for cluster, choice in users:
-        decides = cluster.is_sole_decider or not (has_decider or (described and cluster.found.is_of_applications))
-        version = named.version if decides else None  # it is that of the system which decides
-        picked = replace(named, system=choice.system, cluster=choice.cluster, version=version)
-        clusters.append(replace(_source_cluster(cluster, picked, zones), decides=decides))
-    clusters = _with_topic(clusters, named.topic) if named.topic else clusters
+    source = named.source
+    if source is None or not _has_users_files(source, runs_containers=False):
+        return [_read_single_cluster(named, source, zones)]
+    candidates = find_users_clusters(source, Choice(named.system, named.cluster))
+    if not candidates:
+        return [_read_single_cluster(named, find_compose_file(source, named.system, "lab audit"), zones)]
+    clusters = _read_candidates(candidates, named, zones)
+    if named.topic:
+        clusters = _select_by_topic(clusters, named.topic)
+    has_decider = any(cluster.is_sole_decider for cluster, _ in candidates)
     if named.settings or named.mode or named.replicas or zones or (named.version and not has_decider):
         _require_one_system(source, clusters)
     if not any(cluster.decides for cluster in clusters):
@@ -118,41 +118,97 @@ def clusters_of(named: Named, zones: str | None) -> list[SourceCluster]:
     return clusters
 
 
-def cluster_of_unwrapped(system: str, unwrapped: Unwrapped, named: Named, zones: str | None) -> SourceCluster:
-    """Return a cluster that does not come from a user's files, such as one that was asked while it runs."""
+def _read_single_cluster(named: Named, source: Path | None, zones: str | None) -> SourceCluster:
+    """Return the one cluster of a plan, of a compose file whose containers run, or without ``source`` of the options
+    alone. Raises PlanError."""
+    configuration = apply_zones_option(replace(_read_plan_or_options(named, source), named=named), zones)
+    return SourceCluster(
+        choice=Choice(named.system, named.cluster),
+        title=configuration.name,
+        system=configuration.tables["cluster"]["system"],
+        configuration=configuration,
+        inventory=configuration.inventory,
+    )
+
+
+def _read_candidates(
+    candidates: Sequence[tuple[UsersCluster, Choice]], named: Named, zones: str | None
+) -> list[SourceCluster]:
+    """Read the clusters that were found in a source, and note which of them count for the exit code.
+
+    If one cluster decides alone, no other counts. A cluster that only applications show does not count beside one that
+    files describe, and is skipped if options are given, since these are meant for the described ones.
+    """
+    described = [(cluster, choice) for cluster, choice in candidates if not cluster.found.is_of_applications]
+    if described and (named.settings or named.mode or named.replicas or named.version or named.topic or zones):
+        candidates = described
+    has_decider = any(cluster.is_sole_decider for cluster, _ in candidates)
+    clusters = []
+    for cluster, choice in candidates:
+        is_outranked = has_decider or (described and cluster.found.is_of_applications)
+        decides = cluster.is_sole_decider or not is_outranked
+        version = named.version if decides else None  # it is that of the system which decides
+        picked = replace(named, system=choice.system, cluster=choice.cluster, version=version)
+        clusters.append(replace(_try_reading(cluster, picked, zones), decides=decides))
+    return clusters
+
+
+def read_unwrapped_cluster(system: str, unwrapped: Unwrapped, named: Named, zones: str | None) -> SourceCluster:
+    """Read a cluster that does not come from a user's files, such as one whose running nodes were asked."""
     _check_replicas(named.replicas)
-    listing, found = Listing(named.source or Path(system)), Found(system, "", unwrapped, [*unwrapped.sources])
-    omissions = SourceOmissions(listing, Survey([found], (), {}), system)
-    return _source_cluster(UsersCluster(listing, found, False, {}, omissions), named, zones)
+    listing = Listing(named.source or Path(system))
+    found_cluster = FoundCluster(system=system, unwrapped=unwrapped, names=[*unwrapped.sources])
+    omissions = SourceOmissions(listing, Survey(clusters=[found_cluster], unread=(), environments={}), system)
+    cluster = UsersCluster(listing=listing, found=found_cluster, builds=False, wrong_spaces={}, omissions=omissions)
+    return _try_reading(cluster, named, zones)
 
 
-def _source_cluster(users: UsersCluster, named: Named, zones: str | None) -> SourceCluster:
-    configuration, error = None, None
-    users.guesses = named.guesses
+def _try_reading(cluster: UsersCluster, named: Named, zones: str | None) -> SourceCluster:
+    """Read one cluster for an audit. If it is refused, the result has the error in place of a configuration, so that
+    the source's other clusters can still be judged."""
+    configuration = None
+    error = None
+    cluster.guesses = named.guesses
     try:
-        read = _of_users_cluster(users, _options_of(named), named.topic, for_run=False)
-        configuration = with_zones(replace(read, named=named), zones)
+        read = _read_users_cluster(cluster, _run_options(named), named.topic, for_run=False)
+        configuration = apply_zones_option(replace(read, named=named), zones)
     except PlanError as refusal:
         error = refusal
-    choice, title = Choice(named.system, named.cluster), printable(cluster_title(users.found))
-    found = users.found
-    names = {*(configuration.files if configuration else (*found.names, *(file.name for file in found.beside)))}
-    paths = [file.path for file in users.listing.files if file.name in names]
-    return SourceCluster(choice, title, found.system, configuration, error, users.inventory, paths=paths)
+    found_cluster = cluster.found
+    names = (
+        {*configuration.files}
+        if configuration
+        else {*found_cluster.names, *(file.name for file in found_cluster.beside)}
+    )
+    return SourceCluster(
+        choice=Choice(named.system, named.cluster),
+        title=printable(cluster_title(found_cluster)),
+        system=found_cluster.system,
+        configuration=configuration,
+        error=error,
+        inventory=cluster.inventory,
+        paths=[file.path for file in cluster.listing.files if file.name in names],
+    )
 
 
-def _with_topic(clusters: list[SourceCluster], topic: str) -> list[SourceCluster]:
-    """Return the clusters whose files have a topic, or else those that take any topic, and those that are unknown."""
+def _select_by_topic(clusters: list[SourceCluster], topic: str) -> list[SourceCluster]:
+    """Return the clusters that --topic selects: those whose files have the topic, or else all that could be read, since
+    they take any topic. Clusters whose topics are unknown stay, too.
+
+    Raises PlanError if there are several clusters and none has the topic or can be read.
+    """
     read = [(cluster, cluster.inventory.topics) for cluster in clusters if cluster.inventory]
-    having = [cluster for cluster, topics in read if any(known.name == topic for known in topics)]
-    having = having or [cluster for cluster in clusters if cluster.configuration]
-    if not having and len(clusters) > 1:
+    selected = [cluster for cluster, topics in read if any(known.name == topic for known in topics)]
+    selected = selected or [cluster for cluster in clusters if cluster.configuration]
+    if not selected and len(clusters) > 1:
         reasons = (f"{cluster.title}: {' '.join(str(cluster.error).split())}" for cluster in clusters)
         raise PlanError("\n  ".join([printable(f"--topic: no cluster that the lab can read has {topic}"), *reasons]))
-    return [cluster for cluster in clusters if cluster in having or cluster.inventory is None] or clusters
+    return [cluster for cluster in clusters if cluster in selected or cluster.inventory is None] or clusters
 
 
 def _require_one_system(source: Path, clusters: Sequence[SourceCluster]) -> None:
+    """Raise NoSingleCluster, with a command for each system, if the clusters are of several systems. Options such as
+    --set can hold only for one."""
     choices = [Choice(system) for system in dict.fromkeys(cluster.system for cluster in clusters)]
     if len(choices) > 1:
         lines = [f"{source} has clusters of several systems, and the options hold for one; add --system"]
@@ -161,58 +217,69 @@ def _require_one_system(source: Path, clusters: Sequence[SourceCluster]) -> None
 
 
 def _check_replicas(replicas: int | None) -> None:
+    """Raise PlanError if the value of --replicas is beyond what the lab builds."""
     if replicas is not None and not 1 <= replicas <= NODES_MAX:
         raise PlanError(f"--replicas {replicas}: the lab builds 1 to {NODES_MAX} nodes")
 
 
 def edited_configuration(named: Named, edited: Mapping[Path, bytes]) -> Configuration:
-    """Return what an audit would read if the files with these resolved paths had this content. Raises PlanError."""
-    return replace(_of_named(named, edited, with_server=False, for_run=False), named=named)
+    """Return the configuration that an audit would read if some files had another content, as after a patch. ``edited``
+    has that content by resolved path. Raises PlanError."""
+    return replace(_read_named(named, edited, with_server=False, for_run=False), named=named)
 
 
-def _of_named(named: Named, edited: Mapping[Path, bytes] | None, *, with_server: bool, for_run: bool) -> Configuration:
-    source, wanted = named.source, Choice(named.system, named.cluster)
+def _read_named(
+    named: Named, edited: Mapping[Path, bytes] | None, *, with_server: bool, for_run: bool
+) -> Configuration:
+    """Return the one cluster that the user has named: from configuration files if the source has any, and else from a
+    compose file, a plan or the options. ``edited`` replaces the content of files; the flags are those of
+    `read_configuration`."""
+    source = named.source
     if source is not None and _has_users_files(source, runs_containers=with_server):
+        wanted = Choice(named.system, named.cluster)
         program = named.program or ("lab assess" if with_server else "lab audit")
-        if (users := users_cluster(source, wanted, builds=with_server, edited=edited, program=program)) is not None:
-            return _of_users_cluster(users, _options_of(named), named.topic, for_run=for_run)
-        source = compose_file_in(source, named.system, program)
-    return _without_users_files(named, source)
+        cluster = find_users_cluster(source, wanted, builds=with_server, edited=edited, program=program)
+        if cluster is not None:
+            return _read_users_cluster(cluster, _run_options(named), named.topic, for_run=for_run)
+        source = find_compose_file(source, named.system, program)
+    return _read_plan_or_options(named, source)
 
 
-def _options_of(named: Named) -> RunOptions:
+def _run_options(named: Named) -> RunOptions:
+    """Return those of the user's options that change the cluster: its system, version, mode, size and settings."""
     settings = tuple(named.settings)
     return RunOptions(
         system=named.system, version=named.version, mode=named.mode, replicas=named.replicas, settings=settings
     )
 
 
-def _without_users_files(named: Named, source: Path | None) -> Configuration:
-    """Return the cluster of a plan, of a compose file whose containers run, or of the options alone."""
-    system, topic, cluster, options = named.system, named.topic, named.cluster, _options_of(named)
-    if cluster:
+def _read_plan_or_options(named: Named, source: Path | None) -> Configuration:
+    """Return the cluster of a plan, of a compose file whose containers run, or without ``source`` of the options alone.
+    Raises PlanError."""
+    options = _run_options(named)
+    if named.cluster:
         raise PlanError("--cluster picks one of the clusters in a folder or in manifests; leave it out")
     if source is None:
-        if not system:
+        if not named.system:
             raise PlanError(f"name your configuration files, a compose file or a plan; or --system: {names_text()}")
-        return configuration_of_options(Configuration(Path(system).stem, {}), options, topic)
+        return default_configuration(Configuration(Path(named.system).stem, {}), options, named.topic)
     if stands_for_default_plan(source):
-        return configuration_of_containers(source, options, topic)
-    return configuration_of_plan(find_plan(source), options, topic)
+        return containers_configuration(source, options, named.topic)
+    return plan_configuration(find_plan(source), options, named.topic)
 
 
-def _with_fetched_release(assumed: Configuration, named: Named) -> Configuration:
-    """Return the same cluster with the release that `fetched_instead_of` gives, if nothing names a version and the
-    settings work with that release. Otherwise return the configuration as it is."""
+def _prefer_fetched_release(assumed: Configuration, named: Named) -> Configuration:
+    """Return the cluster read again with the release that `lab fetch` has already brought, which spares a download. If
+    anything names a version, or the settings do not work with that release, return ``assumed`` unchanged."""
     cluster = assumed.tables["cluster"]
     is_plan = named.source is not None and not _has_users_files(named.source, runs_containers=True)
     if is_plan or named.version or assumed.deployment.version is not None or not cluster.get("version"):
         return assumed
-    if (release := fetched_instead_of(cluster["system"], cluster["version"])) is None:
+    if (release := already_fetched_release(cluster["system"], cluster["version"])) is None:
         return assumed
     named = replace(named, version=release)
     try:
-        fetched = _of_named(named, None, with_server=True, for_run=False)
+        fetched = _read_named(named, None, with_server=True, for_run=False)
     except PlanError:
         return assumed
     sentence = (
@@ -223,76 +290,41 @@ def _with_fetched_release(assumed: Configuration, named: Named) -> Configuration
 
 
 def _has_users_files(source: Path, *, runs_containers: bool) -> bool:
+    """Return whether a source is to be searched for configuration files. A plan is not, and with ``runs_containers``
+    neither is a compose file."""
     if is_stream(source) or source.is_dir():
         return True
     return source.is_file() and source.suffix.lower() != ".toml" and not (runs_containers and is_compose_file(source))
 
 
-def _of_users_cluster(users: UsersCluster, options: RunOptions, topic: str | None, *, for_run: bool) -> Configuration:
+def _read_users_cluster(
+    cluster: UsersCluster, options: RunOptions, topic: str | None, *, for_run: bool
+) -> Configuration:
+    """Read a cluster from the user's files, apply the options, and check it. Raises PlanError.
+
+    If the lab's own servers cannot stand in for those of a compose file, its containers run instead. With ``for_run``,
+    a release that cannot be obtained is replaced.
+    """
+
     def read(version: str | None) -> Configuration:
-        own = replace(options, version=version)
-        return completed_configuration(users.configuration(own, topic), own, Source(str(users.listing.source)), None)
+        """Read the cluster with this version in place of that of the options."""
+        versioned = replace(options, version=version)
+        source = Source(str(cluster.listing.source))
+        return complete_configuration(cluster.configuration(versioned, topic), versioned, source, None)
 
     if (count := parse_properties(options.settings).get("replicas")) is not None:
         raise PlanError(f"--set replicas is no setting of a server; --replicas {count} sets the number of nodes")
     try:
         configuration = read(options.version)
     except UnappliedFiles as error:
-        if options != RunOptions() or (compose := users.runnable_compose_file()) is None:
+        if options != RunOptions() or (compose := cluster.runnable_compose_file()) is None:
             raise
         condition = f"The containers of {compose.name} run, since the lab's own servers cannot stand in for them."
-        return replace(
-            configuration_of_containers(compose, options, topic), conditions=[condition, *error.mistakes[:1]]
-        )
+        return replace(containers_configuration(compose, options, topic), conditions=[condition, *error.mistakes[:1]])
     if for_run and not options.version:
-        configuration = _obtainable(configuration, read)
-    if not users.builds:
+        configuration = choose_available_release(configuration, read)
+    if not cluster.builds:
         return configuration
     if not options.version and configuration.deployment.version is None:
-        configuration = _with_doubt_about_version(configuration)
-    return checked_with_server(configuration)
-
-
-def _obtainable(wanted: Configuration, read: Callable[[str], Configuration]) -> Configuration:
-    """Return a configuration whose server can be had: this one, or the same files with the nearest release that claims
-    the same. Without such a release, the run says what is missing."""
-    system, version = wanted.tables["cluster"]["system"], wanted.tables["cluster"]["version"]
-    if obtain_server(system, version) or wanted.deployment.version is None:
-        return wanted
-    for release in nearest_releases(system, version):
-        try:
-            other = read(release)
-            is_alike = _claimed(other) == _claimed(wanted)
-        except (PlanError, ValueError):
-            continue
-        if is_alike and obtain_server(system, release):
-            sentence = (
-                f"Version {release} runs in place of your {version} ({wanted.deployment.version.place}), which "
-                "cannot be had here. With your settings both make the same claims, but their defects may differ."
-            )
-            return replace(other, conditions=[sentence, *other.conditions])
-    return wanted
-
-
-def _with_doubt_about_version(assumed: Configuration) -> Configuration:
-    """Put the assumed version into the first lines if an acknowledgement means more or less in the major one before."""
-    cluster = assumed.tables["cluster"]
-    if (former := former_major_release(cluster["system"], cluster["version"])) is None:
-        return assumed
-    other = replace(assumed, tables={**assumed.tables, "cluster": {**cluster, "version": former}})
-    try:
-        meanings = {(claims.copies, claims.written, claims.synced) for claims, _, _ in map(_claimed, (assumed, other))}
-    except (PlanError, ValueError):  # the settings need the newer one
-        return assumed
-    sentence = f"Version {cluster['version']} is assumed, and {former} confirms messages differently (`--version`)."
-    return replace(assumed, conditions=[*assumed.conditions, sentence]) if len(meanings) > 1 else assumed
-
-
-def _claimed(configuration: Configuration) -> tuple[Claims, list[str], list[bool]]:
-    """Return what two releases must share to stand for each other: claims, deciding values and known losses."""
-    plan = plan_of_tables(configuration.tables, source_of(configuration))
-    product = product_named(plan.cluster.system)
-    claims = product.stated_claims(plan, product.resolved_settings(plan))
-    claims = msgspec.structs.replace(claims, return_procedure=None)  # how the lab tests a return is no promise
-    losses = [plan.cluster.version in loss.affects for loss in product.known_losses() if loss.loses_messages]
-    return claims, [setting.assignment for setting in configuration.deciding_settings], losses
+        configuration = warn_of_assumed_version(configuration)
+    return check_against_server(configuration)

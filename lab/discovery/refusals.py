@@ -7,11 +7,11 @@ from typing import Final
 
 from checkers.text.escaping import printable
 from lab.discovery.choice import NoSingleCluster, dump_lines
-from lab.discovery.found import Found, Survey
+from lab.discovery.found import FoundCluster, Survey
 from lab.discovery.layout import is_development
 from lab.discovery.listing import Listing, is_stream
 from lab.discovery.omissions.unknown_brokers import UnknownBroker
-from lab.discovery.unread import named_systems, quoted
+from lab.discovery.unread import named_systems, shell_argument
 from lab.findings.omission import Weight
 from lab.plans.mistakes import Mistake, Source, refusal
 from lab.systems.registry import readers
@@ -27,15 +27,16 @@ _RENDERED: Final = {
 
 
 def refuse_unknown_brokers(brokers: Sequence[UnknownBroker]) -> None:
-    """Raise NoSingleCluster if there are such brokers."""
+    """Raise NoSingleCluster, which names these brokers that the lab does not know, unless there are none."""
     if brokers:
         omissions = [broker.omission(Weight.DECIDING) for broker in brokers[:UNREAD_MAX]]
         lines = [f"{omission.place}: {omission.what}" for omission in omissions]
         raise NoSingleCluster("\n  ".join(map(printable, [*lines, f"To test it, {omissions[0].next_step}."])))
 
 
-def refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[Found]) -> None:
-    """Raise PlanError if a file that may belong to one of the clusters could not be loaded."""
+def refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[FoundCluster]) -> None:
+    """Raise PlanError if a file that may belong to one of the clusters could not be loaded. Beside deployed clusters,
+    files for development do not count."""
     are_deployed = clusters and not any(cluster.is_for_development for cluster in clusters)
     lacking = [
         Mistake(f"{name}: {why}")
@@ -47,7 +48,8 @@ def refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[Found])
 
 
 def lines_about_unrecognized(source: Path, system: str | None, program: str) -> Iterator[str]:
-    """Yield the lines that say how to get files which the lab reads."""
+    """Yield the message for a source without any known file: that nothing was recognized, and the commands that produce
+    files which the lab reads."""
     subject = "standard input" if is_stream(source) else source
     yield (
         f"{subject} {'has' if source.is_dir() else 'is'} no file that the lab recognizes: the files of a broker, "
@@ -62,4 +64,5 @@ def lines_about_unrecognized(source: Path, system: str | None, program: str) -> 
         yield "Elsewhere, dump the running cluster into an empty folder:"
         yield from (f"  {line}" for line in dump_lines(likely[0], program))
     else:
-        yield f"Elsewhere, `{program} {quoted(source)} --system NAME` prints the commands that dump a running cluster."
+        command = f"{program} {shell_argument(source)} --system NAME"
+        yield f"Elsewhere, `{command}` prints the commands that dump a running cluster."

@@ -11,7 +11,8 @@ from lab.systems.config_parsing.inventory import Inventory, ReplicaZones
 
 
 def apply_replica_states(deployment: Deployment, inventory: Inventory) -> None:
-    """Fill `Inventory.replica_zones`, and keep topics with equal settings apart if their replicas fare differently."""
+    """Note in the inventory the zones of each topic's most crowded partition, as a dump shows them. Topics with equal
+    settings get different signatures if their replicas' zones or outages differ, so that each is judged."""
     for replicas in deployment.replica_lists:
         if all(node in inventory.zones_by_node for node in replicas.nodes):
             zones = tuple(inventory.zones_by_node[node] for node in replicas.nodes)

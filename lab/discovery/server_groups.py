@@ -6,7 +6,7 @@ from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from lab.discovery.layout import home_of
+from lab.discovery.layout import cluster_folder_key
 from lab.discovery.unread import plain_text
 from lab.settings.formats.text_files import TextFile
 from lab.settings.grouping import grouped
@@ -18,23 +18,26 @@ SERVERS_OF_A_HOST: Final = 2  # such as a server and its Sentinel; a folder with
 
 @dataclass(slots=True, eq=False)
 class _Group:
+    """Files of servers that are known to belong to one cluster."""
+
     files: list[TextFile]
     ties: set[Hashable]  # groups that share one are the same cluster
     members: set[Hashable]  # the names of the servers, where their files tell them
 
     def belongs_with(self, other: "_Group") -> bool:
-        """Return whether two groups are one cluster. Those that have the same server are alternatives."""
+        """Return whether two groups are one cluster: they name the same peers, and have no server in common. Groups
+        with the same server are alternative setups."""
         return bool(self.ties & other.ties) and self.members.isdisjoint(other.members)
 
 
 def server_groups(servers: Sequence[TextFile], signs: Signs, environments: Mapping[str, str]) -> list[list[TextFile]]:
-    """Return the files of each cluster. Servers belong together if their folders differ only as those of nodes do, or
-    if they name the same peers."""
-    homes = grouped(servers, lambda file: (environments[file.name], home_of(file.name, signs.words)))
+    """Sort the native files of servers into clusters, and return the files of each. Servers belong together if their
+    folders differ only as those of nodes do, or if they name the same peers."""
+    by_folder_key = grouped(servers, lambda file: (environments[file.name], cluster_folder_key(file.name, signs.words)))
     candidates = [
-        _group_of(files, environment, len(home), signs)
-        for (environment, home), of_home in homes.items()
-        for files in _alternatives(of_home, signs)
+        _build_group(files, environment, len(folder_key), signs)
+        for (environment, folder_key), key_files in by_folder_key.items()
+        for files in _split_alternatives(key_files, signs)
     ]
     groups: list[_Group] = []
     for group in candidates:
@@ -48,16 +51,21 @@ def server_groups(servers: Sequence[TextFile], signs: Signs, environments: Mappi
     return [sorted(group.files, key=lambda file: file.path) for group in groups]
 
 
-def _alternatives(files: list[TextFile], signs: Signs) -> list[list[TextFile]]:
-    """Return the files of one home as one list, or folder by folder if each has all the servers of a cluster."""
+def _split_alternatives(files: list[TextFile], signs: Signs) -> list[list[TextFile]]:
+    """Return the files of similar folders as one list, or as one list for each folder if every folder has all the
+    servers of a cluster, and so is an alternative setup."""
     folders = grouped(files, lambda file: posixpath.dirname(file.name))
-    members = {frozenset(_group_of(of_folder, "", 0, signs).members) for of_folder in folders.values()}
+    members = {frozenset(_build_group(folder_files, "", 0, signs).members) for folder_files in folders.values()}
     are_copies = len(members) == 1 and len(members.pop()) > SERVERS_OF_A_HOST
     return [*folders.values()] if are_copies else [files]
 
 
-def _group_of(files: list[TextFile], environment: str, depth: int, signs: Signs) -> _Group:
-    """Return the servers of one folder. Peers alone tie only the folders of hosts that lie side by side."""
+def _build_group(files: list[TextFile], environment: str, depth: int, signs: Signs) -> _Group:
+    """Return a group of server files, with the servers' names and the ties by which other groups may join it.
+
+    If a file tells only its peers, these tie just the small folders of hosts that lie side by side, at the same
+    ``depth``.
+    """
     group = _Group(files, set(), set())
     for text in map(plain_text, files):
         if member := signs.member(text):

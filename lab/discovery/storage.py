@@ -20,33 +20,50 @@ UNTRIED: Final = {
 
 
 def apply_storage(reading: Reading) -> None:
-    """Fill ``cluster.ephemeral`` from the deployment, after a reader has set the numbers of nodes."""
+    """Note in ``cluster.ephemeral`` how many of the lab's nodes of each role come back empty from a restart, as the
+    user's pods or containers do. The reader must have set the numbers of nodes."""
     cluster = reading.tables["cluster"]
     for role, size in {BROKER: cluster.get("replicas", 0), **cluster.get("roles", {})}.items():
-        sets = reading.deployment.with_role(role)
-        emptied = [(nodes, nodes.storage) for nodes in sets if nodes.storage and _is_emptied(nodes, nodes.storage)]
+        node_sets = reading.deployment.with_role(role)
+        emptied = [
+            (nodes, nodes.storage)
+            for nodes in node_sets
+            if nodes.storage and _is_emptied_by_restart(nodes, nodes.storage)
+        ]
         if emptied and size:
-            count = _share(size, [nodes for nodes, _ in emptied], sets)
+            count = _emptied_node_count(size, [nodes for nodes, _ in emptied], node_sets)
             cluster.setdefault("ephemeral", {})[role] = count
             if reading.builds:  # an audit has a finding instead
-                reading.conditions.append(_sentence(role, *emptied[0], count=count if count < size else 0))
+                reading.conditions.append(
+                    _ephemeral_storage_sentence(role, *emptied[0], count=count if count < size else 0)
+                )
 
 
-def _is_emptied(nodes: NodeSet, storage: Fact[Storage]) -> bool:
-    """Kubernetes restarts a pod by replacing it. Docker keeps the container, with all but its tmpfs."""
+def _is_emptied_by_restart(nodes: NodeSet, storage: Fact[Storage]) -> bool:
+    """Return whether a restart empties the store of these nodes. Kubernetes restarts a pod by replacing it; Docker
+    keeps the container, with all but its tmpfs."""
     return not storage.value.outlives_pod if nodes.is_pod else storage.value is Storage.MEMORY
 
 
-def _share(size: int, emptied: Sequence[NodeSet], sets: Sequence[NodeSet]) -> int:
-    """Return how many of the last nodes in a group of this size are emptied. The first set may have the masters, which
-    are the lab's first nodes, so with that one all are."""
-    if emptied[0] is sets[0]:
+def _emptied_node_count(size: int, emptied: Sequence[NodeSet], node_sets: Sequence[NodeSet]) -> int:
+    """Return how many of the last nodes in the lab's group of ``size`` get ephemeral storage: the same share as the
+    ``emptied`` sets have among all ``node_sets``.
+
+    The first set may have the masters, which are the lab's first nodes. If that set is emptied, all nodes are.
+    """
+    if emptied[0] is node_sets[0]:
         return size
-    part, whole = (sum(one.count.value if one.count else 1 for one in some) for some in (emptied, sets))
-    return max(1, size * part // whole)
+    return max(1, size * _count_nodes(emptied) // _count_nodes(node_sets))
 
 
-def _sentence(role: str, nodes: NodeSet, storage: Fact[Storage], *, count: int) -> str:
+def _count_nodes(node_sets: Sequence[NodeSet]) -> int:
+    """Return the number of nodes in these sets; one of unknown size counts as one node."""
+    return sum(nodes.count.value if nodes.count else 1 for nodes in node_sets)
+
+
+def _ephemeral_storage_sentence(role: str, nodes: NodeSet, storage: Fact[Storage], *, count: int) -> str:
+    """Return the sentences that tell the user that nodes of a role lose their data in the event `restart`. ``count`` is
+    how many of a group do, or 0 for all."""
     unit = "pod" if nodes.is_pod else "container"
     data = "The messages vanish with their" if role == BROKER else f"The data of the {role}s vanishes with their"
     which = f"{count} of the {role}s of a group return{'s' * (count == 1)}" if count else f"each {role} returns"

@@ -1,34 +1,36 @@
 """Finds the files around a cluster in which its applications may name it."""
 
-from lab.discovery.found import Found, Survey
-from lab.discovery.layout import environment_of_folder, is_development, nearness
+from functools import partial
+
+from lab.discovery.found import FoundCluster, Survey
+from lab.discovery.layout import folder_environment, is_development, nearness
 from lab.discovery.listing import Listing
 from lab.systems.config_parsing.unwrapping import Surroundings
 
 
-def surroundings_of(cluster: Found, listing: Listing, survey: Survey) -> Surroundings:
-    """Return the files of a cluster's environment that neither define another cluster of its system nor are nearer
-    to one. Those for development count only for such a cluster."""
-    rivals = [other for other in survey.clusters if other.is_of(cluster.system) and not other.is_same(cluster)]
-    foreign = {name for rival in rivals for name in rival.names} - {*cluster.names}
-
-    def belongs(name: str) -> bool:
-        folder, _, base = name.rpartition("/")
-        environment = survey.environments.get(name, environment_of_folder(folder))
-        if name in cluster.names:
-            return True
-        if name in foreign or environment not in ("", cluster.environment):
-            return False
-        if is_development(base) and not cluster.is_for_development:
-            return False
-        return not foreign or nearness(name, foreign)[0] <= nearness(name, cluster.names)[0]
-
-    has_deployed_rival = any(not rival.is_for_development for rival in rivals)
-    loaded = {file.name for file in listing.files}
-    unloaded = (
-        [name for name in listing.names if name not in loaded and belongs(name)] if listing.source.is_dir() else []
-    )
+def find_surroundings(cluster: FoundCluster, listing: Listing, survey: Survey) -> Surroundings:
+    """Return the files around a cluster in which its applications may name it, both the loaded ones and the programs
+    that are not loaded."""
+    rivals = [other for other in survey.clusters if other.system == cluster.system and not other.is_same(cluster)]
+    rival_names = {name for rival in rivals for name in rival.names} - {*cluster.names}
+    belongs = partial(_is_around_cluster, cluster=cluster, rival_names=rival_names, survey=survey)
     files = [file for file in listing.files if file.name not in survey.withheld and belongs(file.name)]
-    return Surroundings(
-        files, {name: listing.source / name for name in unloaded}, has_other_clusters=has_deployed_rival
-    )
+    unloaded = {}
+    if listing.source.is_dir():
+        loaded = {file.name for file in listing.files}
+        unloaded = {name: listing.source / name for name in listing.names if name not in loaded and belongs(name)}
+    return Surroundings(files, unloaded, has_other_clusters=any(not rival.is_for_development for rival in rivals))
+
+
+def _is_around_cluster(name: str, cluster: FoundCluster, rival_names: set[str], survey: Survey) -> bool:
+    """Return whether a file is of a cluster's environment, and neither defines another cluster of its system
+    (``rival_names``) nor is nearer to one. A file for development counts only for such a cluster."""
+    if name in cluster.names:
+        return True
+    folder, _, base = name.rpartition("/")
+    environment = survey.environments.get(name, folder_environment(folder))
+    if name in rival_names or environment not in ("", cluster.environment):
+        return False
+    if is_development(base) and not cluster.is_for_development:
+        return False
+    return not rival_names or nearness(name, rival_names)[0] <= nearness(name, cluster.names)[0]

@@ -4,7 +4,7 @@ import functools
 import re
 import shlex
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass, field
 from enum import StrEnum
 from pathlib import Path
 from typing import Final
@@ -44,6 +44,7 @@ class Unread:
     form: UnreadForm
     system: str
     names: Sequence[str]  # the files, the main one first
+    _: KW_ONLY
     commands: Sequence[str] = ()  # each prints the manifests of one cluster
     preparation: str = ""  # a command that must come before them
     service: str = ""  # the managed one, or the operator
@@ -63,12 +64,12 @@ class UnreadFiles:
 
 
 def systems_where(holds: Callable[[Signs], object]) -> list[str]:
-    """Return the names of the systems whose signs pass a test."""
+    """Return the names of the systems for whose detection patterns (`Signs`) the function ``holds`` is true."""
     return [name for name, reader in readers().items() if holds(reader.signs)]
 
 
 def plain_text(file: TextFile) -> str:
-    """Return the text that `Signs` are matched with: in lower case, and with empty lines in place of comments."""
+    """Return a file's text as detection patterns see it: in lower case, and with empty lines in place of comments."""
     return "\n".join("" if line.lstrip().startswith("#") else line for line in file.lines).lower()
 
 
@@ -90,20 +91,21 @@ def deployed_systems(file: TextFile, keys: str = "image|repository|chart") -> li
 
 
 def named_systems(path: Path, folders: int) -> list[str]:
-    """Return the systems in the name of a file, or else in that of the nearest of so many folders above it."""
+    """Return the systems that a file's name has. If it has none, return those in the name of the nearest folder that
+    has any, going at most ``folders`` levels up."""
     for step in reversed((*_real_folder(path.parent.absolute()).parts, path.name)[-1 - folders :]):
         if systems := [name for name, reader in readers().items() if reader.signs.is_named_in(step)]:
             return systems
     return []
 
 
-def unbuilt_in(system: str, files: Iterable[TextFile]) -> list[str]:
-    """Return the topologies that the lab cannot build, and of which these files have settings."""
+def unbuildable_topologies(system: str, files: Iterable[TextFile]) -> list[str]:
+    """Return the topologies of a system that the lab cannot build, and of which these files have settings."""
     text = "\n".join(map(plain_text, files))
     return [name for name, keys in readers()[system].signs.unbuilt.items() if re.search(keys, text, re.MULTILINE)]
 
 
-def quoted(word: Path | str) -> str:
+def shell_argument(word: Path | str) -> str:
     """Return a path or a name as one argument of a shell command, which no program takes for an option."""
     text = str(word)
     return shlex.quote(f"./{text}" if text.startswith("-") and text != "-" else text)
@@ -111,6 +113,7 @@ def quoted(word: Path | str) -> str:
 
 @functools.lru_cache(maxsize=1024)
 def _real_folder(folder: Path) -> Path:
+    """Return a folder with its links resolved. The answer is cached, since many files share a folder."""
     return folder.resolve()
 
 

@@ -16,7 +16,7 @@ from lab.discovery.unread import (
     named_systems,
     plain_text,
     systems_where,
-    unbuilt_in,
+    unbuildable_topologies,
 )
 from lab.settings.formats.text_files import TextFile
 from lab.settings.formats.yaml_documents import is_yaml
@@ -37,39 +37,43 @@ _BY_ENDING: Final = {
 }
 
 
-def unread_files(files: Sequence[TextFile]) -> UnreadFiles:
-    """Return the charts, kustomizations, templates and the like among the files."""
+def find_unread_files(files: Sequence[TextFile]) -> UnreadFiles:
+    """Return the charts, kustomizations, templates and other forms among the files that must be rendered or dumped
+    first, and the files that no reader may get."""
     unread = UnreadFiles()
     find_helm(files, unread)
     find_kustomizations(files, unread)
     for file in files:
-        if file.name in unread.withheld or len(file.text) > WRITTEN_MAX or (form := _form_of(file)) is None:
+        if file.name in unread.withheld or len(file.text) > WRITTEN_MAX or (form := _detect_form(file)) is None:
             continue
         if form is not UnreadForm.VARIABLES:  # a compose file may name these
             unread.withheld.add(file.name)
-        unread.found += _described_in(file, form)
-    unread.found += [one for file in files if file.name not in unread.withheld for one in _unread_operators(file)]
+        unread.found += _file_forms(file, form)
+    unread.found += [
+        operator for file in files if file.name not in unread.withheld for operator in _unread_operators(file)
+    ]
     return unread
 
 
 def unknown_deployments(file: TextFile, servers: Mapping[str, Sequence[str]]) -> Iterator[Unread]:
-    """Yield the servers of a manifest or a compose file that no unwrapper has taken. ``servers`` are the names of the
-    native files of each system."""
+    """Yield an unread form for each system whose servers a manifest or a compose file seems to run, although no
+    unwrapper has taken it. ``servers`` has the names of each system's native server files."""
     if is_compose(file) and "compose" in file.path.name:
         mounted = mounted_names(file)
         for system, names in servers.items():
-            if own := [name for name in names if name in mounted]:
-                yield Unread(UnreadForm.COMPOSE, system, [file.name, *own])
+            if mounted_servers := [name for name in names if name in mounted]:
+                yield Unread(UnreadForm.COMPOSE, system, [file.name, *mounted_servers])
     elif is_manifest(file) and "kind: CustomResourceDefinition" not in file.text and not any(_unread_operators(file)):
         deployed = deployed_systems(file, "image" if "kind: StatefulSet" in file.text else NOTHING)
         text = plain_text(file) if deployed or _mentions_system(file) else ""
         for system in deployed or systems_where(lambda signs: re.search(signs.keys, text)):
-            unbuilt = unbuilt_in(system, [file])
+            unbuilt = unbuildable_topologies(system, [file])
             yield Unread(UnreadForm.RESOURCE, system, [file.name], unbuilt=unbuilt, is_certain=bool(deployed))
 
 
 def _unread_operators(file: TextFile) -> Iterator[Unread]:
-    """Yield the operators that own resources of a file. They count even if the same file has another cluster."""
+    """Yield an unread form for each operator that the lab does not read and that has resources in a file. It counts
+    even if the same file has another cluster."""
     for system, reader in readers().items():
         for operator, group in reader.signs.unread_operators.items():
             if group in file.text and re.search(rf"""apiversion["']? *: *["']?{re.escape(group)}/""", plain_text(file)):
@@ -77,11 +81,13 @@ def _unread_operators(file: TextFile) -> Iterator[Unread]:
 
 
 def _mentions_system(file: TextFile) -> bool:
+    """Return whether the path or the text of a file has the name of any known system."""
     text = f"{file.path.absolute()}\n{file.text}".lower()
     return bool(systems_where(lambda signs: any(word in text for word in signs.words)))
 
 
-def _form_of(file: TextFile) -> UnreadForm | None:
+def _detect_form(file: TextFile) -> UnreadForm | None:
+    """Return which kind of unread form a file is, such as Terraform, Ansible or a template; None for any other file."""
     name = file.name.lower()
     if form := next((form for form, endings in _BY_ENDING.items() if name.endswith(endings)), None):
         return form
@@ -100,12 +106,16 @@ def _form_of(file: TextFile) -> UnreadForm | None:
 
 
 def _is_template(file: TextFile) -> bool:
-    """A single expression in a server's file is a placeholder, which its reader deals with. Valid YAML may hold the
-    templates of other programs, such as alerts."""
+    """Return whether a file without a template's ending is a template all the same, by its expressions and its place.
+
+    A single expression in a server's file is only a placeholder, which its reader deals with. Valid YAML is no
+    template, since it may hold those of other programs, such as alerts.
+    """
     if not any(mark in file.text for mark in ("{{", "{%", "<%")) or is_rendered(file):
         return False
     text = plain_text(file)
-    expressions, has_statement = len(_EXPRESSION.findall(text)), _STATEMENT.search(text) is not None
+    expressions = len(_EXPRESSION.findall(text))
+    has_statement = _STATEMENT.search(text) is not None
     if not expressions and not has_statement:
         return False
     if "templates" in file.path.absolute().parts[-3:-1]:
@@ -115,34 +125,52 @@ def _is_template(file: TextFile) -> bool:
     return file.name.endswith((*WRITTEN, ".config", "stdin.txt")) and (has_statement or expressions > 1)
 
 
-def _described_in(file: TextFile, form: UnreadForm) -> Iterator[Unread]:
+def _file_forms(file: TextFile, form: UnreadForm) -> Iterator[Unread]:
+    """Yield an unread form for each system whose servers a file of this kind (``form``) describes. It is certain only
+    if the file has settings or images of servers, and is no mere script."""
     text = plain_text(file)
     if form in (UnreadForm.TERRAFORM, UnreadForm.PROGRAM) and (managed := [*_managed_services(file, text)]):
         yield from managed
         return
     if form is not UnreadForm.TEMPLATE and not _mentions_system(file):
         return
-    configured = systems_where(lambda signs: re.search(signs.keys, text))
-    if form is UnreadForm.VARIABLES:
-        systems = configured
-    elif form is UnreadForm.TEMPLATE:
-        configured = configured or deployed_systems(file)
-        if re.match(r"[a-z]+(?:-server)?\.conf(?:ig)?\b", file.path.name):
-            configured = configured or named_systems(file.path, 0)
-        systems = configured or named_systems(file.path, 2)
-    else:
-        prefixed = systems_where(lambda signs: any(re.search(f"(?m)^{word}[_:]", text) for word in signs.words))
-        systems = configured or named_systems(file.path, 2) or prefixed
+    configured = _configured_systems(file, text, form)
+    systems = configured or _hinted_systems(file, text, form)
     commands = []
     if form is UnreadForm.TERRAFORM and '"helm_release"' in text:
         systems = systems_where(lambda signs: re.search(rf'chart *= *"(?:\S*/)?(?:{signs.servers})"', text)) or systems
         commands = ["helm get manifest RELEASE -n NAMESPACE"]
     for system in systems:
         is_certain = system in configured and form is not UnreadForm.VARIABLES
-        yield Unread(form, system, [file.name], commands, unbuilt=unbuilt_in(system, [file]), is_certain=is_certain)
+        unbuilt = unbuildable_topologies(system, [file])
+        yield Unread(form, system, [file.name], commands=commands, unbuilt=unbuilt, is_certain=is_certain)
+
+
+def _configured_systems(file: TextFile, text: str, form: UnreadForm) -> list[str]:
+    """Return the systems whose servers' settings are in a file's plain ``text``. For a template, their images count
+    too, and so does a name such as redis.conf.j2."""
+    systems = systems_where(lambda signs: re.search(signs.keys, text))
+    if form is UnreadForm.TEMPLATE:
+        systems = systems or deployed_systems(file)
+        if not systems and re.match(r"[a-z]+(?:-server)?\.conf(?:ig)?\b", file.path.name):
+            systems = named_systems(file.path, 0)
+    return systems
+
+
+def _hinted_systems(file: TextFile, text: str, form: UnreadForm) -> list[str]:
+    """Return the systems that a file only hints at: by its path, or else, unless it is a template, by keys such as
+    kafka_port in its plain ``text``. For a script, hints do not count."""
+    if form is UnreadForm.VARIABLES:
+        return []
+    in_path = named_systems(file.path, 2)
+    if in_path or form is UnreadForm.TEMPLATE:
+        return in_path
+    return systems_where(lambda signs: any(re.search(f"(?m)^{word}[_:]", text) for word in signs.words))
 
 
 def _managed_services(file: TextFile, text: str) -> Iterator[Unread]:
+    """Yield an unread form for each managed service, such as Amazon MSK, that a file of Terraform or CloudFormation
+    defines. ``text`` is its `plain_text`."""
     definitions = "\n".join(re.findall(r'(?m)^[ \t]*(?:resource |source *=|"?type"? *:|"\w+": *\{).*', text))
     for system, reader in readers().items():
         for service, resources in reader.signs.managed.items():

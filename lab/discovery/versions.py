@@ -1,11 +1,11 @@
 """Which release of its system a user's cluster gets."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from lab.discovery.found import Found
-from lab.discovery.layout import environments_of
+from lab.discovery.found import FoundCluster
+from lab.discovery.layout import file_environments
 from lab.discovery.listing import Listing
 from lab.discovery.unread import plain_text
 from lab.settings.deployment import Fact
@@ -21,12 +21,14 @@ _CHART: Final = re.compile(r"chart|helm")
 def current_release(system: str) -> str:
     """Return the version for a cluster whose files name none; empty for a system without releases."""
     product = product_named(system)
-    reader, download = product.reader(), product.download()
+    reader = product.reader()
+    download = product.download()
     return (reader.signs.current if reader else "") or (download.default_version if download else "")
 
 
-def fetched_instead_of(system: str, assumed: str) -> str | None:
-    """Return the release that a plain `lab fetch` has brought, if it can spare the download of an assumed one.
+def already_fetched_release(system: str, assumed: str) -> str | None:
+    """Return the release that a plain `lab fetch` has brought, if using it spares the download of the ``assumed`` one;
+    otherwise None.
 
     This concerns a system whose current release is not that of `lab fetch`. Releases that were fetched by their number
     may be there for an upgrade or an old defect, and never stand for a user's cluster.
@@ -37,23 +39,34 @@ def fetched_instead_of(system: str, assumed: str) -> str | None:
     return usual if download.is_complete(usual, ()) and not download.is_complete(assumed, ()) else None
 
 
-def version_in_names(found: Found, listing: Listing, files: Iterable[TextFile]) -> Fact[str] | None:
-    """Return the version in the names of archives and folders, such as kafka_2.13-3.9.1, and in the paths and images
-    that these files name. None unless all of them agree."""
-    archive = re.compile(readers()[found.system].signs.archive)
-    environments = environments_of([name for name in listing.names if archive.search(name.lower())])
-    names = [name for name, environment in environments.items() if environment in ("", found.environment)]
-    texts = [(name.lower(), Place(name, listing.source / name)) for name in names]
-    texts += [(f"{step}/", Place(f"the folder {step}", listing.source)) for step in listing.source.resolve().parts[-3:]]
+def version_in_names(cluster: FoundCluster, listing: Listing, files: Iterable[TextFile]) -> Fact[str] | None:
+    """Return a cluster's version as names show it: those of archives and folders, such as kafka_2.13-3.9.1, and the
+    paths and images in these ``files``. None unless there is one and all agree."""
+    archive = re.compile(readers()[cluster.system].signs.archive)
+    places: dict[str, Place] = {}
+    for text, place in _texts_with_versions(archive, cluster, listing, files):
+        if _CHART.search(text):
+            continue
+        for match in archive.finditer(text):
+            version = next(filter(None, match.groups())).replace(":", "-")
+            places.setdefault(version, place)
+    return Fact(*places.popitem()) if len(places) == 1 else None
+
+
+def _texts_with_versions(
+    archive: re.Pattern[str], cluster: FoundCluster, listing: Listing, files: Iterable[TextFile]
+) -> Iterator[tuple[str, Place]]:
+    """Yield each text, with its place, in which the pattern ``archive`` may find a version: the names of files in the
+    cluster's environment, the last folders of the source's path, and the lines of the ``files``."""
+    environments = file_environments([name for name in listing.names if archive.search(name.lower())])
+    for name, environment in environments.items():
+        if environment in ("", cluster.environment):
+            yield name.lower(), Place(name, listing.source / name)
+    for step in listing.source.resolve().parts[-3:]:
+        yield f"{step}/", Place(f"the folder {step}", listing.source)
     for file in files:
         if archive.search(text := f"{plain_text(file)}\n"):
-            texts += [(f"{line}\n", file.place(number)) for number, line in enumerate(text.split("\n"), 1)]
-    texts = [(text, place) for text, place in texts if not _CHART.search(text)]
-    places: dict[str, Place] = {}
-    for text, place in texts:
-        for match in archive.finditer(text):
-            places.setdefault(next(filter(None, match.groups())).replace(":", "-"), place)
-    return Fact(*places.popitem()) if len(places) == 1 else None
+            yield from ((f"{line}\n", file.place(number)) for number, line in enumerate(text.split("\n"), 1))
 
 
 def nearest_releases(system: str, version: str) -> list[str]:
@@ -63,9 +76,11 @@ def nearest_releases(system: str, version: str) -> list[str]:
     wanted = version_numbers(version)
 
     def distance(other: str) -> tuple[bool, list[int], str]:
+        """Return the sort key of a release: the same server first (Redis or Valkey), then by the gaps in its
+        numbers."""
         numbers = version_numbers(other)
         is_other_server = other.rpartition("-")[0] != version.rpartition("-")[0]
-        gaps = [abs(one - its) for one, its in zip(wanted, numbers, strict=False)]
+        gaps = [abs(number - other_number) for number, other_number in zip(wanted, numbers, strict=False)]
         return is_other_server, gaps, other
 
     return sorted(known - {version}, key=distance)
@@ -73,5 +88,9 @@ def nearest_releases(system: str, version: str) -> list[str]:
 
 def former_major_release(system: str, version: str) -> str | None:
     """Return the last known release of an earlier major version."""
-    earlier = [one for one in readers()[system].signs.releases if version_numbers(one) < version_numbers(version)[:1]]
+    earlier = [
+        release
+        for release in readers()[system].signs.releases
+        if version_numbers(release) < version_numbers(version)[:1]
+    ]
     return max(earlier, key=version_numbers, default=None)

@@ -22,33 +22,37 @@ def numbered_zones(count: int) -> tuple[str, ...]:
     return tuple(str(number + 1) for number in range(count))
 
 
-def with_zones(configuration: Configuration, text: str | None) -> Configuration:
-    """Return the configuration with the zones of "3", "a,a,b" or "a,b,sentinel=a,b,c". Raises PlanError."""
+def apply_zones_option(configuration: Configuration, text: str | None) -> Configuration:
+    """Return the configuration with the zones that the value of --zones gives, such as "3", "a,a,b" or
+    "a,b,sentinel=a,b,c". None leaves it unchanged. Raises PlanError."""
     if text is None:
         return configuration
     if re.fullmatch(r"\s*-?\d{1,63}\s*", text):
         if not 1 <= int(text) <= ZONES_MAX:
             raise PlanError(f"--zones {int(text)}: the number of zones is 1 to {ZONES_MAX}")
         return replace(configuration, zones={BROKER: numbered_zones(int(text))})
-    zones = _by_role(text)
+    zones = _parse_zone_list(text)
     _refuse_missing_nodes(configuration, zones)
     return replace(configuration, zones=zones)
 
 
-def _by_role(text: str) -> dict[str, Sequence[str]]:
+def _parse_zone_list(text: str) -> dict[str, Sequence[str]]:
+    """Return, by role, the zones in a list such as "a,b,sentinel=a,b,c". Those before any role are the brokers'. Raises
+    PlanError."""
     zones: dict[str, Sequence[str]] = {}
     role = BROKER
     for item in text.split(",", ZONES_MAX):
-        if (found := _ITEM.fullmatch(item.strip())) is None:
+        if (match := _ITEM.fullmatch(item.strip())) is None:
             raise PlanError(f"--zones: write a number of zones, or those of up to {ZONES_MAX} nodes, such as a,a,b")
-        role = found["role"] or role
-        zones[role] = (*zones.get(role, ()), found["zone"])
+        role = match["role"] or role
+        zones[role] = (*zones.get(role, ()), match["zone"])
     if BROKER not in zones:
         raise PlanError(f"--zones: begin with the zones of the brokers, as in a,b,{role}=a,b,c")
     return zones
 
 
 def _refuse_missing_nodes(configuration: Configuration, zones: Mapping[str, Sequence[str]]) -> None:
+    """Raise PlanError if --zones names a role that the cluster lacks, or places more nodes of a role than it has."""
     plan, _ = plan_from_tables(configuration.tables)
     if product_of(plan).survey is not None:  # only a start tells its nodes
         return

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.text.formatting import joined, listed
-from lab.audit.audit import audit_of
+from lab.audit.audit import audit_cluster
 from lab.audit.result import Audit
 from lab.audit.rules.start import refused_at_start
 from lab.audit.shared_fixes import new_failures
@@ -48,7 +48,7 @@ def new_errors(before: Audit, draft: Draft, by_hand: Sequence[Wanted]) -> Iterat
     The servers' settings count also if the user makes them ``by_hand``, since they reach all topics as well.
     """
     try:
-        after = audit_of(draft.whole_cluster(by_hand))
+        after = audit_cluster(draft.whole_cluster(by_hand))
     except PlanError as error:
         reason = " ".join(str(error).split())
         yield ManualStep(StepKind.PREREQUISITE, f"These settings alone cannot work: {reason}")

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from lab.discovery.helm import is_rendered
-from lab.discovery.listing import is_stream, listing_of
+from lab.discovery.listing import is_stream, load_listing
 from lab.discovery.reading import edited_configuration
 from lab.errors import PlanError
 from lab.events.user_topic import Subject, subject_of
@@ -175,7 +175,7 @@ class Draft:
         """The files that programs have printed, each with a clause that says so."""
         assert self._named.source is not None
         read = {*self.state.configuration.files}
-        files = [file for file in listing_of(self._named.source).files if file.name in read]
+        files = [file for file in load_listing(self._named.source).files if file.name in read]
         shared, dumps = SourceFiles(files), set[str]()
         for unwrap in product_of(self.state.plan).unwrappers():
             with contextlib.suppress(FormatError):  # a manifest that the reader takes only after mending it

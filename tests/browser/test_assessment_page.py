@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from lab.assessment.rendering import write_page
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from tests.assessments import LOSING, advised, assessment, candidate
 
 MARKUP = "<img src=x onerror=alert(1)>"
@@ -44,7 +44,9 @@ def test_names_in_the_files_stay_text_and_passwords_reach_no_page(open_page, tmp
     (folder / "redis.conf").write_text(f"appendonly yes\nrequirepass {SECRET}\nuser app on >{SECRET}\n")
     (folder / f"{MARKUP}.txt").write_text("notes")
     row = replace(LOSING, reason=f"redis://app:{SECRET}@db answered {MARKUP}")
-    result = assessment(candidate(row, configuration=configuration_of(folder)), command=f"lab --set password={SECRET}")
+    result = assessment(
+        candidate(row, configuration=read_configuration(folder)), command=f"lab --set password={SECRET}"
+    )
     file = write_page(result, tmp_path / "assessment.html")
     page = open_page(file, java_script_enabled=False)
     for summary in page.locator("summary").all():

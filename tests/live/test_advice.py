@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from lab.assessment.patching import patch_of_audit
-from lab.audit.sources import Choices, audits_of
+from lab.audit.sources import AuditOptions, audit_source
 from lab.systems.registry import product_named
 from tests.live.patched_servers import STARTS, VERSIONS
 from tests.live.test_dumps import dumped
@@ -41,7 +41,7 @@ WEAKENED = {
 
 
 def audit(folder):
-    return audits_of(folder, Choices()).worst
+    return audit_source(folder, AuditOptions()).worst
 
 
 def patched(folder, system, edits):

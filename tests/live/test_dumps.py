@@ -9,7 +9,7 @@ import sys
 import msgspec
 import pytest
 
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.plan_checks.checked_plan import check_tables
 from lab.plans.mistakes import Source
 from lab.plans.planfile import tables_text
@@ -135,17 +135,17 @@ def claims_of(configuration):
 
 
 def assert_same_cluster(folder):
-    started, read = configuration_of(folder / "plan.toml"), configuration_of(folder / "dump")
+    started, read = read_configuration(folder / "plan.toml"), read_configuration(folder / "dump")
     cluster = started.tables["cluster"]
     assert {key: read.tables["cluster"].get(key) for key in cluster} == cluster
     assert claims_of(read) == claims_of(started)
-    assert claims_of(read) != claims_of(configuration_of(None, system=cluster["system"], version=cluster["version"]))
+    assert claims_of(read) != claims_of(read_configuration(None, system=cluster["system"], version=cluster["version"]))
 
 
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_the_dump_gives_the_claims_of_the_running_cluster(name, tmp_path):
     with dumped(CLUSTERS[name], tmp_path) as operator:
         assert_same_cluster(tmp_path)
-    (tmp_path / "read.toml").write_text(tables_text(configuration_of(operator.dump).tables))
+    (tmp_path / "read.toml").write_text(tables_text(read_configuration(operator.dump).tables))
     operator.lab("up", str(tmp_path / "read.toml"))  # the servers accept all that was taken from the dump
     operator.lab("down")

@@ -5,7 +5,7 @@ import sys
 import pytest
 
 import brokerlab
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.plans.planfile import tables_text
 from tests.live.judged import ROOT, UNKNOWN, events, lab
 from tests.servers import server_or_skip
@@ -113,7 +113,7 @@ def test_a_late_commit_breaks_the_transactions_of_librdkafka_and_not_those_of_ja
 def short_plan(folder, version, *faults, **cluster):
     """Write a plan with two brokers for the files in which only the brokers have min.insync.replicas=2."""
     server_or_skip("kafka", version)
-    tables = dict(configuration_of(SEPARATE_CONTROLLERS, version=version, settings=["topic.replicas=2"]).tables)
+    tables = dict(read_configuration(SEPARATE_CONTROLLERS, version=version, settings=["topic.replicas=2"]).tables)
     tables["cluster"] |= {"replicas": 2, **cluster}
     tables |= {"time_limit": "10s", "load": {"rate": 30, "clients": 16, "operation_timeout": "3s"}}
     steps = "".join(f'\n[[fault]]\nkind = "{kind}"\nat = "1s"\n' for kind in faults)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 import brokerlab
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.plans.planfile import tables_text
 from tests.live.judged import lab
 from tests.servers import server_or_skip
@@ -44,7 +44,7 @@ class System(system.System):
 
 def plan_of(name, version, folder, system="rabbitmq"):
     server_or_skip("rabbitmq", version)
-    tables = configuration_of(INPUTS / name, version=version).tables
+    tables = read_configuration(INPUTS / name, version=version).tables
     (folder / "plan.toml").write_text(tables_text({**tables, "cluster": {**tables["cluster"], "system": system}}))
     return folder / "plan.toml"
 

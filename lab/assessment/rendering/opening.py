@@ -5,8 +5,8 @@ from collections.abc import Collection, Iterator, Sequence
 
 from lab.assessment.rendering.terminal_text import screen_width, wrapped
 from lab.audit import report
-from lab.audit.audit import audit_of
-from lab.audit.sources import as_files
+from lab.audit.audit import audit_cluster
+from lab.audit.sources import auditable_configuration
 from lab.errors import PlanError, SetupError
 from lab.events import EVENTS
 from lab.systems.config_parsing.configuration import Configuration
@@ -27,9 +27,9 @@ def opening_text(configuration: Configuration, width: int = 80) -> str:
     """Return the findings and the forecast with which `lab assess` begins. It is empty if only a start tells the
     cluster, or if its settings cannot work, which the checks of its plans then report."""
     try:
-        configuration = as_files(configuration)
+        configuration = auditable_configuration(configuration)
         of_topic = [textwrap.fill(line, width) for line in configuration.topic_lines]
-        of_audit = report.opening_lines(audit_of(configuration), configuration.inventory.tried, width)
+        of_audit = report.opening_lines(audit_cluster(configuration), configuration.inventory.tried, width)
         return "\n".join([*of_topic, *of_audit])
     except (PlanError, SetupError):
         return ""

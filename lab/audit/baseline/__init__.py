@@ -1,9 +1,11 @@
-"""Whether the clusters of a source promise less than those of its baseline.
+"""`lab audit --baseline`: tells whether the clusters of a source promise less than an earlier version of them did.
 
-* `sources`: finds the baseline's clusters, and gives each its successor; `revisions` and `moves`: the same in git
-* `clusters`: compares one cluster with its former self; `topics`: its topics and clients
-* `code`: the changed lines of programs and build files
-* `guesses`: what neither side states
-* `pairing`: which of two versions' things are the same; `regressions`: the lines by which one topic promises less
+* `sources`: finds the baseline's clusters, and pairs them with the present ones
+* `revisions`: reads a baseline from git; `moves`: finds its files if they have been moved
+* `clusters`: compares two versions of a cluster; `topics`: of its topics and clients
+* `regressions`: finds the lines by which one topic promises less; `node_values`: those of single nodes
+* `code`: compares programs and build files
+* `guesses`: gives both versions the same guess for what neither states
+* `pairing`: decides which topics, clients and clusters of two versions are the same
 * `rules`: the findings; `result`: the answer; `report`: its text
 """

@@ -1,4 +1,4 @@
-"""Compares one cluster with its former self."""
+"""Compares a cluster with its version in the baseline."""
 
 import contextlib
 import re
@@ -7,11 +7,11 @@ from dataclasses import replace
 from itertools import takewhile
 from typing import Final
 
-from lab.audit.baseline.guesses import no_longer_stated, with_same_guesses
-from lab.audit.baseline.regressions import changed_omissions, new_findings
-from lab.audit.baseline.rules import not_compared
+from lab.audit.baseline.guesses import align_guesses, newly_guessed_findings
+from lab.audit.baseline.regressions import changed_omission_findings, new_findings
+from lab.audit.baseline.rules import not_compared_finding
 from lab.audit.baseline.topics import topic_differences
-from lab.audit.result import Audit, merged
+from lab.audit.result import Audit, merge_findings
 from lab.discovery.listing import YAML
 from lab.errors import PlanError
 from lab.findings.finding import Counted, Finding
@@ -25,44 +25,59 @@ _YAML_KEY: Final = re.compile(r"[ -]*[\w.-]+:(?: |$)")
 def cluster_differences(
     new: Audit, old: Audit, *, zones: str | None = None, topic: str | None = None
 ) -> tuple[Finding, ...]:
-    """Return the changes by which ``new`` promises less, those that were not judged, and what is gone. The options are
-    those with which it was audited."""
-    findings = [*changed_omissions(compared_omissions(new), compared_omissions(old)), *no_longer_stated(new, old)]
-    findings += _of_new_volumes(new, old)
+    """Return the findings about how a cluster differs from its baseline ``old``: changes that promise less, changes
+    that were not judged, and what was removed.
+
+    ``zones`` and ``topic`` are the options with which both were audited.
+    """
+    findings = [
+        *changed_omission_findings(compared_omissions(new), compared_omissions(old)),
+        *newly_guessed_findings(new, old),
+        *_renamed_cluster_findings(new, old),
+    ]
     try:
-        new, old = with_same_guesses(new, old, zones)
+        new, old = align_guesses(new, old, zones)
     except PlanError as error:
         reason = " ".join(str(error).split())
-        findings.append(not_compared(f"no guess of the nodes or the version fits both sides: {reason}", new.title))
-    counting = {Counted.IF_VERSION_CHANGED} if new.version != old.version else set()
+        problem = f"no guess of the nodes or the version fits both sides: {reason}"
+        findings.append(not_compared_finding(problem, new.title))
+    counted = {Counted.IF_VERSION_CHANGED} if new.version != old.version else set()
     if _has_measures(new) and _has_measures(old):
         findings += topic_differences(new, old, topic)
-    elif old.configuration is not None or new.configuration is None:  # little is known of a baseline that was refused
-        had_replicas = not old.groups or any(group.judged.subject.claims.replicas > 1 for group in old.groups)
-        counting |= {Counted.IF_NEW, Counted.BY_MEASURE, *([Counted.IF_NEW_WITH_REPLICAS] if had_replicas else ())}
+    elif old.configuration is None and new.configuration is not None:
+        counted = set()  # too little is known of a baseline that was refused
     else:
-        counting = set()
-    findings += new_findings(new.findings, old.findings, counting)
-    return merged(replace(finding, is_accepted=False) for finding in findings)
+        counted |= {Counted.IF_NEW, Counted.BY_MEASURE}
+        had_replicas = not old.groups or any(group.judged.subject.claims.replicas > 1 for group in old.groups)
+        if had_replicas:
+            counted.add(Counted.IF_NEW_WITH_REPLICAS)
+    findings += new_findings(new.findings, old.findings, counted)
+    return merge_findings(replace(finding, is_accepted=False) for finding in findings)
 
 
-def _of_new_volumes(new: Audit, old: Audit) -> Iterator[Finding]:
-    """Yield a finding if a cluster in Kubernetes is renamed, since its volumes are named after it."""
+def _renamed_cluster_findings(new: Audit, old: Audit) -> Iterator[Finding]:
+    """Yield a finding if a cluster with persistent volumes in Kubernetes was renamed. The volumes are named after the
+    cluster, so its pods would start empty."""
     now, before = (audit.configuration.deployment if audit.configuration else Deployment() for audit in (new, old))
     has_volumes = any(nodes.is_pod and nodes.storage and nodes.storage.value.outlives_pod for nodes in before.nodes)
     if has_volumes and now.name and before.name and now.name != before.name:
-        yield not_compared(f"{before.name} is renamed to {now.name}, whose pods get new, empty volumes", new.title)
+        yield not_compared_finding(
+            f"{before.name} is renamed to {now.name}, whose pods get new, empty volumes", new.title
+        )
 
 
 def compared_omissions(audit: Audit) -> list[Omission]:
-    """Return the omissions of a whole cluster that count, each with a digest. One that has none stands for all files of
-    the cluster. Those of single topics are compared with their topics."""
+    """Return what was not judged in a cluster and must therefore be compared with the baseline by checksum.
+
+    An omission without a checksum gets that of all files of the cluster. Omissions of single topics are left out, since
+    they are compared with their topics.
+    """
     omissions = audit.cluster_omissions if _has_measures(audit) else audit.omissions
-    counting = [*filter(_is_compared, omissions), *_start_scripts(audit)]
-    if all(omission.digest for omission in counting):
-        return counting
-    of_files = digest_of(*sorted(map(digest_of, texts_of(audit))))
-    return [replace(omission, digest=omission.digest or of_files) for omission in counting]
+    compared = [*filter(_is_compared, omissions), *_start_script_omissions(audit)]
+    if all(omission.digest for omission in compared):
+        return compared
+    files_digest = digest_of(*sorted(map(digest_of, read_cluster_files(audit))))
+    return [replace(omission, digest=omission.digest or files_digest) for omission in compared]
 
 
 def _is_compared(omission: Omission) -> bool:
@@ -72,15 +87,16 @@ def _is_compared(omission: Omission) -> bool:
     return omission.kind is not Omitted.SOURCE and omission.weight is not Weight.DEVELOPMENT
 
 
-def texts_of(audit: Audit) -> Iterator[str]:
-    """Yield the content of the files of a cluster."""
+def read_cluster_files(audit: Audit) -> Iterator[str]:
+    """Yield the text of each file of a cluster, skipping those that cannot be read."""
     for path in audit.paths:
         with contextlib.suppress(OSError):
             yield path.read_bytes().decode(errors="replace") if path.is_file() else ""
 
 
-def _start_scripts(audit: Audit) -> Iterator[Omission]:
-    """Yield the scripts that may change the settings of the servers, which the audit names as an assumption."""
+def _start_script_omissions(audit: Audit) -> Iterator[Omission]:
+    """Yield an omission for each start script that may change the servers' settings, so that an edit to it is noticed.
+    The audit itself names such a script only as an assumption."""
     nodes = audit.configuration.deployment.nodes if audit.configuration else ()
     for place in dict.fromkeys(place for workload in nodes for place in workload.start_scripts):
         what = "a start script may change the settings of the servers"
@@ -88,18 +104,23 @@ def _start_scripts(audit: Audit) -> Iterator[Omission]:
 
 
 def _script_digest(place: Place) -> str:
-    """Return the checksum of a script: its file, or in YAML the member in which it stands. Empty if that is unknown."""
+    """Return the checksum of a start script: of its whole file, or in YAML of the key whose value holds it. Empty if
+    the file cannot be read."""
     if not place.path.is_file() or (file := text_file(place.path, place.name)) is None:
         return ""
     lines = file.lines
     if place.path.suffix.lower() not in YAML or not 0 < place.line <= len(lines):
         return digest_of(file.text)
-    starts = (number for number in reversed(range(place.line)) if _YAML_KEY.match(lines[number]))
-    first, *rest = lines[next(starts, 0) :]
-    depth = len(first) - len(first.lstrip(" -"))
-    inner = takewhile(lambda line: not line[:depth].strip() and line[depth : depth + 1] in ("", " ", "-"), rest)
-    return digest_of(*(line.strip() for line in (first, *inner)))
+    keys_above = (index for index in reversed(range(place.line)) if _YAML_KEY.match(lines[index]))
+    key_line, *following = lines[next(keys_above, 0) :]
+    depth = len(key_line) - len(key_line.lstrip(" -"))
+
+    def is_in_value(line: str) -> bool:
+        return not line[:depth].strip() and line[depth : depth + 1] in ("", " ", "-")
+
+    return digest_of(*(line.strip() for line in (key_line, *takewhile(is_in_value, following))))
 
 
 def _has_measures(audit: Audit) -> bool:
+    """Return whether an audit has judged any topic, and so has guarantees that can be compared."""
     return bool(audit.groups)

@@ -1,4 +1,4 @@
-"""Compares the deciding lines of the programs and build files of two versions of a source.
+"""Compares the programs and build files of two versions of a source, in the lines that may decide a loss.
 
 A changed line is *not compared*, unless a rule shows that it has become weaker, or that a weak value is repaired.
 """
@@ -12,13 +12,13 @@ from difflib import SequenceMatcher
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from lab.audit.baseline.rules import IN_BASELINE, NOT_COMPARED, PROMISES_LESS, not_compared
+from lab.audit.baseline.rules import IN_BASELINE, NOT_COMPARED, PROMISES_LESS, not_compared_finding
 from lab.audit.result import Audit
-from lab.audit.rule_input import at_places
+from lab.audit.rule_input import match_at_places
 from lab.discovery.applications import deciding_lines
 from lab.discovery.applications.deciding_lines import BUILD_FILE, DATA_FILE, PROGRAM, Code, snake_case
 from lab.discovery.applications.deployed import deployed_names, ignored_by_git
-from lab.discovery.applications.source_files import is_skipped_file, source_with
+from lab.discovery.applications.source_files import is_skipped_file, load_source_file
 from lab.discovery.listing import names_below
 from lab.findings.finding import Finding, Severity
 from lab.settings.formats.dependencies import version_in
@@ -34,206 +34,279 @@ _TO_REVIEW: Final = "review it, or test the application with `lab try`; then pas
 
 
 class _Statement(NamedTuple):
-    """A deciding line with its continuation."""
+    """A line of code that may decide a loss, together with the lines that continue it."""
 
     code: Code
     place: Place
     tokens: tuple[str, ...]
 
 
-class _Side:
-    """The files of one version of a source, and what the rules have found in them."""
+class _SourceVersion:
+    """One version of a source: its programs and build files, and the values that the audit has found in them."""
 
     def __init__(self, top: Path, audits: Sequence[Audit]) -> None:
-        self.top, self.audits = top, audits
-        self.files = dict(_loaded(top))
+        """Load the code below the folder ``top``, and index the unsafe values of its ``audits`` by file and line."""
+        self.top = top
+        self.audits = audits
+        self.files = dict(_load_code_files(top))
         inventories = [audit.configuration.inventory for audit in audits if audit.configuration]
         self.uses = [use for inventory in inventories for use in inventory.libraries]
         self.values = [value for use in self.uses for values in use.values.values() for value in values]
-        self._weak: dict[tuple[str, int], dict[str, ClientValue]] = {}  # by file and line
-        for value in (value for use in self.uses for value in use.weak_values):
-            for place in value.places:
-                self._weak.setdefault((place.name, place.line), {})[value.setting] = value
+        self._weak_by_line: dict[tuple[str, int], dict[str, ClientValue]] = {}
+        for use in self.uses:
+            for value in use.weak_values:
+                for place in value.places:
+                    self._weak_by_line.setdefault((place.name, place.line), {})[value.setting] = value
 
     def statements(self, systems: Collection[str], changed: Collection[str]) -> dict[str, list[_Statement]]:
-        """Return the deciding statements of the ``changed`` files, by file."""
-        files = self.files.values()
-        with_words = {
-            (code, index) for code in files for name in systems for index in deciding_lines.lines_with_words(code, name)
-        }
-        users = {code for code, _ in with_words}
-        read = {path for audit in self.audits for path in audit.paths}
-        edited = [code for code in files if code.file.name in changed]
-        others = {*edited, *users, *deciding_lines.referred_files(users, files)}
-        lines = deciding_lines.with_definitions(with_words, [*others])
+        """Return, by file, the statements of the ``changed`` files that may decide a loss in one of the ``systems``.
+
+        Settings and library versions that the audit has judged are left out, since they are compared by their effect.
+        """
+        audited_paths = {path for audit in self.audits for path in audit.paths}
+        lines = self._deciding_lines(systems, changed)
         statements: dict[str, list[_Statement]] = {}
         for code, index in sorted(lines, key=lambda line: (line[0].file.name, line[1])):
-            is_judged = code.file.path in read and not code.is_program and _has_option(code, index, systems)
-            if code.file.name in changed and not is_judged:
-                place = Place(code.file.name, code.file.path, index + 1)
-                statement = _Statement(code, place, _tokens(code.statement(index)))
-                if not (code.is_build_file and self._has_read_version(statement)):
-                    statements.setdefault(place.name, []).append(statement)
+            is_audited_data = code.file.path in audited_paths and not code.is_program
+            is_judged = is_audited_data and _has_broker_option(code, index, systems)
+            if is_judged or code.file.name not in changed:
+                continue
+            place = Place(code.file.name, code.file.path, index + 1)
+            statement = _Statement(code, place, _tokenize(code.statement(index)))
+            if not (code.is_build_file and self._is_judged_dependency(statement)):
+                statements.setdefault(place.name, []).append(statement)
         return statements
 
-    def weak_values(self, statement: _Statement) -> dict[str, ClientValue]:
-        """Return the weak values that rules have found at a statement, by setting."""
-        return self._weak.get((statement.place.name, statement.place.line), {})
+    def _deciding_lines(self, systems: Collection[str], changed: Collection[str]) -> set[deciding_lines.Line]:
+        """Return the lines that have an option or a call of one of the ``systems``, and the lines that define the names
+        in them. Definitions are searched in those files, in the files that they name, and in the ``changed`` ones."""
+        files = self.files.values()
+        broker_lines = {
+            (code, index)
+            for code in files
+            for system in systems
+            for index in deciding_lines.find_broker_lines(code, system)
+        }
+        broker_files = {code for code, _ in broker_lines}
+        changed_files = [code for code in files if code.file.name in changed]
+        searched_files = {*changed_files, *broker_files, *deciding_lines.referred_files(broker_files, files)}
+        return deciding_lines.follow_definitions(broker_lines, [*searched_files])
 
-    def _has_read_version(self, statement: _Statement) -> bool:
-        """Return whether a line of a build file gives a known library the version whose defaults were judged."""
+    def weak_values(self, statement: _Statement) -> dict[str, ClientValue]:
+        """Return the unsafe values that the audit has found at a statement, by setting."""
+        return self._weak_by_line.get((statement.place.name, statement.place.line), {})
+
+    def _is_judged_dependency(self, statement: _Statement) -> bool:
+        """Return whether a line of a build file needs no comparison: it gives a known library the version whose
+        defaults the audit has judged, or it has no version at all."""
         text = statement.code.statement(statement.place.line - 1)
         versions = {version_in(version) for version in re.findall(r"\d+\.\d[\w.-]*", text)}
-        judged = (use for use in self.uses if not use.unknown_defaults)
-        is_read = any(_is_at(statement, [use.place]) or use.version in versions for use in judged)
-        return is_read or not re.search(r"\d|\$", text)
+        judged_uses = (use for use in self.uses if not use.unknown_defaults)
+        is_judged = any(_is_at(statement, [use.place]) or use.version in versions for use in judged_uses)
+        return is_judged or not re.search(r"\d|\$", text)
 
 
-def code_differences(new: Path, now: Sequence[Audit], old: Path, before: Sequence[Audit]) -> Iterator[Finding]:
-    """Yield the findings about the changed lines of two folders, which have these audits."""
-    after, former = _Side(new, now), _Side(old, before)
-    for side, other in ((after, former), (former, after)):
-        for name in ignored_by_git(side.top, side.files.keys() - other.files.keys()):
-            side.files.pop(name, None)
-    contents = [{(name, code.file.raw) for name, code in side.files.items()} for side in (after, former)]
-    changed = {name for name, _ in contents[0] ^ contents[1]}
+def code_differences(
+    new_folder: Path, new_audits: Sequence[Audit], old_folder: Path, old_audits: Sequence[Audit]
+) -> Iterator[Finding]:
+    """Yield the findings about the lines of code that differ between a folder and its baseline."""
+    new = _SourceVersion(new_folder, new_audits)
+    old = _SourceVersion(old_folder, old_audits)
+    for version, other in ((new, old), (old, new)):
+        for name in ignored_by_git(version.top, version.files.keys() - other.files.keys()):
+            version.files.pop(name, None)
+    new_contents = {(name, code.file.raw) for name, code in new.files.items()}
+    old_contents = {(name, code.file.raw) for name, code in old.files.items()}
+    changed = {name for name, _ in new_contents ^ old_contents}
     if not changed:
         return
-    systems = {audit.system for audit in (*now, *before)} & readers().keys()
-    added, removed = after.statements(systems, changed), former.statements(systems, changed)
-    moved = _moved_files(added, removed, after.files.keys(), former.files.keys())
-    for name in sorted((added.keys() | removed.keys()) - {*moved.values()}):
-        yield from _of_file(added.get(name, []), removed.get(moved.get(name, name), []), after, former)
+    systems = {audit.system for audit in (*new_audits, *old_audits)} & readers().keys()
+    new_statements = new.statements(systems, changed)
+    old_statements = old.statements(systems, changed)
+    old_names = _moved_files(new_statements, old_statements, new.files.keys(), old.files.keys())
+    for name in sorted((new_statements.keys() | old_statements.keys()) - {*old_names.values()}):
+        before = old_statements.get(old_names.get(name, name), [])
+        yield from _compare_file(new_statements.get(name, []), before, new, old)
 
 
-def _loaded(top: Path) -> Iterator[tuple[str, Code]]:
+def _load_code_files(top: Path) -> Iterator[tuple[str, Code]]:
+    """Yield the name and the code of each deployed program, build file and data file below a folder."""
     for name in deployed_names(top, names_below(top)):
         is_searched = PROGRAM.fullmatch(name) or BUILD_FILE.fullmatch(name) or DATA_FILE.fullmatch(name)
         with contextlib.suppress(OSError):  # it then counts as removed
-            if is_searched and not is_skipped_file(name) and (file := source_with([b""], top, name)):
+            if is_searched and not is_skipped_file(name) and (file := load_source_file([b""], top, name)):
                 yield name, Code(file)
 
 
 def _moved_files(
-    added: Mapping[str, Sequence[_Statement]],
-    removed: Mapping[str, Sequence[_Statement]],
-    now: Collection[str],
-    before: Collection[str],
+    new_statements: Mapping[str, Sequence[_Statement]],
+    old_statements: Mapping[str, Sequence[_Statement]],
+    new_files: Collection[str],
+    old_files: Collection[str],
 ) -> dict[str, str]:
-    """Return the former name of each new file that has the same deciding statements as one that is gone."""
-    gone = grouped(
-        (name for name in removed if name not in now), lambda name: tuple(one.tokens for one in removed[name])
-    )
-    fitting = ((name, gone.get(tuple(one.tokens for one in added[name]))) for name in added if name not in before)
-    return {name: names.pop(0) for name, names in fitting if names}
+    """Return the old name of each moved file, by its new name. A new file counts as moved if it has the same statements
+    as a file that is gone."""
+
+    def content(statements: Sequence[_Statement]) -> tuple[tuple[str, ...], ...]:
+        return tuple(statement.tokens for statement in statements)
+
+    gone = [name for name in old_statements if name not in new_files]
+    gone_by_content = grouped(gone, lambda name: content(old_statements[name]))
+    old_names = {}
+    for name, statements in new_statements.items():
+        if name not in old_files and (candidates := gone_by_content.get(content(statements))):
+            old_names[name] = candidates.pop(0)
+    return old_names
 
 
-def _of_file(now: Sequence[_Statement], before: Sequence[_Statement], new: _Side, old: _Side) -> Iterator[Finding]:
-    """Yield the calls of one file that have become weaker, and one finding for all its other deciding changes."""
-    edited, gone = _unresolved(now, before, new, old)
-    known = Counter((value.setting, value.text) for one in before for value in old.weak_values(one).values())
-    known -= Counter(
-        (value.setting, value.text) for one in {*now} - {*edited} for value in new.weak_values(one).values()
-    )
-    places = []
+def _compare_file(
+    now: Sequence[_Statement], before: Sequence[_Statement], new: _SourceVersion, old: _SourceVersion
+) -> Iterator[Finding]:
+    """Yield a regression for each statement of one file that has become weaker, and one *not compared* finding for all
+    other changes. ``now`` and ``before`` are the file's statements in the two versions."""
+    edited, gone = _changed_statements(now, before, new, old)
+    # An edited statement may keep an unsafe value that the file had before. Only further ones are regressions.
+    allowance = _count_weak_values(before, old) - _count_weak_values({*now} - {*edited}, new)
+    uncompared_places = []
     for statement in edited:
         regressions = []
         for value in new.weak_values(statement).values():
-            known[value.setting, value.text] -= 1
-            if known[value.setting, value.text] < 0:
-                regressions += _regressions(value, statement.place, new)
+            allowance[value.setting, value.text] -= 1
+            if allowance[value.setting, value.text] < 0:
+                regressions += _weaker_line_findings(value, statement.place, new)
         yield from regressions
         if not regressions:
-            places.append(statement.place)
-    if places:
-        more = f", like {len(places) - 1} more in this file" if places[1:] else ""
-        match = at_places(f"a line that may decide a loss is new or has changed{more}", places[:1])
+            uncompared_places.append(statement.place)
+    if uncompared_places:
+        first, *others = uncompared_places
+        more = f", like {len(others)} more in this file" if others else ""
+        match = match_at_places(f"a line that may decide a loss is new or has changed{more}", [first])
         yield NOT_COMPARED.finding(replace(match, change=_TO_REVIEW, is_undecided=True))
     elif gone:
         problem = "a line that may decide a loss is removed"
-        yield not_compared(problem, IN_BASELINE.format(gone[0].place), change=_TO_REVIEW)
+        yield not_compared_finding(problem, IN_BASELINE.format(gone[0].place), change=_TO_REVIEW)
 
 
-def _unresolved(
-    now: Sequence[_Statement], before: Sequence[_Statement], new: _Side, old: _Side
+def _count_weak_values(statements: Collection[_Statement], version: _SourceVersion) -> Counter[tuple[str, str]]:
+    """Return how often each unsafe value occurs in the statements, by setting and text."""
+    return Counter(
+        (value.setting, value.text) for statement in statements for value in version.weak_values(statement).values()
+    )
+
+
+def _changed_statements(
+    now: Sequence[_Statement], before: Sequence[_Statement], new: _SourceVersion, old: _SourceVersion
 ) -> tuple[list[_Statement], list[_Statement]]:
-    """Return the statements that are new or edited and are no repair, and those that are gone without a successor."""
-    matcher = SequenceMatcher(None, [one.tokens for one in before], [one.tokens for one in now])
+    """Diff the statements of one file, and return those that are new or edited, and those that were deleted.
+
+    An edit that only repairs an unsafe value is left out. An acknowledgement that has moved counts as edited.
+    """
+    matcher = SequenceMatcher(None, [statement.tokens for statement in before], [statement.tokens for statement in now])
     edited: list[_Statement] = []
     gone: list[_Statement] = []
-    for kind, old_start, old_end, start, end in matcher.get_opcodes():
-        added, removed = now[start:end], before[old_start:old_end]
-        if kind == "equal":
-            edited += [one for one, former in zip(added, removed, strict=True) if _has_moved(one, former)]
+    for operation, old_start, old_end, start, end in matcher.get_opcodes():
+        added = now[start:end]
+        removed = before[old_start:old_end]
+        if operation == "equal":
+            pairs = zip(added, removed, strict=True)
+            edited += [statement for statement, former in pairs if _is_moved_acknowledgement(statement, former)]
         elif len(added) == len(removed):
-            edited += [one for one, former in zip(added, removed, strict=True) if not _is_repair(one, former, new, old)]
+            pairs = zip(added, removed, strict=True)
+            edited += [statement for statement, former in pairs if not _is_repair(statement, former, new, old)]
         elif added:
-            edited += [one for one in added if removed or not _is_repair(one, None, new, old)]
+            edited += [statement for statement in added if removed or not _is_repair(statement, None, new, old)]
         else:
             gone += removed
     return edited, gone
 
 
-def _is_repair(now: _Statement, before: _Statement | None, new: _Side, old: _Side) -> bool:
-    """Return whether all that has changed is one weak value or default, which has become a safer literal."""
-    matcher = SequenceMatcher(None, before.tokens if before else (), now.tokens, autojunk=False)
-    edits = [now.tokens[start:end] for kind, _, _, start, end in matcher.get_opcodes() if kind != "equal"]
-    if len(edits) != 1:
+def _is_repair(now: _Statement, before: _Statement | None, new: _SourceVersion, old: _SourceVersion) -> bool:
+    """Return whether the only change to a statement replaces one unsafe value or default with a safer literal.
+    ``before`` is None for a new statement."""
+    edit = _single_edit(now, before)
+    if edit is None:
         return False
-    separators_allowed = 0 if before else 1  # a new line may have one between its key and its value
-    if sum(token in ",;" for token in edits[0][1:-1]) > separators_allowed:
-        return False
-    weak, was_weak = new.weak_values(now), old.weak_values(before) if before else {}
+    weak = new.weak_values(now)
+    was_weak = old.weak_values(before) if before else {}
     if any(name not in was_weak or value.text < was_weak[name].text for name, value in weak.items()):
         return False
     if any(name in weak and weak[name].text > value.text for name, value in was_weak.items()):  # from acks=0 to 1
         return True
-    is_insertion = before is None or len(before.tokens) + len(edits[0]) == len(now.tokens)
-    signs = {value.setting for value in new.values if value.evidence is Evidence.SIGN and _is_at(now, value.places)}
+    is_insertion = before is None or len(before.tokens) + len(edit) == len(now.tokens)
     if repaired := was_weak.keys() - weak.keys():
-        options = [
-            option for use in new.uses for name, (option, _) in use.library.options_at().items() if name in repaired
-        ]
-        has_sign = any(re.search(sign, now.code.lines[now.place.line - 1]) for one in options for sign in one.signs)
-        return is_insertion or has_sign or "".join(edits[0]).lower() == "false"
+        return is_insertion or _has_known_value(now, repaired, new) or "".join(edit).lower() == "false"
+    set_here = {value.setting for value in new.values if value.evidence is Evidence.SIGN and _is_at(now, value.places)}
     defaults = {value.setting for value in old.values if value.evidence in (Evidence.DEFAULT, Evidence.UNKNOWN_DEFAULT)}
-    return is_insertion and bool(signs) and signs <= defaults
+    return is_insertion and bool(set_here) and set_here <= defaults
 
 
-def _has_moved(now: _Statement, before: _Statement) -> bool:
-    """Return whether an acknowledgement has changed places with a line near it, such as the handling."""
+def _single_edit(now: _Statement, before: _Statement | None) -> tuple[str, ...] | None:
+    """Return the tokens that an edit has put into a statement; None unless it changes one argument in one place."""
+    matcher = SequenceMatcher(None, before.tokens if before else (), now.tokens, autojunk=False)
+    edits = [now.tokens[start:end] for operation, _, _, start, end in matcher.get_opcodes() if operation != "equal"]
+    if len(edits) != 1:
+        return None
+    separators = sum(token in ",;" for token in edits[0][1:-1])
+    separators_allowed = 0 if before else 1  # a new line may have one between its key and its value
+    return edits[0] if separators <= separators_allowed else None
+
+
+def _has_known_value(statement: _Statement, settings: Collection[str], version: _SourceVersion) -> bool:
+    """Return whether a statement's line gives one of the ``settings`` a value that a library's patterns recognize."""
+    line = statement.code.lines[statement.place.line - 1]
+    options = [
+        option
+        for use in version.uses
+        for setting, (option, _) in use.library.options_at().items()
+        if setting in settings
+    ]
+    return any(re.search(pattern, line) for option in options for pattern in option.signs)
+
+
+def _is_moved_acknowledgement(now: _Statement, before: _Statement) -> bool:
+    """Return whether a statement is an acknowledgement that has changed places with a nearby call, such as the one that
+    handles the message."""
     if not _ACKNOWLEDGES.search(snake_case("".join(now.tokens))):
         return False
-    (above, below), (was_above, was_below) = _neighbours(now), _neighbours(before)
-    return bool((above - below) & (was_below - was_above) or (below - above) & (was_above - was_below))
+    above, below = _nearby_calls(now)
+    was_above, was_below = _nearby_calls(before)
+    moved_up = (above - below) & (was_below - was_above)
+    moved_down = (below - above) & (was_above - was_below)
+    return bool(moved_up or moved_down)
 
 
-def _neighbours(statement: _Statement) -> tuple[set[str], set[str]]:
-    lines, index = statement.code.lines, statement.place.line - 1
-    above, below = lines[max(0, index - NEIGHBOURS) : index], lines[index + 1 : index + 1 + NEIGHBOURS]
+def _nearby_calls(statement: _Statement) -> tuple[set[str], set[str]]:
+    """Return the lines with a call among the `NEIGHBOURS` lines above a statement, and among those below it."""
+    lines = statement.code.lines
+    index = statement.place.line - 1
+    above = lines[max(0, index - NEIGHBOURS) : index]
+    below = lines[index + 1 : index + 1 + NEIGHBOURS]
     return {line.strip() for line in above if "(" in line}, {line.strip() for line in below if "(" in line}
 
 
-def _regressions(value: ClientValue, place: Place, new: _Side) -> list[Finding]:
-    """Return the finding for a new weak value; none if the audit finds no harm in its setting."""
+def _weaker_line_findings(value: ClientValue, place: Place, new: _SourceVersion) -> list[Finding]:
+    """Return the regression for an unsafe value that is new at ``place``, as a list of one. The list is empty if the
+    audit of the new version finds no harm in that setting."""
     key = value.setting.rpartition(".")[2]
     findings = (finding for audit in new.audits for finding in audit.findings if finding.severity < Severity.FACT)
     harms = (finding for finding in findings if finding.setting.rpartition(".")[2] == key)
     if (harm := next(harms, None)) is None:
         return []
     problem = f"this line has become weaker: {value.meaning or f'{value.setting}={value.text}'}"
-    return [PROMISES_LESS.finding(replace(at_places(problem, [place]), cost=harm.cost, change=value.fix))]
+    return [PROMISES_LESS.finding(replace(match_at_places(problem, [place]), cost=harm.cost, change=value.fix))]
 
 
-def _has_option(code: Code, index: int, systems: Collection[str]) -> bool:
-    words = (readers()[system].signs.deciding_words for system in systems)
-    return any(re.search(f"{one.own}|{one.common}", code.snake_lines[index]) for one in words)
+def _has_broker_option(code: Code, index: int, systems: Collection[str]) -> bool:
+    """Return whether the line with this index names a client option of one of the ``systems``."""
+    vocabularies = (readers()[system].signs.deciding_words for system in systems)
+    return any(re.search(f"{words.own}|{words.common}", code.snake_lines[index]) for words in vocabularies)
 
 
 def _is_at(statement: _Statement, places: Sequence[Place]) -> bool:
+    """Return whether a statement begins in the file and line of one of the places."""
     return any((place.name, place.line) == (statement.place.name, statement.place.line) for place in places)
 
 
-def _tokens(text: str) -> tuple[str, ...]:
-    """Return the words and signs of a statement, which are the same after a change of its spaces or quotes."""
+def _tokenize(text: str) -> tuple[str, ...]:
+    """Split a statement into words and punctuation, so that a change of spaces or quotes makes no difference."""
     return tuple(re.findall(r"\w+|\S", text.replace("'", '"').rstrip(",;")))

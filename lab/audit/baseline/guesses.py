@@ -4,10 +4,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from lab.audit.audit import audit_of
-from lab.audit.baseline.rules import not_compared
+from lab.audit.audit import audit_cluster
+from lab.audit.baseline.rules import not_compared_finding
 from lab.audit.result import Audit
-from lab.discovery.reading import clusters_of
+from lab.discovery.reading import read_clusters
 from lab.errors import PlanError
 from lab.findings.finding import Finding
 from lab.systems.config_parsing.inventory import Guess
@@ -20,10 +20,17 @@ _TO_STATE: Final = {
 }
 
 
-def with_same_guesses(new: Audit, old: Audit, zones: str | None) -> tuple[Audit, Audit]:
-    """Return both audits with the same guesses. Raises PlanError if the files do not work with these."""
-    now, before = _guesses(new), _guesses(old)
-    differing = {what for what in now.keys() & before.keys() if now[what] != before[what] and new.system == old.system}
+def align_guesses(new: Audit, old: Audit, zones: str | None) -> tuple[Audit, Audit]:
+    """Return both audits with the same guesses for what no file states: the numbers of nodes, and the version.
+
+    Otherwise a changed setting could move a guess, and look like a change of the cluster. Raises PlanError if the files
+    do not work with the shared guesses.
+    """
+    now = new.guesses
+    before = old.guesses
+    differing = {
+        guess for guess in now.keys() & before.keys() if now[guess] != before[guess] and new.system == old.system
+    }
     shared = {}
     if Guess.NODES in differing:  # more replicas need more nodes
         shared[Guess.NODES] = max(now[Guess.NODES], before[Guess.NODES], key=int)
@@ -31,31 +38,30 @@ def with_same_guesses(new: Audit, old: Audit, zones: str | None) -> tuple[Audit,
         shared[Guess.COORDINATORS] = str(max(int(before[Guess.COORDINATORS]), USUAL_COORDINATORS))
     if Guess.VERSION in differing:  # the older one still has the mode or the setting for which it was chosen
         shared[Guess.VERSION] = min(now[Guess.VERSION], before[Guess.VERSION], key=version_numbers)
-    return _with_guesses(new, shared, zones), _with_guesses(old, shared, zones)
+    return _audit_again(new, shared, zones), _audit_again(old, shared, zones)
 
 
-def no_longer_stated(new: Audit, old: Audit) -> Iterator[Finding]:
-    """Yield a finding for each number of nodes that the baseline states, and that is only guessed now."""
-    now, before = _guesses(new), _guesses(old)
-    for what, change in _TO_STATE.items():
-        is_comparable = what is Guess.NODES or _mode(new) == _mode(old)
-        if what in now and what not in before and new.system == old.system and old.configuration and is_comparable:
-            problem = f"the files no longer tell the {what}, and {now[what]} is only a guess"
-            yield not_compared(problem, new.title, change=change)
+def newly_guessed_findings(new: Audit, old: Audit) -> Iterator[Finding]:
+    """Yield a finding for each number of nodes that the baseline states, and that the lab must guess now."""
+    if new.system != old.system or not old.configuration:
+        return
+    for guess, change in _TO_STATE.items():
+        is_comparable = guess is Guess.NODES or _cluster_modes(new) == _cluster_modes(old)
+        if is_comparable and guess in new.guesses and guess not in old.guesses:
+            problem = f"the files no longer tell the {guess}, and {new.guesses[guess]} is only a guess"
+            yield not_compared_finding(problem, new.title, change=change)
 
 
-def _mode(audit: Audit) -> set[str]:
+def _cluster_modes(audit: Audit) -> set[str]:
+    """Return the modes, such as master-slave, in which the topics of an audit were judged."""
     return {group.judged.subject.values.context.mode for group in audit.groups}
 
 
-def _guesses(audit: Audit) -> Mapping[Guess, str]:
-    return audit.configuration.inventory.guesses if audit.configuration else {}
-
-
-def _with_guesses(audit: Audit, guesses: Mapping[Guess, str], zones: str | None) -> Audit:
-    if audit.configuration is None or guesses.items() <= _guesses(audit).items():
+def _audit_again(audit: Audit, guesses: Mapping[Guess, str], zones: str | None) -> Audit:
+    """Read and audit a cluster again with these guesses, unless its audit already has them. Raises PlanError."""
+    if audit.configuration is None or guesses.items() <= audit.guesses.items():
         return audit
-    cluster, *_ = clusters_of(replace(audit.configuration.named, guesses=guesses), zones)
+    cluster, *_ = read_clusters(replace(audit.configuration.named, guesses=guesses), zones)
     if cluster.configuration is None:
         raise cluster.error or PlanError(f"{audit.title} cannot be read again")
-    return replace(audit_of(cluster.configuration), title=audit.title, paths=audit.paths)
+    return replace(audit_cluster(cluster.configuration), title=audit.title, paths=audit.paths)

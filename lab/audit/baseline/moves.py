@@ -5,44 +5,56 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from lab.audit.baseline.pairing import likeness, words_in
+from lab.audit.baseline.pairing import likeness, word_set
 from lab.audit.baseline.revisions import Revision
 
 FOLLOWED_MAX: Final = 50
 """So many files of a cluster are enough to find its folder."""
 LIKENESS_MIN: Final = 0.4
-SAME_NAME: Final = 0.25
-"""What it adds to the likeness of two files."""
+SAME_NAME_BONUS: Final = 0.25
+"""Is added to the likeness of two files that have the same base name."""
 
 
 def former_source(source: Path, paths: Sequence[Path], revision: Revision) -> str | None:
-    """Return the name that ``source`` had in a revision, judged by those of these files in it that the revision lacks;
-    None if the revision has no files like them that are gone now."""
-    top = revision.name_of(source)
+    """Return the path that a moved file or folder ``source`` had in a revision; None if no move is found.
+
+    ``paths`` are the files of a cluster. Those that the revision lacks are matched by content with the revision's files
+    that the work tree no longer has.
+    """
+    source_name = revision.relative_name(source)
     inside = (path for path in paths if path.is_file() and path.resolve().is_relative_to(source))
-    added = {name: path for path in inside if (name := revision.name_of(path)) and not revision.has(name)}
-    if top is None or not added:
+    added = {name: path for path in inside if (name := revision.relative_name(path)) and not revision.has_file(name)}
+    if source_name is None or not added:
         return None
-    contents = revision.vanished({path.suffix for path in added.values()})
-    vanished = {name: words_in(content.decode(errors="replace")) for name, content in contents.items()}
-    places = []
+    contents = revision.read_deleted_files({path.suffix for path in added.values()})
+    deleted = {name: word_set(content.decode(errors="replace")) for name, content in contents.items()}
+    former_sources = []
     for name, path in [*added.items()][:FOLLOWED_MAX]:
-        if former := _most_similar(name, words_in(path.read_bytes().decode(errors="replace")), vanished):
-            places.append(former if source.is_file() else _folder_above(former, posixpath.relpath(name, top)))
-    return (posixpath.commonpath(places) or ".") if places else None
+        words = word_set(path.read_bytes().decode(errors="replace"))
+        if former := _most_similar_file(name, words, deleted):
+            relative_name = posixpath.relpath(name, source_name)
+            former_sources.append(former if source.is_file() else _source_folder(former, relative_name))
+    return (posixpath.commonpath(former_sources) or ".") if former_sources else None
 
 
-def _most_similar(name: str, words: frozenset[str], vanished: dict[str, frozenset[str]]) -> str | None:
+def _most_similar_file(name: str, words: frozenset[str], deleted: dict[str, frozenset[str]]) -> str | None:
+    """Return the deleted file whose words are most like the ``words`` of the new file ``name``; None if none reaches
+    `LIKENESS_MIN`. A similar path counts, too. ``deleted`` has the words of each deleted file."""
+
     def score(other: str) -> float:
+        """Return how similar a deleted file's words are, with a bonus for the same base name."""
         has_same_name = posixpath.basename(other) == posixpath.basename(name)
-        return likeness(words, vanished[other]) + SAME_NAME * has_same_name
+        return likeness(words, deleted[other]) + SAME_NAME_BONUS * has_same_name
 
     def rank(other: str) -> float:
-        return score(other) + likeness(words_in(name), words_in(other))
+        """Return the score of a deleted file plus the similarity of its path, which decides among candidates."""
+        return score(other) + likeness(word_set(name), word_set(other))
 
-    return max((other for other in vanished if score(other) >= LIKENESS_MIN), key=rank, default=None)
+    return max((other for other in deleted if score(other) >= LIKENESS_MIN), key=rank, default=None)
 
 
-def _folder_above(name: str, below: str) -> str:
-    """Return the folder in which a file has the path ``below``, or else its own."""
-    return name.removesuffix(below).rstrip("/") if f"/{name}".endswith(f"/{below}") else posixpath.dirname(name)
+def _source_folder(name: str, relative_name: str) -> str:
+    """Return the folder in which the file ``name`` has the path ``relative_name``, or else the file's own folder."""
+    if f"/{name}".endswith(f"/{relative_name}"):
+        return name.removesuffix(relative_name).rstrip("/")
+    return posixpath.dirname(name)

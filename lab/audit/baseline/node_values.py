@@ -1,7 +1,7 @@
 """Finds the nodes whose value of one setting differs from that in a baseline."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePath
 
@@ -22,39 +22,49 @@ class ChangedValue:
 
 
 def changed_values(new: Subject, old: Subject, values: Sequence[Assignment]) -> Iterator[ChangedValue]:
-    """Yield each distinct change of the setting that has these ``values`` on the nodes of the baseline.
-
-    A node is known by the name of its file. Among renamed files, each value that has become more frequent is taken to
-    replace each that has become rarer.
-    """
+    """Yield each distinct change that a node has made to one setting. ``values`` are the differing values that the
+    baseline's nodes have for it."""
+    sample = values[0]
     default = next((value.text for value in values if not value.is_given), None)
-    holders, former_holders = (_holders(side, values[0].key) for side in (new, old))
-    default = _default_of(old, values[0]) if default is None else default
-    now, before = (
-        {name: holder.part.value(holder.key, default) for name, holder in side.items()}
-        for side in (holders, former_holders)
-    )
-    changes = {(before[name], now[name]): name for name in now if name in before}
-    renamed = {name: text for name, text in now.items() if name not in before}
-    had = Counter(text for name, text in before.items() if name not in now)
-    has = Counter(renamed.values())
-    changes |= {(former, text): name for former in had - has for name, text in renamed.items() if text in has - had}
-    for (former, text), name in changes.items():
-        if former != text:
+    if default is None:
+        default = _default_text(old, sample)
+    holders = _holders_by_file(new, sample.key)
+    former_holders = _holders_by_file(old, sample.key)
+    now = {name: holder.part.value(holder.key, default) for name, holder in holders.items()}
+    before = {name: holder.part.value(holder.key, default) for name, holder in former_holders.items()}
+    for (old_text, new_text), name in _value_transitions(now, before).items():
+        if old_text != new_text:
             holder = holders[name]
             entry = holder.part.entries.get(holder.key)
             place = entry.file.place(entry.line) if entry else holder.part.file.place()
-            yield ChangedValue(replace(values[0], text=former), replace(values[0], text=text), place, holder.spelled)
+            yield ChangedValue(replace(sample, text=old_text), replace(sample, text=new_text), place, holder.spelled)
 
 
-def _default_of(subject: Subject, value: Assignment) -> str:
+def _value_transitions(now: Mapping[str, str], before: Mapping[str, str]) -> dict[tuple[str, str], str]:
+    """Return each pair of an old and a new value, with the name of one file that has it. The arguments map the file of
+    each node to its value.
+
+    Among renamed files, each value that has become more frequent is taken to replace each that has become rarer.
+    """
+    transitions = {(before[name], now[name]): name for name in now if name in before}
+    renamed = {name: text for name, text in now.items() if name not in before}
+    old_counts = Counter(text for name, text in before.items() if name not in now)
+    new_counts = Counter(renamed.values())
+    more_frequent = new_counts - old_counts
+    for rarer_text in old_counts - new_counts:
+        transitions |= {(rarer_text, text): name for name, text in renamed.items() if text in more_frequent}
+    return transitions
+
+
+def _default_text(subject: Subject, value: Assignment) -> str:
+    """Return the default of the setting to which ``value`` belongs; empty if it has none."""
     default = subject.values.default(subject.name_of(value.key))
     return "" if default is None else default.text
 
 
-def _holders(subject: Subject, key: str) -> dict[str, Holder]:
-    """Return the nodes that have a setting, by the names of their files; without the folders, if these are not needed
-    to tell them apart."""
+def _holders_by_file(subject: Subject, key: str) -> dict[str, Holder]:
+    """Return the nodes whose files have, or would have, a setting. The keys are the base names of these files, or their
+    whole paths if base names repeat."""
     holders = subject.holders.get(key) or subject.holders.get(subject.name_of(key), ())
     by_path = {holder.part.file.name: holder for holder in holders}
     by_name = {PurePath(path).name: holder for path, holder in by_path.items()}

@@ -14,74 +14,85 @@ T = TypeVar("T", bound=Hashable)
 
 
 class Traits(NamedTuple):
-    """What something is recognized by."""
+    """The properties by which a topic, a client or a cluster is recognized in another version of the files."""
 
     kind: Hashable  # only things of one kind are the same
     name: Hashable  # empty if it has none
-    is_named: bool  # its files state that name, so that it is not another's new one
+    is_named: bool  # its files state that name, so something with another stated name is something else
     path: str
     content: frozenset[str]
 
 
-def words_in(text: str) -> frozenset[str]:
+def word_set(text: str) -> frozenset[str]:
     """Return the words of a text, which no reformatting changes."""
     return frozenset(re.findall(r"[^\W_]+", text.lower()))
 
 
-def content_of(part: Part) -> frozenset[str]:
-    """Return the keys and the values of some settings."""
+def settings_set(part: Part) -> frozenset[str]:
+    """Return the settings of a part of a file as a set of "KEY" and "KEY=VALUE" texts, which `likeness` compares."""
     return frozenset(text for name, entry in part.entries.items() for text in (name, f"{name}={entry.value}"))
 
 
 def likeness(first: frozenset[str], second: frozenset[str]) -> float:
-    """Return the share of all items that both sets have."""
+    """Return how similar two sets are, from 0 to 1: the size of their intersection divided by that of their union."""
     shared = len(first & second)
     return shared / (len(first) + len(second) - shared) if shared else 0.0
 
 
-def paired(new: Mapping[T, Traits], old: Mapping[T, Traits], *, by_content: bool = True) -> dict[T, T]:
-    """Return the former self of each new thing that has one: the one with its name, or else its file, or else
-    ``by_content`` the same settings, or else the most similar one. Two that state different names are never paired."""
-    marks: list[Callable[[Traits], Hashable]] = [
+def pair_with_baseline(new: Mapping[T, Traits], old: Mapping[T, Traits], *, by_content: bool = True) -> dict[T, T]:
+    """Return for each new topic, client or cluster its counterpart among the ``old`` ones, if it has one.
+
+    Pairs are made by name, then by file, then (with ``by_content``) by equal settings, and last by similarity. Two that
+    state different names are never paired.
+    """
+    key_functions: list[Callable[[Traits], Hashable]] = [
         lambda traits: traits.name and (traits.name, traits.path),
         lambda traits: traits.name,
         lambda traits: traits.path,
     ]
-    marks += [lambda traits: traits.content] if by_content else []
+    if by_content:
+        key_functions.append(lambda traits: traits.content)
     pairs: dict[T, T] = {}
-    for mark in marks:
-        pairs |= _with_equal(mark, *_unpaired(new, old, pairs))
-    return pairs | _most_similar(*_unpaired(new, old, pairs))
+    for key_function in key_functions:
+        pairs |= _pair_by_key(key_function, *_unpaired(new, old, pairs))
+    return pairs | _pair_by_similarity(*_unpaired(new, old, pairs))
 
 
 def _unpaired(
     new: Mapping[T, Traits], old: Mapping[T, Traits], pairs: Mapping[T, T]
 ) -> tuple[dict[T, Traits], dict[T, Traits]]:
+    """Return the entries of ``new`` and of ``old`` that are not yet in ``pairs``, which maps new keys to old ones."""
     taken = set(pairs.values())
     return {key: new[key] for key in new if key not in pairs}, {key: old[key] for key in old if key not in taken}
 
 
 def _may_be_same(first: Traits, second: Traits) -> bool:
+    """Return whether two things may be paired: they are of one kind, and do not both state different names."""
     return first.kind == second.kind and (first.name == second.name or not (first.is_named and second.is_named))
 
 
-def _with_equal(mark: Callable[[Traits], Hashable], new: Mapping[T, Traits], old: Mapping[T, Traits]) -> dict[T, T]:
-    """Return the pairs of those that are alone on their sides with a mark."""
-    sides: dict[Hashable, tuple[list[T], list[T]]] = defaultdict(lambda: ([], []))
+def _pair_by_key(
+    key_function: Callable[[Traits], Hashable], new: Mapping[T, Traits], old: Mapping[T, Traits]
+) -> dict[T, T]:
+    """Pair a new thing with an old one if they are the only two for which ``key_function`` gives some non-empty key."""
+    by_key: dict[Hashable, tuple[list[T], list[T]]] = defaultdict(lambda: ([], []))
     for side, things in enumerate((new, old)):
-        for key, traits in things.items():
-            if mark(traits):
-                sides[traits.kind, mark(traits)][side].append(key)
-    alone = ((now[0], before[0]) for now, before in sides.values() if len(now) == len(before) == 1)
-    return {now: before for now, before in alone if _may_be_same(new[now], old[before])}
+        for thing, traits in things.items():
+            if key := key_function(traits):
+                by_key[traits.kind, key][side].append(thing)
+    unique = ((now[0], before[0]) for now, before in by_key.values() if len(now) == len(before) == 1)
+    return {now: before for now, before in unique if _may_be_same(new[now], old[before])}
 
 
-def _most_similar(new: Mapping[T, Traits], old: Mapping[T, Traits]) -> dict[T, T]:
+def _pair_by_similarity(new: Mapping[T, Traits], old: Mapping[T, Traits]) -> dict[T, T]:
+    """Pair new things with old ones greedily, beginning with the most similar settings and paths. With more than
+    `SCORED_MAX` possible pairs, scoring is too slow, and they are paired in their order."""
     if len(new) * len(old) > SCORED_MAX:
         return {now: before for now, before in zip(new, old, strict=False) if _may_be_same(new[now], old[before])}
-    words = {traits.path: words_in(traits.path) for traits in (*new.values(), *old.values())}
+    path_words = {traits.path: word_set(traits.path) for traits in (*new.values(), *old.values())}
     scores = {
-        (now, before): likeness(first.content, second.content) + likeness(words[first.path], words[second.path])
+        (now, before): likeness(first.content, second.content)
+        + likeness(path_words[first.path], path_words[second.path])
         for now, first in new.items()
         for before, second in old.items()
         if _may_be_same(first, second)

@@ -1,4 +1,4 @@
-"""Finds the changes by which one topic, with one of its clients, promises less than its former self."""
+"""Finds the changes by which one topic, with one of its clients, promises less than in the baseline."""
 
 import contextlib
 from collections import defaultdict
@@ -7,9 +7,9 @@ from dataclasses import replace
 from typing import Final
 
 from lab.audit.baseline.node_values import changed_values
-from lab.audit.baseline.rules import IN_BASELINE, PROMISES_LESS, changed_omission
+from lab.audit.baseline.rules import IN_BASELINE, PROMISES_LESS, changed_omission_finding
 from lab.audit.measures import SENDS_SURVIVE
-from lab.audit.result import Audit, Judged
+from lab.audit.result import Audit, JudgedTopic
 from lab.errors import PlanError
 from lab.events.user_topic import Subject
 from lab.findings.finding import Counted, Finding, Severity
@@ -19,140 +19,201 @@ from lab.settings.assignments import Assignment
 from lab.settings.grouping import grouped
 from lab.systems.config_parsing.inventory import Location
 
-_OF_NODES: Final = (Counted.IF_NEW, Counted.IF_NEW_WITH_REPLICAS, Counted.BY_MEASURE)
+_MAY_SPREAD: Final = (Counted.IF_NEW, Counted.IF_NEW_WITH_REPLICAS, Counted.BY_MEASURE)
 
 
-def differences(new: Audit, old: Audit, now: Judged, before: Judged) -> Iterator[Finding]:
-    """Yield what counts of the differences between two versions of a topic, which belong to these audits."""
-    if lesser := _lesser(now, before):
-        lacks_nodes = now.subject.unbuilt.lacks_nodes
-        causes = {} if lacks_nodes else _causes(new, old, now, before, lesser)  # the lab has lowered their values
-        yield from (_of_setting(setting, now, before, titles) for setting, titles in causes.items())
-        if rest := [title for title in lesser if not any(title in titles for titles in causes.values())]:
-            yield _of_nodes(now, before, rest)
-    for values in before.subject.unbuilt.disagreements if new.system == old.system else ():
-        yield from _on_single_nodes(old, now, before, values)
-    counting = {Counted.IF_NEW, *([Counted.IF_NEW_WITH_REPLICAS] if before.subject.claims.replicas > 1 else ())}
-    yield from new_findings(now.findings, before.findings, counting)
-    if before.subject.unbuilt.disagreements and not lesser:  # the measures are only those of the weakest nodes
-        of_nodes = (finding for finding in now.findings if finding.replaces and finding.is_error)
-        yield from new_findings(of_nodes, before.findings, {Counted.BY_MEASURE})
-    yield from _no_longer_durable(now, before)
-    yield from changed_omissions(now.omissions, before.omissions)
+def topic_regressions(new: Audit, old: Audit, now: JudgedTopic, before: JudgedTopic) -> Iterator[Finding]:
+    """Yield the findings by which a topic is worse than in the baseline: weakened guarantees, new problems, and changes
+    that were not judged. ``now`` belongs to the audit ``new``, and ``before`` to ``old``."""
+    weakened = _weakened_measures(now, before)
+    if weakened:
+        yield from _weakened_measure_findings(new, old, now, before, weakened)
+    disagreements = before.subject.unbuilt.disagreements
+    if new.system == old.system:
+        for values in disagreements:
+            yield from _single_node_regressions(old, now, before, values)
+    counted = {Counted.IF_NEW}
+    if before.subject.claims.replicas > 1:
+        counted.add(Counted.IF_NEW_WITH_REPLICAS)
+    yield from new_findings(now.findings, before.findings, counted)
+    if disagreements and not weakened:  # the measures are only those of the weakest nodes
+        node_errors = (finding for finding in now.findings if finding.replaces and finding.is_error)
+        yield from new_findings(node_errors, before.findings, {Counted.BY_MEASURE})
+    yield from _lost_durability_findings(now, before)
+    yield from changed_omission_findings(now.omissions, before.omissions)
 
 
-def new_findings(now: Iterable[Finding], before: Iterable[Finding], counting: set[Counted]) -> Iterator[Finding]:
-    """Yield as errors the findings that are ``counting``, and that the baseline has in fewer places, and those that
-    have spread to further nodes. Places are counted, since a file or a node may be renamed."""
-    sides: dict[object, tuple[list[Finding], list[Finding]]] = defaultdict(lambda: ([], []))
+def _weakened_measure_findings(
+    new: Audit, old: Audit, now: JudgedTopic, before: JudgedTopic, weakened: Sequence[str]
+) -> Iterator[Finding]:
+    """Yield a finding for each changed setting that causes some of the ``weakened`` measures, and one for the measures
+    that no setting explains."""
+    # With too few nodes, the lab has lowered the values of the settings, so they are not the user's.
+    causes = {} if now.subject.unbuilt.lacks_nodes else _causing_settings(new, old, now, before, weakened)
+    for setting, titles in causes.items():
+        yield _setting_regression(setting, now, before, titles)
+    explained = {title for titles in causes.values() for title in titles}
+    if unexplained := [title for title in weakened if title not in explained]:
+        yield _cluster_regression(now, before, unexplained)
+
+
+def new_findings(now: Iterable[Finding], before: Iterable[Finding], counted: set[Counted]) -> Iterator[Finding]:
+    """Yield, as errors, the findings that occur more often than in the baseline, or have spread to further nodes.
+
+    A finding counts as new only if its `counted` is among ``counted``. Findings of one kind are compared by their
+    number and not by their places, since a file or a node may have been renamed.
+    """
+    by_kind: dict[object, tuple[list[Finding], list[Finding]]] = defaultdict(lambda: ([], []))
     for side, findings in enumerate((now, before)):
         for finding in findings:
-            is_of_version = finding.counted is Counted.IF_VERSION_CHANGED  # safer settings make the same defect graver
-            sides[finding.replaces or finding.kind, None if is_of_version else finding.severity][side].append(finding)
-    for found, known in sides.values():
-        spreading = [finding for finding in found if _is_serious(finding) and _has_spread(finding, found, known)]
-        found = [finding for finding in found if finding.counted in counting and _is_serious(finding)]
+            # Safer settings make the same defect of a version more severe, so its severity is ignored.
+            severity = None if finding.counted is Counted.IF_VERSION_CHANGED else finding.severity
+            by_kind[finding.replaces or finding.kind, severity][side].append(finding)
+    for present, former in by_kind.values():
+        serious = [finding for finding in present if _is_serious(finding)]
+        spreading = [finding for finding in serious if _has_spread(finding, present, former)]
+        counting = [finding for finding in serious if finding.counted in counted]
         if spreading:
             yield from (replace(finding, is_error=True) for finding in spreading)
-        elif len(found) > len(known):
-            places = {*map(_problem_and_file, known)}
-            added = [finding for finding in found if _problem_and_file(finding) not in places]
-            yield from (replace(finding, is_error=True) for finding in added or found)
+        elif len(counting) > len(former):
+            known = {*map(_problem_and_file, former)}
+            added = [finding for finding in counting if _problem_and_file(finding) not in known]
+            yield from (replace(finding, is_error=True) for finding in added or counting)
 
 
 def _problem_and_file(finding: Finding) -> tuple[str, str]:
+    """Return what identifies a finding even after its line has moved: its problem, and the name of its file."""
     return finding.problem, finding.location.file.name if finding.location else ""
 
 
-def _has_spread(finding: Finding, found: Sequence[Finding], known: Sequence[Finding]) -> bool:
-    """Return whether a problem that the baseline has, too, now affects a group or broker that it spared there, or is an
-    error in more places. ``found`` and ``known`` are the findings of its kind on both sides."""
-    if finding.counted not in _OF_NODES or not any(former.extent.affected for former in known):
+def _has_spread(finding: Finding, present: Sequence[Finding], former: Sequence[Finding]) -> bool:
+    """Return whether a problem of the baseline now affects a group or broker that it spared there, or is an error that
+    affects more of them. ``present`` and ``former`` are all findings of its kind in the two versions."""
+    affected_before = {name for other in former for name in other.extent.affected}
+    if finding.counted not in _MAY_SPREAD or not affected_before:
         return False
-    now, before = ({name for each in side for name in each.extent.affected} for side in (found, known))
-    added, spared = finding.extent.affected - before, {name for former in known for name in former.extent.spared}
-    return bool(added & spared) or bool(added and finding.is_error and len(now) > len(before))
+    affected_now = {name for other in present for name in other.extent.affected}
+    spared_before = {name for other in former for name in other.extent.spared}
+    newly_affected = finding.extent.affected - affected_before
+    if newly_affected & spared_before:
+        return True
+    return bool(newly_affected) and finding.is_error and len(affected_now) > len(affected_before)
 
 
-def changed_omissions(now: Sequence[Omission], before: Sequence[Omission]) -> Iterator[Finding]:
-    """Yield a finding for each omission whose text only one side has. A changed one is named once."""
+def changed_omission_findings(now: Sequence[Omission], before: Sequence[Omission]) -> Iterator[Finding]:
+    """Yield a finding for each unjudged part that was added, changed or removed since the baseline, as its checksum
+    shows. A changed one is reported once, and not also as removed."""
     digests_now, digests_before = ({(omission.kind, omission.digest) for omission in side} for side in (now, before))
     added = [omission for omission in now if (omission.kind, omission.digest) not in digests_before]
-    yield from map(changed_omission, added)
-    changed = {(omission.kind, omission.place.name) for omission in added}
+    yield from map(changed_omission_finding, added)
+    changed_files = {(omission.kind, omission.place.name) for omission in added}
     for omission in before:
-        if (omission.kind, omission.digest) not in digests_now and (omission.kind, omission.place.name) not in changed:
-            yield changed_omission(omission, is_gone=True)
+        if (omission.kind, omission.digest) not in digests_now and (
+            omission.kind,
+            omission.place.name,
+        ) not in changed_files:
+            yield changed_omission_finding(omission, is_gone=True)
 
 
 def _is_serious(finding: Finding) -> bool:
+    """Return whether a finding is severe enough to be a regression if it is new. One that presupposes replicas must be
+    a loss or an outage, and one about the version must be more than a note."""
     if finding.counted is Counted.IF_NEW_WITH_REPLICAS:
         return finding.severity <= Severity.OUTAGE
     return finding.severity is not Severity.FACT or finding.counted is not Counted.IF_VERSION_CHANGED
 
 
-def _no_longer_durable(now: Judged, before: Judged) -> Iterator[Finding]:
-    """Yield the findings at the stores of nodes that had durable ones, even if others have got durable ones instead."""
-    nodes_now, nodes_before = (side.subject.configuration.deployment.nodes for side in (now, before))
-    durable = {nodes.name for nodes in nodes_before if nodes.storage and nodes.storage.value.outlives_pod}
-    stores = (nodes.storage for nodes in nodes_now if nodes.name in durable)
-    emptied = {str(store.place) for store in stores if store and not store.value.outlives_pod}
-    yield from (
-        finding for finding in now.findings if finding.is_error and finding.harmed_by and finding.where in emptied
-    )
+def _lost_durability_findings(now: JudgedTopic, before: JudgedTopic) -> Iterator[Finding]:
+    """Yield the errors about nodes whose store outlived their pod in the baseline, and no longer does. Counting
+    findings would miss them if other nodes have become durable instead."""
+    nodes_now = now.subject.configuration.deployment.nodes
+    nodes_before = before.subject.configuration.deployment.nodes
+    were_durable = {nodes.name for nodes in nodes_before if nodes.storage and nodes.storage.value.outlives_pod}
+    stores = (nodes.storage for nodes in nodes_now if nodes.name in were_durable)
+    ephemeral_places = {str(store.place) for store in stores if store and not store.value.outlives_pod}
+    for finding in now.findings:
+        if finding.is_error and finding.harmed_by and finding.where in ephemeral_places:
+            yield finding
 
 
-def _on_single_nodes(old: Audit, now: Judged, before: Judged, values: Sequence[Assignment]) -> Iterator[Finding]:
-    """Yield a finding for each node that has got a weaker value of a setting in which the baseline's nodes differ. The
-    measures do not show that, since they are those of the weakest ``values``."""
+def _single_node_regressions(
+    old: Audit, now: JudgedTopic, before: JudgedTopic, values: Sequence[Assignment]
+) -> Iterator[Finding]:
+    """Yield a finding for each node that has got a weaker value of a setting in which the baseline's nodes differ.
+
+    ``values`` are those of the baseline's nodes. The measures do not show such a change, since they are always those of
+    the weakest value.
+    """
     assert old.judge is not None
-    for change in changed_values(now.subject, before.subject, values):
+    subject = before.subject
+    for change in changed_values(now.subject, subject, values):
         with contextlib.suppress(PlanError):
-            weaker, stronger = (old.judge(before.subject.with_values([value])) for value in (change.new, change.old))
-            if titles := _lesser(weaker, stronger):
-                shown, former = map(before.subject.shown_value, (change.new, change.old))
+            weaker = old.judge(subject.with_values([change.new]))
+            stronger = old.judge(subject.with_values([change.old]))
+            if titles := _weakened_measures(weaker, stronger):
+                problem = f"a further node has {subject.shown_value(change.new)}"
+                fix = f"restore {subject.shown_value(change.old)}"
                 place = change.place
-                finding = _regression(
-                    f"a further node has {shown}", str(place), f"restore {former}", weaker, stronger, titles
-                )
+                finding = _regression_finding(problem, str(place), fix, weaker, stronger, titles)
                 yield replace(finding, location=Location(place.path, place.line or None, change.key))
 
 
-def _lesser(new: Judged, old: Judged) -> list[str]:
-    """Return the titles of the measures in which ``new`` promises less, without the price of an improvement."""
+def _weakened_measures(new: JudgedTopic, old: JudgedTopic) -> list[str]:
+    """Return the titles of the measures in which ``new`` promises less than ``old``, apart from those that are the
+    unavoidable price of an improvement."""
     common = [title for title in new.measures if title in old.measures]
-    lesser = [title for title in common if new.measures[title].value < old.measures[title].value]
-    claims, former = new.subject.claims, old.subject.claims
+    weakened = [title for title in common if new.measures[title].value < old.measures[title].value]
+    improved = {title for title in common if new.measures[title].value > old.measures[title].value}
+    tradeoffs = _unavoidable_tradeoffs(new, old, improved)
+    return [title for title in weakened if title not in tradeoffs]
+
+
+def _unavoidable_tradeoffs(new: JudgedTopic, old: JudgedTopic, improved: set[str]) -> set[str]:
+    """Return the titles of the measures that may get worse because ``new`` has more replicas or loses less.
+    ``improved`` are the titles of the measures in which it is better than ``old``."""
+    claims = new.subject.claims
     events = {forecast.event for forecast in new.forecasts}
-    loses_less = any(new.measures[title].value > old.measures[title].value for title in events.intersection(common))
-    of_defaults = {hazard.kind for hazard in claims.outlook.hazards if new.subject.given_value(hazard.setting) is None}
-    price: set[str] = set()
+    loses_less = not events.isdisjoint(improved)
+    default_hazards = {
+        hazard.kind for hazard in claims.outlook.hazards if new.subject.given_value(hazard.setting) is None
+    }
+    tradeoffs: set[str] = set()
     if loses_less and claims.replicas == 2:  # a pair can only wait for both
-        price.add(SENDS_SURVIVE)
-    if claims.replicas > former.replicas == 1:  # failovers, and the defaults of a cluster, come with the replicas
-        price |= events | of_defaults
+        tradeoffs.add(SENDS_SURVIVE)
+    if claims.replicas > 1 and old.subject.claims.replicas == 1:
+        tradeoffs |= events | default_hazards  # failovers, and the defaults of a cluster, come with the replicas
     elif claims.replicas == 1 and loses_less:
-        price |= of_defaults
-    return [title for title in lesser if title not in price]
+        tradeoffs |= default_hazards
+    return tradeoffs
 
 
-def _causes(new: Audit, old: Audit, now: Judged, before: Judged, lesser: Sequence[str]) -> dict[str, list[str]]:
-    """Return each changed setting that alone lowers some of these measures, or whose return alone raises them."""
+def _causing_settings(
+    new: Audit, old: Audit, now: JudgedTopic, before: JudgedTopic, weakened: Sequence[str]
+) -> dict[str, list[str]]:
+    """Return for each changed setting the titles of the ``weakened`` measures that it causes.
+
+    A setting causes one if undoing only that change improves the new version, or if making only that change weakens the
+    baseline.
+    """
     assert new.judge is not None
     assert old.judge is not None
+    if new.system != old.system:
+        return {}
     causes = {}
-    for name in _differing(now.subject, before.subject) if new.system == old.system else ():
-        titles = set()
+    for setting in _changed_settings(now.subject, before.subject):
+        titles: set[str] = set()
         with contextlib.suppress(PlanError):
-            titles |= {*_lesser(now, new.judge(_with_setting_of(before.subject, now.subject, name)))}
+            undone = new.judge(_copy_setting(setting, source=before.subject, target=now.subject))
+            titles.update(_weakened_measures(now, undone))
         with contextlib.suppress(PlanError):
-            titles |= {*_lesser(old.judge(_with_setting_of(now.subject, before.subject, name)), before)}
-        if caused := [title for title in lesser if title in titles]:
-            causes[name] = caused
+            applied = old.judge(_copy_setting(setting, source=now.subject, target=before.subject))
+            titles.update(_weakened_measures(applied, before))
+        if caused := [title for title in weakened if title in titles]:
+            causes[setting] = caused
     return causes
 
 
-def _differing(new: Subject, old: Subject) -> list[str]:
+def _changed_settings(new: Subject, old: Subject) -> list[str]:
     """Return the names of the settings that the user has added, removed or changed."""
     now, before = (
         {(subject.name_of(value.key), value.role, value.text) for value in subject.values.assignments if value.is_given}
@@ -161,51 +222,78 @@ def _differing(new: Subject, old: Subject) -> list[str]:
     return sorted({name for name, _, _ in now ^ before})
 
 
-def _with_setting_of(giver: Subject, taker: Subject, name: str) -> Subject:
-    return taker.with_values([value for value in giver.assignments if giver.name_of(value.key) == name], without=[name])
+def _copy_setting(setting: str, *, source: Subject, target: Subject) -> Subject:
+    """Return ``target`` with the values that ``source`` has for one setting, in place of its own."""
+    values = [value for value in source.assignments if source.name_of(value.key) == setting]
+    return target.with_values(values, without=[setting])
 
 
-def _of_setting(name: str, now: Judged, before: Judged, titles: Sequence[str]) -> Finding:
-    """Return the finding for a changed setting, at its line, or at its former one if it is removed."""
-    new, old = now.subject, before.subject
-    where, location = new.place_of(name)
-    value, former = new.values.value(name), old.values.value(name)
-    was_given = former is not None and former.is_given and old.name_of(former.key) == name
-    if value is not None and value.is_given and new.name_of(value.key) == name:
-        problem, where = f"{new.shown_value(value)} replaces {old.shown(name)}", str(value.origin)
+def _setting_regression(setting: str, now: JudgedTopic, before: JudgedTopic, titles: Sequence[str]) -> Finding:
+    """Return the finding that a changed setting weakens the measures ``titles``. It points at the setting's line, or at
+    its line in the baseline if it was removed."""
+    new = now.subject
+    old = before.subject
+    _, location = new.place_of(setting)
+    if (value := _stated_value(new, setting)) is not None:
+        problem = f"{new.shown_value(value)} replaces {old.shown(setting)}"
+        where = str(value.origin)
     else:
-        lacking = new.configuration.inventory.name_of(location.file) if location else ""
-        had = [(old.configuration.inventory.name_of(at.file), at.line) for at in old.locations(name) if at.line]
-        file, line = next((place for place in had if place[0] == lacking), had[0] if had else (old.where(name), 0))
-        problem, where = f"{old.shown(name)} is removed", IN_BASELINE.format(f"{file}:{line}" if line else file)
-        path = new.configuration.inventory.paths.get(file)
-        location = Location(path, None, name) if path else location
-    fixes = new.fixes({former.key: former.text}) if former is not None and was_given else ()
-    change = f"restore {old.shown(name)}" if was_given else "remove the line"
-    return replace(_regression(problem, where, change, now, before, titles), location=location, fixes=fixes)
+        inventory = new.configuration.inventory
+        file, line = _former_line(old, setting, inventory.name_of(location.file) if location else "")
+        problem = f"{old.shown(setting)} is removed"
+        where = IN_BASELINE.format(f"{file}:{line}" if line else file)
+        if path := inventory.paths.get(file):
+            location = Location(path, None, setting)
+    former = _stated_value(old, setting)
+    fixes = () if former is None else new.fixes({former.key: former.text})
+    change = "remove the line" if former is None else f"restore {old.shown(setting)}"
+    return replace(_regression_finding(problem, where, change, now, before, titles), location=location, fixes=fixes)
 
 
-def _of_nodes(now: Judged, before: Judged, titles: Sequence[str]) -> Finding:
-    """Return the finding for measures that no single setting has lowered, but the version or the nodes."""
-    kinds = {now.measures[title].kind for title in titles}
-    kinds |= {kind for forecast in now.forecasts if forecast.event in titles for kind in forecast.findings}
-    known = {finding.problem for finding in before.findings}
-    causes = (finding for finding in now.findings if finding.ids & kinds and finding.problem not in known)
-    if cause := next(causes, None):
-        found = _regression(cause.problem, cause.where, cause.change, now, before, titles)
-        return replace(found, location=cause.location, places=cause.places)
+def _stated_value(subject: Subject, setting: str) -> Assignment | None:
+    """Return the value that the user has given to this very setting; None for a default or an inherited value."""
+    value = subject.values.value(setting)
+    return value if value is not None and value.is_given and subject.name_of(value.key) == setting else None
+
+
+def _former_line(old: Subject, setting: str, preferred_file: str) -> tuple[str, int]:
+    """Return the file and the line at which the baseline gives a setting, in ``preferred_file`` if possible. If no line
+    gives it, return a description of its origin and 0."""
+    inventory = old.configuration.inventory
+    lines = [(inventory.name_of(location.file), location.line) for location in old.locations(setting) if location.line]
+    if not lines:
+        return old.where(setting), 0
+    return next(((file, line) for file, line in lines if file == preferred_file), lines[0])
+
+
+def _cluster_regression(now: JudgedTopic, before: JudgedTopic, titles: Sequence[str]) -> Finding:
+    """Return the finding for weakened measures that no single setting explains, so that the nodes or the version must
+    be the cause. It takes its words from a new finding about these measures, if there is one."""
+    related_ids = {now.measures[title].kind for title in titles}
+    related_ids |= {kind for forecast in now.forecasts if forecast.event in titles for kind in forecast.findings}
+    old_problems = {finding.problem for finding in before.findings}
+    for cause in now.findings:
+        if cause.ids & related_ids and cause.problem not in old_problems:
+            regression = _regression_finding(cause.problem, cause.where, cause.change, now, before, titles)
+            return replace(regression, location=cause.location, places=cause.places)
     where, location = now.subject.place_of("")
     problem = "the nodes or the version have changed"
-    zones = {zone.place.name for zone in now.subject.configuration.inventory.zones}
-    if gone := [zone for zone in before.subject.configuration.inventory.zones if zone.place.name not in zones]:
-        problem, where = f"{gone[0].key} is removed", IN_BASELINE.format(gone[0].place)
-    return replace(_regression(problem, where, "undo the change", now, before, titles), location=location)
+    files_with_zone = {zone.place.name for zone in now.subject.configuration.inventory.zones}
+    old_zones = before.subject.configuration.inventory.zones
+    if removed := [zone for zone in old_zones if zone.place.name not in files_with_zone]:
+        problem = f"{removed[0].key} is removed"
+        where = IN_BASELINE.format(removed[0].place)
+    return replace(_regression_finding(problem, where, "undo the change", now, before, titles), location=location)
 
 
-def _regression(problem: str, where: str, change: str, now: Judged, before: Judged, titles: Sequence[str]) -> Finding:
-    alike = grouped(titles, lambda title: (now.measures[title].text, before.measures[title].text))
+def _regression_finding(
+    problem: str, where: str, change: str, now: JudgedTopic, before: JudgedTopic, titles: Sequence[str]
+) -> Finding:
+    """Return a `promises-less` finding that lists the old and the new value of each measure in ``titles``. Its severity
+    is an outage if all of them concern availability, and else a loss."""
+    by_change = grouped(titles, lambda title: (now.measures[title].text, before.measures[title].text))
     is_outage = all(now.measures[title].kind.startswith(("fragile-", "manual-", "disruption-")) for title in titles)
     severity = Severity.OUTAGE if is_outage else Severity.LOSS
-    effects = tuple(f"{', '.join(same)}: was {former}, now {text}" for (text, former), same in alike.items())
+    effects = tuple(f"{', '.join(names)}: was {former}, now {text}" for (text, former), names in by_change.items())
     finding = PROMISES_LESS.finding(Match(problem, where, severity=severity, cost="; ".join(effects), change=change))
     return replace(finding, effects=effects)

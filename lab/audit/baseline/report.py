@@ -1,17 +1,18 @@
 """Renders a comparison with a baseline for a terminal and as Markdown."""
 
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 from checkers.text.formatting import many
-from lab.audit.baseline.result import Answer, Comparison
-from lab.audit.report import entry_paragraphs, findings_table, marked
+from lab.audit.baseline.result import Answer, BaselineComparison
+from lab.audit.report import entry_paragraphs, escape_markdown, findings_table
 from lab.audit.result import Audit, Audits
-from lab.audit.screen.entries import SHOWN_OF_A_RULE, unfolded
+from lab.audit.screen.entries import SHOWN_OF_A_RULE, select_unfolded
 from lab.audit.screen.entry_text import Style
 from lab.audit.screen.source_lines import SourceLines
 from lab.audit.screen.summary import hidden_sentences
-from lab.audit.screen.wrapping import wrapped
+from lab.audit.screen.wrapping import wrap_text
 from lab.findings.omission import Omitted
 
 _VERDICTS: Final = {
@@ -21,27 +22,36 @@ _VERDICTS: Final = {
 }
 
 
-def baseline_text(comparison: Comparison, audits: Audits, source: Path, *, as_markdown: bool, shows_all: bool) -> str:
-    """Return what differs from the baseline, and the answer. No change is folded."""
-    selection = unfolded(comparison.findings, len(comparison.findings) if shows_all else SHOWN_OF_A_RULE)
-    foot = [*hidden_sentences(selection), *(f"note: {note}" for note in audits.worst.notes)]
-    counting = [finding for finding in audits.findings if not finding.is_accepted]
-    if errors := sum(finding.is_error for finding in counting):
-        foot.append(f"Without --baseline the audit shows {many(errors, 'error')}.")
-    if unjudged := sum(finding.is_undecided for finding in counting):
-        foot.append(f"Without --baseline the audit names {many(unjudged, 'thing')} that it has not judged.")
-    if comparison.answer is Answer.NO_LESS and any(map(_has_application, audits.clusters)):
-        foot.append("Of the code, only the brokers' options and calls were compared; `lab try` judges the application.")
-    foot.append(_VERDICTS[comparison.answer].format(comparison.baseline))
+def baseline_text(
+    comparison: BaselineComparison, audits: Audits, source: Path, *, as_markdown: bool, shows_all: bool
+) -> str:
+    """Return the output of `lab audit --baseline`: each difference from the baseline, and then the verdict. Unlike in
+    an audit, no finding is folded."""
+    selection = select_unfolded(comparison.findings, len(comparison.findings) if shows_all else SHOWN_OF_A_RULE)
+    closing = [*hidden_sentences(selection), *_closing_sentences(comparison, audits)]
     if as_markdown:
-        return "\n\n".join(filter(None, [findings_table(selection.entries), *map(marked, foot)]))
+        return "\n\n".join(filter(None, [findings_table(selection.entries), *map(escape_markdown, closing)]))
     nouns = {audit.noun for audit in audits.clusters}
     noun = nouns.pop() if len(nouns) == 1 else "topic"
     paragraphs = entry_paragraphs(selection.entries, Style(SourceLines(source), noun, shows_all=shows_all))
-    paragraphs.append([line for text in foot for line in wrapped(text)])
-    return "\n\n".join(map("\n".join, filter(None, paragraphs)))
+    paragraphs.append([line for sentence in closing for line in wrap_text(sentence)])
+    return "\n\n".join("\n".join(lines) for lines in paragraphs if lines)
+
+
+def _closing_sentences(comparison: BaselineComparison, audits: Audits) -> Iterator[str]:
+    """Yield the end of the output: notes, what the audit shows without --baseline, and the verdict."""
+    yield from (f"note: {note}" for note in audits.worst.notes)
+    unaccepted = [finding for finding in audits.findings if not finding.is_accepted]
+    if errors := sum(finding.is_error for finding in unaccepted):
+        yield f"Without --baseline the audit shows {many(errors, 'error')}."
+    if unjudged := sum(finding.is_undecided for finding in unaccepted):
+        yield f"Without --baseline the audit names {many(unjudged, 'thing')} that it has not judged."
+    if comparison.answer is Answer.NO_LESS and any(map(_has_application, audits.clusters)):
+        yield "Of the code, only the brokers' options and calls were compared; `lab try` judges the application."
+    yield _VERDICTS[comparison.answer].format(comparison.baseline)
 
 
 def _has_application(audit: Audit) -> bool:
+    """Return whether the audit has found client code, through a known library or as code that it could not judge."""
     has_library = audit.configuration is not None and bool(audit.configuration.inventory.libraries)
     return has_library or any(omission.kind is Omitted.SOURCE for omission in audit.omissions)

@@ -9,7 +9,7 @@ from lab.findings.finding import Finding
 
 
 class Answer(StrEnum):
-    """What a source promises, measured by its baseline."""
+    """Whether a source promises less than its baseline."""
 
     NO_LESS = "no-less"
     LESS = "less"
@@ -24,7 +24,7 @@ _EXIT_CODES: Final = {
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class BaselineComparison:
     """All that differs between a source and its baseline, including what is accepted."""
 
     baseline: str  # as the user has named it
@@ -47,7 +47,8 @@ class Comparison:
 
     @property
     def answer(self) -> Answer:
-        """*Less* outranks *not compared*. Accepted findings do not count."""
+        """The verdict: *less* with any regression, else *not compared* with any unjudged change, else *no less*.
+        Accepted findings do not count."""
         for answer, findings in ((Answer.LESS, self.regressions), (Answer.NOT_COMPARED, self.not_compared)):
             if not all(finding.is_accepted for finding in findings):
                 return answer
@@ -55,7 +56,7 @@ class Comparison:
 
     @property
     def exit_code(self) -> ExitCode:
-        """0 for *no less*, 1 for *less* and 3 for *not compared*."""
+        """The exit code of the command: 0 for *no less*, 1 for *less* and 3 for *not compared*."""
         return _EXIT_CODES[self.answer]
 
     def to_json(self) -> dict[str, Any]:

@@ -54,16 +54,23 @@ CLUSTER_REMOVED: Final = Rule[None](
 RULES: Final = (PROMISES_LESS, NOT_COMPARED, TOPIC_REMOVED, CLIENT_REMOVED, CLUSTER_REMOVED)
 
 
-def not_compared(problem: str, place: str, *, change: str = "", topics: tuple[str, ...] = ()) -> Finding:
-    """Return the finding that something could not be compared."""
+def not_compared_finding(problem: str, place: str, *, change: str = "", topics: tuple[str, ...] = ()) -> Finding:
+    """Return the finding that something could not be compared with the baseline. It makes the exit code 3."""
     return NOT_COMPARED.finding(Match(problem, place, change=change, topics=topics, is_undecided=True))
 
 
-def changed_omission(omission: Omission, *, is_gone: bool = False) -> Finding:
-    """Return the finding for an omission that the other side lacks. It keeps its id, and also has `NOT_COMPARED`."""
+def changed_omission_finding(omission: Omission, *, is_gone: bool = False) -> Finding:
+    """Return the finding for an unjudged part that is new or changed, or with ``is_gone`` only in the baseline.
+    --accept excuses it by its usual id, and also by `not-compared`."""
     (finding,) = omission_findings([replace(omission, weight=Weight.DECIDING)])
     finding = replace(finding, replaces=NOT_COMPARED.id)
     if not is_gone:
         return replace(finding, cost=f"this is new or has changed, and {finding.cost}")
-    place, cost = IN_BASELINE.format(finding.where), "this was not judged there, so its change is not compared"
-    return replace(finding, place=place, location=None, cost=cost, change=NOT_COMPARED.change, command="")
+    return replace(
+        finding,
+        place=IN_BASELINE.format(finding.where),
+        location=None,
+        cost="this was not judged there, so its change is not compared",
+        change=NOT_COMPARED.change,
+        command="",
+    )

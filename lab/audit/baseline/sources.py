@@ -5,109 +5,125 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from lab.audit.accepting import with_accepted
-from lab.audit.baseline.clusters import cluster_differences, compared_omissions, texts_of
+from lab.audit.accepting import mark_accepted
+from lab.audit.baseline.clusters import cluster_differences, compared_omissions, read_cluster_files
 from lab.audit.baseline.code import code_differences
 from lab.audit.baseline.moves import former_source
-from lab.audit.baseline.pairing import Traits, paired, words_in
-from lab.audit.baseline.result import Comparison
+from lab.audit.baseline.pairing import Traits, pair_with_baseline, word_set
+from lab.audit.baseline.result import BaselineComparison
 from lab.audit.baseline.revisions import Revision
-from lab.audit.baseline.rules import CLUSTER_REMOVED, IN_BASELINE, changed_omission, not_compared
-from lab.audit.baseline.topics import removed_topics
-from lab.audit.result import Audit, Audits, merged
-from lab.audit.sources import Choices
+from lab.audit.baseline.rules import CLUSTER_REMOVED, IN_BASELINE, changed_omission_finding, not_compared_finding
+from lab.audit.baseline.topics import removed_topic_findings
+from lab.audit.result import Audit, Audits, merge_findings
+from lab.audit.sources import AuditOptions
 from lab.discovery.choice import ALL, NoSingleCluster
 from lab.errors import PlanError
 from lab.findings.finding import Finding
 from lab.findings.omission import Omitted, Weight
 from lab.findings.rule import Match
 
-Auditing = Callable[[Path, Choices], Audits]
+AuditFunction = Callable[[Path, AuditOptions], Audits]
 """Audits a source. Raises PlanError."""
 
 
-def comparison_of(
-    audits: Audits, source: Path, baseline: str, choices: Choices, accepted: Collection[str], auditing: Auditing
-) -> Comparison:
-    """Compare the audits of a source with a folder, a file or a git revision. Raises PlanError if ``baseline`` is none
-    of these, and SetupError.
+def compare_with_baseline(
+    audits: Audits,
+    source: Path,
+    baseline: str,
+    options: AuditOptions,
+    accepted: Collection[str],
+    audit_path: AuditFunction,
+) -> BaselineComparison:
+    """Compare the ``audits`` of a source with a ``baseline``, which is a folder, a file or a git revision.
 
-    An accepted id excuses a new finding. It never excuses that a loss which was accepted gets larger."""
-    former = _Baseline(audits.clusters, source, choices, auditing)
+    ``audit_path`` audits the baseline's files. An id in ``accepted`` excuses a new finding, but never that an accepted
+    loss gets larger. Raises PlanError if there is no such baseline, and SetupError if git fails.
+    """
+    comparer = _Baseline(audits.clusters, source, options, audit_path)
     with tempfile.TemporaryDirectory(prefix="lab-baseline-") as scratch:
         if baseline and Path(baseline).exists():
-            former.add_path(Path(baseline))
+            comparer.add_path(Path(baseline))
         else:
-            former.add_revision(Revision(source.resolve(), baseline, Path(scratch)))
-        of_clusters = [*former.differences(baseline)]
-        findings = merged([*of_clusters, *former.code_differences(of_clusters)])
-    return Comparison(baseline, tuple(with_accepted(findings, accepted)))
+            comparer.add_revision(Revision(source.resolve(), baseline, Path(scratch)))
+        cluster_findings = [*comparer.differences(baseline)]
+        findings = merge_findings([*cluster_findings, *comparer.code_differences(cluster_findings)])
+    return BaselineComparison(baseline, tuple(mark_accepted(findings, accepted)))
 
 
 class _Baseline:
-    """The clusters of a baseline, as they are found, with their successors."""
+    """Collects the clusters of a baseline, pairs them with the present ones, and compares each pair."""
 
-    def __init__(self, clusters: Sequence[Audit], source: Path, choices: Choices, auditing: Auditing) -> None:
-        self._new, self._source, self._choices, self._auditing = clusters, source, choices, auditing
-        self._former: dict[int, Audit] = {}  # by the number of the new cluster
-        self._gone: list[Audit] = []
-        self._refusal = ""  # why it cannot be audited
+    def __init__(
+        self, clusters: Sequence[Audit], source: Path, options: AuditOptions, audit_path: AuditFunction
+    ) -> None:
+        """Begin with the present ``clusters`` of ``source``, none of which has a version in the baseline yet."""
+        self._new = clusters
+        self._source = source
+        self._options = options
+        self._audit_path = audit_path
+        self._former: dict[int, Audit] = {}  # the baseline's version of each present cluster, by its index
+        self._gone: list[Audit] = []  # the baseline's clusters without a successor
+        self._refusal = ""  # why the baseline cannot be audited
         self._has_no_history = False
         self._former_source: Path | None = None
 
     def add_path(self, path: Path) -> None:
-        """Take the clusters of a former version of the source."""
-        self._gone += self._pair(self._audits(path))
+        """Audit a folder or file as the baseline, and pair its clusters with the present ones."""
+        self._gone += self._pair_clusters(self._audit_baseline(path))
 
     def add_revision(self, revision: Revision) -> None:
-        """Take the clusters that a revision has in the source, and those that have been moved there since."""
+        """Audit the source as a git revision has it, and pair its clusters with the present ones. For a cluster that
+        stays without a partner, look for the folder from which its files were moved."""
         source = self._source.resolve()
         self._has_no_history = revision.is_before_first_commit
-        name = revision.name_of(source) or "."
-        self._gone += self._pair(self._audits_in(revision, name))
-        searched, is_moved_whole = {name}, not (self._former or self._gone)
-        for number, audit in enumerate(self._new):
-            former = None if number in self._former else former_source(source, audit.paths, revision)
-            if former is not None and former not in searched:
-                searched.add(former)
-                moved = [old for old in self._audits_in(revision, former) if any(map(revision.is_gone, old.paths))]
-                missed = [old for old in self._pair(moved) if all(map(revision.is_gone, old.paths))]
-                self._gone += missed if is_moved_whole else []
+        name = revision.relative_name(source) or "."
+        self._gone += self._pair_clusters(self._audit_revision(revision, name))
+        is_whole_source_moved = not (self._former or self._gone)
+        searched = {name}
+        for index, audit in enumerate(self._new):
+            former_name = None if index in self._former else former_source(source, audit.paths, revision)
+            if former_name is None or former_name in searched:
+                continue
+            searched.add(former_name)
+            moved = [
+                old for old in self._audit_revision(revision, former_name) if any(map(revision.is_gone, old.paths))
+            ]
+            unpaired = self._pair_clusters(moved)
+            if is_whole_source_moved:
+                self._gone += [old for old in unpaired if all(map(revision.is_gone, old.paths))]
 
     def differences(self, baseline: str) -> Iterator[Finding]:
-        """Yield the findings of all clusters."""
-        for number, audit in enumerate(self._new):
-            if old := self._former.get(number):
-                yield from cluster_differences(audit, old, zones=self._choices.zones, topic=self._choices.topic)
+        """Yield the findings about all clusters: the changed, the added and the removed ones. ``baseline`` is its name
+        for messages."""
+        for index, audit in enumerate(self._new):
+            if old := self._former.get(index):
+                yield from cluster_differences(audit, old, zones=self._options.zones, topic=self._options.topic)
             elif not self._refusal:
-                yield from self._of_added(audit)
+                yield from self._added_cluster_findings(audit)
         if self._refusal and len(self._former) < len(self._new):
-            yield not_compared(f"the baseline cannot be audited: {self._refusal}", baseline)
+            yield not_compared_finding(f"the baseline cannot be audited: {self._refusal}", baseline)
         elif not (self._former or self._has_no_history):
             change = "if it is new, pass --accept not-compared once; else give --baseline its former folder"
-            yield not_compared("the baseline has no such cluster", baseline, change=change)
+            yield not_compared_finding("the baseline has no such cluster", baseline, change=change)
         if self._gone:
-            yield from self._newly_skipped()
+            yield from self._newly_skipped_findings()
         for audit in self._gone:
-            yield CLUSTER_REMOVED.finding(
-                Match(f"the files no longer describe {audit.title}", IN_BASELINE.format(audit.system))
-            )
-            if audit.configuration is not None:
-                inventory = audit.configuration.inventory
-                topics = [topic for topic in inventory.descriptions if not topic.consumer]
-                yield from (finding for finding in removed_topics(inventory, topics) if finding.is_error)
+            yield from _removed_cluster_findings(audit)
 
     def code_differences(self, known: Sequence[Finding]) -> Iterator[Finding]:
-        """Yield the findings about changed lines of code, apart from those at the line of a ``known`` regression."""
-        old, audits = self._former_source, [*self._former.values(), *self._gone]
-        if old is not None and old.is_dir() and self._source.is_dir():
-            named = {finding.where for finding in known if finding.is_error}
-            findings = code_differences(self._source, self._new, old, audits)
-            yield from (finding for finding in findings if finding.where not in named)
+        """Yield the findings about changed lines of code, unless a ``known`` regression points at the same line."""
+        old_source = self._former_source
+        if old_source is None or not old_source.is_dir() or not self._source.is_dir():
+            return
+        old_audits = [*self._former.values(), *self._gone]
+        reported_places = {finding.where for finding in known if finding.is_error}
+        for finding in code_differences(self._source, self._new, old_source, old_audits):
+            if finding.where not in reported_places:
+                yield finding
 
-    def _newly_skipped(self) -> Iterator[Finding]:
-        """Yield the new files for development and the new unknown brokers, since a cluster that is gone may have moved
-        there."""
+    def _newly_skipped_findings(self) -> Iterator[Finding]:
+        """Yield a finding for each new file that is skipped as one for development, and for each new unknown broker. A
+        cluster that seems to be gone may have moved there."""
         before = [omission for old in (*self._former.values(), *self._gone) for omission in old.omissions]
         known_files = {omission.place.name for omission in before}
         known_brokers = {omission.digest for omission in before if omission.kind is Omitted.BROKER}
@@ -117,78 +133,105 @@ class _Baseline:
             else:
                 is_new = omission.kind is Omitted.BROKER and omission.digest not in known_brokers
             if is_new:
-                yield changed_omission(omission)
+                yield changed_omission_finding(omission)
 
-    def _of_added(self, audit: Audit) -> Iterator[Finding]:
-        """Yield the errors of a new cluster, and what may decide in it and was not judged."""
+    def _added_cluster_findings(self, audit: Audit) -> Iterator[Finding]:
+        """Yield the findings of a cluster that the baseline lacks: its errors, and its new unjudged parts that may
+        decide a loss."""
         yield from (replace(finding, is_accepted=False) for finding in audit.findings if finding.is_error)
-        known = {omission.digest for old in self._former.values() for omission in compared_omissions(old)}
+        old_digests = {omission.digest for old in self._former.values() for omission in compared_omissions(old)}
         for omission in audit.omissions:
-            if omission.weight is Weight.DECIDING and omission.digest not in known:
-                yield changed_omission(omission)
+            if omission.weight is Weight.DECIDING and omission.digest not in old_digests:
+                yield changed_omission_finding(omission)
 
-    def _audits_in(self, revision: Revision, name: str) -> list[Audit]:
+    def _audit_revision(self, revision: Revision, name: str) -> list[Audit]:
+        """Check out a file or folder of a revision, and return the audits of its clusters. If that fails, note the
+        reason and return none."""
         try:
-            path = revision.copy_of(name)
+            path = revision.check_out(name)
         except PlanError as error:
             self._refusal = str(error)
             return []
-        audits = [] if path is None else self._audits(path)
+        audits = [] if path is None else self._audit_baseline(path)
         self._refusal = self._refusal.replace(str(path), name)
         return audits
 
-    def _audits(self, path: Path) -> list[Audit]:
-        """Return the clusters of a path. The change may have added or renamed what --topic and --cluster name."""
-        choices = self._choices
-        any_cluster = choices.cluster if choices.cluster == ALL else None
-        attempts = [choices, replace(choices, topic=None)]
+    def _audit_baseline(self, path: Path) -> list[Audit]:
+        """Return the audits of the baseline's clusters at a path. If that fails, note the reason and return none.
+
+        The change may have added or renamed what --topic and --cluster name, so the audit is also tried without them.
+        """
+        options = self._options
+        any_cluster = options.cluster if options.cluster == ALL else None
+        attempts = [options, replace(options, topic=None)]
         attempts += [replace(attempt, cluster=any_cluster) for attempt in attempts]
+        distinct_attempts = [attempt for index, attempt in enumerate(attempts) if attempt not in attempts[:index]]
         refusal = ""
-        for attempt in (attempt for number, attempt in enumerate(attempts) if attempt not in attempts[:number]):
+        for attempt in distinct_attempts:
             try:
-                audits = self._auditing(path, attempt).clusters
+                audits = self._audit_path(path, attempt).clusters
             except PlanError as error:
                 is_empty = isinstance(error, NoSingleCluster) and not error.unread
                 refusal = "" if is_empty else " ".join(str(error).split())
             else:
                 self._former_source = self._former_source or path
-                is_chosen = attempt.cluster == choices.cluster and attempt.topic == choices.topic
-                return [*audits] if is_chosen else self._predecessors(audits, replace(attempt, topic=None))
+                has_same_options = attempt.cluster == options.cluster and attempt.topic == options.topic
+                return [*audits] if has_same_options else self._predecessors(audits, replace(attempt, topic=None))
         self._refusal = refusal or self._refusal
         return []
 
-    def _predecessors(self, audits: Sequence[Audit], wider: Choices) -> list[Audit]:
-        """Return those of all clusters of the baseline that have become the chosen ones."""
+    def _predecessors(self, old_audits: Sequence[Audit], wider_options: AuditOptions) -> list[Audit]:
+        """Return those of the baseline's clusters that correspond to the clusters which the user's options select.
+
+        ``old_audits`` were made with ``wider_options``. The source is audited with these, too, so that all can be
+        paired.
+        """
         try:
-            everything = self._auditing(self._source, wider).clusters
+            new_audits = self._audit_path(self._source, wider_options).clusters
         except PlanError:
             return []
-        chosen = {_identity(audit) for audit in self._new}
-        return [audits[old] for new, old in _pairs(everything, audits).items() if _identity(everything[new]) in chosen]
+        selected = {_cluster_identity(audit) for audit in self._new}
+        pairs = _pair_indexes(new_audits, old_audits)
+        return [old_audits[old] for new, old in pairs.items() if _cluster_identity(new_audits[new]) in selected]
 
-    def _pair(self, audits: Sequence[Audit]) -> list[Audit]:
-        """Give the new clusters that lack a former self one of these, and return the others."""
-        numbers = [number for number in range(len(self._new)) if number not in self._former]
-        pairs = _pairs([self._new[number] for number in numbers], audits)
-        if len(self._new) == len(audits) == len(numbers) == 1:  # it may have moved to another system
+    def _pair_clusters(self, old_audits: Sequence[Audit]) -> list[Audit]:
+        """Pair clusters of the baseline with the present ones that have no partner yet, and return those left over."""
+        unpaired = [index for index in range(len(self._new)) if index not in self._former]
+        pairs = _pair_indexes([self._new[index] for index in unpaired], old_audits)
+        if len(self._new) == len(old_audits) == len(unpaired) == 1:  # it may have moved to another system
             pairs = {0: 0}
-        self._former |= {numbers[new]: audits[old] for new, old in pairs.items()}
-        return [audit for number, audit in enumerate(audits) if number not in pairs.values()]
+        self._former |= {unpaired[new]: old_audits[old] for new, old in pairs.items()}
+        return [audit for index, audit in enumerate(old_audits) if index not in pairs.values()]
 
 
-def _pairs(new: Sequence[Audit], old: Sequence[Audit]) -> dict[int, int]:
+def _pair_indexes(new: Sequence[Audit], old: Sequence[Audit]) -> dict[int, int]:
+    """Return for the index of each new cluster the index of its version among the ``old`` ones, if it has one."""
     if len(new) == len(old) == 1:
         return {0: 0} if new[0].system == old[0].system else {}
-    now, before = ({number: _traits(audit) for number, audit in enumerate(side)} for side in (new, old))
-    return paired(now, before, by_content=False)
+    new_traits = dict(enumerate(map(_cluster_traits, new)))
+    old_traits = dict(enumerate(map(_cluster_traits, old)))
+    return pair_with_baseline(new_traits, old_traits, by_content=False)
 
 
-def _identity(audit: Audit) -> tuple[str, str]:
-    """Return the system of a cluster, and the names of its files and workloads."""
+def _removed_cluster_findings(audit: Audit) -> Iterator[Finding]:
+    """Yield a note that a cluster of the baseline is gone, and an error for each topic that an operator deletes."""
+    match = Match(f"the files no longer describe {audit.title}", IN_BASELINE.format(audit.system))
+    yield CLUSTER_REMOVED.finding(match)
+    if audit.configuration is not None:
+        inventory = audit.configuration.inventory
+        topics = [topic for topic in inventory.descriptions if not topic.consumer]
+        yield from (finding for finding in removed_topic_findings(inventory, topics) if finding.is_error)
+
+
+def _cluster_identity(audit: Audit) -> tuple[str, str]:
+    """Return what tells a cluster from the others of its source: its system, and the names of its files and
+    workloads."""
     nodes = audit.configuration.deployment.nodes if audit.configuration else ()
     return audit.system, " ".join([audit.title, *sorted(workload.name for workload in nodes)])
 
 
-def _traits(audit: Audit) -> Traits:
-    system, names = _identity(audit)
-    return Traits(system, "", False, names, words_in("\n".join(texts_of(audit))))
+def _cluster_traits(audit: Audit) -> Traits:
+    """Return what a cluster is recognized by in another version: its system, its names, and the words in its files."""
+    system, names = _cluster_identity(audit)
+    words = word_set("\n".join(read_cluster_files(audit)))
+    return Traits(kind=system, name="", is_named=False, path=names, content=words)

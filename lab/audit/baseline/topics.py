@@ -1,22 +1,22 @@
-"""Compares each topic, consumer and producer of a cluster with its former self."""
+"""Compares each topic, consumer and producer of a cluster with its version in the baseline."""
 
 import contextlib
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from lab.audit.audit import unjudged_topics
-from lab.audit.baseline.pairing import Traits, content_of, paired
-from lab.audit.baseline.regressions import differences
+from lab.audit.audit import unjudged_topics_omission
+from lab.audit.baseline.pairing import Traits, pair_with_baseline, settings_set
+from lab.audit.baseline.regressions import topic_regressions
 from lab.audit.baseline.rules import (
     CLIENT_REMOVED,
     IN_BASELINE,
     PROMISES_LESS,
     TOPIC_REMOVED,
-    changed_omission,
-    not_compared,
+    changed_omission_finding,
+    not_compared_finding,
 )
-from lab.audit.result import Audit, Judged
+from lab.audit.result import Audit, JudgedTopic
 from lab.errors import PlanError
 from lab.findings.finding import Finding, Severity
 from lab.findings.rule import Match
@@ -25,61 +25,83 @@ from lab.settings.grouping import grouped
 from lab.systems.config_parsing.inventory import Client, Description, Inventory, TopicId
 
 TOPICS_WITH_LINES: Final = 10
-"""Of topics that have changed alike, so many are read again for their own lines."""
+"""Of topics with the same change, so many get findings at their own lines. The first also names all further ones."""
 
 Pair = tuple[TopicId | None, TopicId | None]
-"""A topic and its former self. None stands for one with the defaults."""
+"""A topic and its version in the baseline. None stands for a topic with the defaults."""
 
 
-class _Side:
-    """The topics of one version of a cluster."""
+class _ClusterVersion:
+    """The topics and consumers of one version of a cluster."""
 
     def __init__(self, audit: Audit) -> None:
+        """Index the consumers by topic, and the signatures of the settings by topic and by consumer."""
         assert audit.configuration is not None
-        self.audit, self.inventory = audit, audit.configuration.inventory
+        self.audit = audit
+        self.inventory = audit.configuration.inventory
+        self.topics = [topic for topic in self.inventory.descriptions if not topic.consumer]
         self.consumers: dict[str, list[TopicId]] = {}
         self._signatures: dict[TopicId | None, Hashable] = {None: None}
         for topic, signature in self.inventory.topics.items():
-            self.consumers.setdefault(topic.name, []).extend([topic] if topic.consumer else ())
+            consumers = self.consumers.setdefault(topic.name, [])
+            if topic.consumer:
+                consumers.append(topic)
             self._signatures.setdefault(TopicId(topic.name), signature)  # that of a consumer includes its topic's
             self._signatures[topic] = signature
-        self.topics = [topic for topic in self.inventory.descriptions if not topic.consumer]
 
-    def listed(self, topic: TopicId | None) -> TopicId | None:
-        """Return None for the one topic of a cluster that results do not name, such as Valkey's only master."""
+    def listed_id(self, topic: TopicId | None) -> TopicId | None:
+        """Return a topic as results list it: itself, or None for the one topic of a cluster that results do not name,
+        such as Valkey's only master."""
         return topic if topic in self._signatures else None
 
     def signature(self, topic: TopicId | None) -> Hashable:
+        """Return a value that is equal for topics with equal settings."""
         return self._signatures[topic]
 
-    def judged(self, topic: TopicId | None, *clients: Client) -> Judged:
-        assert self.audit.judge_with is not None
-        return self.audit.judge_with(topic, clients)
+    def judge(self, topic: TopicId | None, *clients: Client) -> JudgedTopic:
+        """Judge a topic with these clients, or without any with the assumed ones. Raises PlanError."""
+        assert self.audit.judge_with_clients is not None
+        return self.audit.judge_with_clients(topic, clients)
+
+    def try_judge(self, topic: TopicId | None, *clients: Client) -> JudgedTopic | PlanError:
+        """Judge a topic with these clients, and return a PlanError instead of raising it."""
+        try:
+            return self.judge(topic, *clients)
+        except PlanError as error:
+            return error
 
     def traits(self, topics: Sequence[TopicId]) -> dict[TopicId, Traits]:
-        return {topic: _traits(topic, self.inventory.descriptions[topic]) for topic in topics}
+        """Return what each of these topics or consumers is recognized by in another version of the files."""
+        return {topic: _topic_traits(topic, self.inventory.descriptions[topic]) for topic in topics}
 
-    def errors(self, topic: TopicId | None, *clients: Client) -> set[str]:
+    def error_ids(self, topic: TopicId | None, *clients: Client) -> set[str]:
         """Return the ids of the errors of a topic; none if it cannot be judged."""
         with contextlib.suppress(PlanError):
-            return {finding.kind for finding in self.judged(topic, *clients).findings if finding.is_error}
+            return {finding.kind for finding in self.judge(topic, *clients).findings if finding.is_error}
         return set()
 
 
 def topic_differences(new: Audit, old: Audit, only: str | None = None) -> Iterator[Finding]:
-    """Yield what counts of the differences between the topics and clients of two audits with forecasts. With ``only``,
-    no other topic of the baseline is missed."""
-    return _Topics(_Side(new), _Side(old)).differences(only)
+    """Yield the findings about how the topics and clients of a cluster differ from the baseline ``old``.
+
+    Both audits must have forecasts. ``only`` is the value of --topic; other topics of the baseline then do not count as
+    removed.
+    """
+    return _TopicComparer(_ClusterVersion(new), _ClusterVersion(old)).differences(only)
 
 
-def removed_topics(inventory: Inventory, topics: Sequence[TopicId]) -> Iterator[Finding]:
-    """Yield a finding for each of these topics and consumers of a baseline, which are gone."""
-    for topic in (topic for topic in topics if not inventory.descriptions[topic].is_assumed):
-        part, names = inventory.descriptions[topic].part, (str(topic),)
-        place = IN_BASELINE.format(part.where("name"))
+def removed_topic_findings(inventory: Inventory, topics: Sequence[TopicId]) -> Iterator[Finding]:
+    """Yield a finding for each of these topics and consumers, which only the baseline has. It is an error if an
+    operator deletes the topic with its messages, and else a note."""
+    for topic in topics:
+        description = inventory.descriptions[topic]
+        if description.is_assumed:
+            continue
+        names = (str(topic),)
+        place = IN_BASELINE.format(description.part.where("name"))
         if topic.consumer:
             yield CLIENT_REMOVED.finding(Match("the consumer is removed", place, topics=names))
-        elif operator := part.file.deleted_by:
+        elif operator := description.part.file.deleted_by:
             cost = f"{operator} deletes it with its messages"
             yield TOPIC_REMOVED.finding(Match(f"the {inventory.noun} is removed", place, cost=cost, topics=names))
         else:
@@ -87,189 +109,253 @@ def removed_topics(inventory: Inventory, topics: Sequence[TopicId]) -> Iterator[
             yield TOPIC_REMOVED.finding(Match(problem, place, severity=Severity.FACT, topics=names))
 
 
-class _Topics:
-    """Both versions of a cluster. A topic is judged with the client that is assumed without files, and with each client
-    that both sides have, so that a weak client hides no change."""
+class _TopicComparer:
+    """Compares the topics and clients of two versions of a cluster.
 
-    def __init__(self, new: _Side, old: _Side) -> None:
-        self._new, self._old = new, old
-        now, before = ({client: _client_traits(client) for client in side.inventory.clients} for side in (new, old))
-        self._clients = paired(now, before) if new.audit.system == old.audit.system else {}
+    A topic is judged with the client that is assumed without files, and with each client that both versions have, so
+    that a weak client hides no change.
+    """
+
+    def __init__(self, new: _ClusterVersion, old: _ClusterVersion) -> None:
+        """Pair the clients of both versions, and note which pairs can be compared."""
+        self._new = new
+        self._old = old
+        new_clients = {client: _client_traits(client) for client in new.inventory.clients}
+        old_clients = {client: _client_traits(client) for client in old.inventory.clients}
+        self._former_clients = (
+            pair_with_baseline(new_clients, old_clients) if new.audit.system == old.audit.system else {}
+        )
         # Where a value has become unreadable, its default must not be taken for the change.
-        self._comparable = [pair for pair in self._clients.items() if pair[0].unread == pair[1].unread]
+        self._comparable_clients = [
+            (client, former) for client, former in self._former_clients.items() if client.unread == former.unread
+        ]
 
     def differences(self, only: str | None) -> Iterator[Finding]:
-        new, old = self._new, self._old
-        former_topics = [topic for topic in old.topics if only in (None, topic.name) or not old.listed(topic)]
-        topics = paired(new.traits(new.topics), old.traits(former_topics))
-        added = [topic for topic in new.topics if topic not in topics and new.listed(topic)]
-        kept = set(topics.values())
-        removed = [topic for topic in former_topics if topic not in kept]
-        pairs: list[Pair] = [(new.listed(topic), old.listed(former)) for topic, former in topics.items()]
-        for topic, former in topics.items():
-            now, before = new.consumers.get(topic.name, ()), old.consumers.get(former.name, ())
-            consumers = paired(new.traits(now), old.traits(before))
-            pairs += [pair for pair in consumers.items() if self._is_read_alike(*pair)]
-            added += [consumer for consumer in now if consumer not in consumers]
-            removed += sorted(set(before) - set(consumers.values()))
-            yield from self._lost_routes(topic, former)
-            if before and not now:
-                yield from self._without_consumers(topic)
-        added += [consumer for topic in added if not topic.consumer for consumer in new.consumers[topic.name]]
-        yield from self._of_pairs(pairs)
-        if not pairs:
-            yield from self._of_defaults(removed)
-        yield from self._of_added_topics(added)
-        yield from removed_topics(old.inventory, removed)
-        yield from self._of_unpaired_clients()
+        """Pair the topics and consumers of both versions, and yield the findings about the changed, the added and the
+        removed ones. With ``only``, the baseline's topics with other names are ignored."""
+        new = self._new
+        old = self._old
+        old_topics = [topic for topic in old.topics if only in (None, topic.name) or not old.listed_id(topic)]
+        topic_pairs = pair_with_baseline(new.traits(new.topics), old.traits(old_topics))
+        kept = set(topic_pairs.values())
+        added = [topic for topic in new.topics if topic not in topic_pairs and new.listed_id(topic)]
+        removed = [topic for topic in old_topics if topic not in kept]
+        pairs: list[Pair] = [(new.listed_id(topic), old.listed_id(former)) for topic, former in topic_pairs.items()]
 
-    def _is_read_alike(self, consumer: TopicId, former: TopicId) -> bool:
+        for topic, former in topic_pairs.items():
+            new_consumers = new.consumers.get(topic.name, ())
+            old_consumers = old.consumers.get(former.name, ())
+            consumer_pairs = pair_with_baseline(new.traits(new_consumers), old.traits(old_consumers))
+            pairs += [pair for pair in consumer_pairs.items() if self._have_same_unread_settings(*pair)]
+            added += [consumer for consumer in new_consumers if consumer not in consumer_pairs]
+            removed += sorted(set(old_consumers) - set(consumer_pairs.values()))
+            yield from self._changed_route_findings(topic, former)
+            if old_consumers and not new_consumers:
+                yield from self._last_consumer_findings(topic)
+        added += [consumer for topic in added if not topic.consumer for consumer in new.consumers[topic.name]]
+
+        yield from self._compare_pairs(pairs)
+        if not pairs:
+            yield from self._compare_default_topics(removed)
+        yield from self._added_topic_findings(added)
+        yield from removed_topic_findings(old.inventory, removed)
+        yield from self._added_client_findings()
+        yield from self._removed_client_findings()
+
+    def _have_same_unread_settings(self, consumer: TopicId, former: TopicId) -> bool:
+        """Return whether the same settings are unreadable in both versions of a consumer. Otherwise the default that
+        replaces an unreadable value would look like a change."""
         return self._new.inventory.descriptions[consumer].unread == self._old.inventory.descriptions[former].unread
 
-    def _lost_routes(self, topic: TopicId, former: TopicId) -> Iterator[Finding]:
-        now, before = self._new.inventory.descriptions[topic], self._old.inventory.descriptions[former]
+    def _changed_route_findings(self, topic: TopicId, former: TopicId) -> Iterator[Finding]:
+        """Yield a *not compared* finding if a topic has lost a binding or a consumer's filter, since messages may then
+        no longer reach it or stay in it."""
+        now = self._new.inventory.descriptions[topic]
+        before = self._old.inventory.descriptions[former]
         if before.routes - now.routes:
             problem = "a binding is changed or removed, and the lab does not follow messages to their queues"
-            yield not_compared(problem, now.part.where("name"), topics=(str(topic),))
+            yield not_compared_finding(problem, now.part.where("name"), topics=(str(topic),))
         if now.filters and before.filters - now.filters:
             problem = "a consumer's filter is changed or removed, and messages that no filter matches are deleted"
-            yield not_compared(problem, now.part.where("name"), topics=(str(topic),))
+            yield not_compared_finding(problem, now.part.where("name"), topics=(str(topic),))
 
-    def _without_consumers(self, topic: TopicId) -> Iterator[Finding]:
-        """Yield a finding if a topic whose last consumer is gone keeps messages only for its consumers."""
-        if (description := self._new.inventory.descriptions[topic]).needs_consumer:
-            problem, cost = "the last consumer is removed", "without one, each message is deleted as soon as it is sent"
-            yield PROMISES_LESS.finding(Match(problem, description.part.where("name"), cost=cost, topics=(str(topic),)))
-
-    def _of_defaults(self, removed: Sequence[TopicId]) -> Iterator[Finding]:
-        """Yield the changes of the servers and clients, for sides without a common topic."""
-        assumed = [topic for topic in removed if self._old.inventory.descriptions[topic].is_assumed]
-        for former in assumed if assumed and not self._new.topics else [None]:
-            yield from self._of_pair(None, former)
-
-    def _of_pairs(self, pairs: Sequence[Pair]) -> Iterator[Finding]:
-        """Yield the differences of these topics. A consumer does not repeat those of its topic."""
-        alike: dict[Hashable, list[Pair]] = {}
-        for topic, former in pairs:
-            is_consumer = bool(topic and topic.consumer)
-            alike.setdefault((is_consumer, self._new.signature(topic), self._old.signature(former)), []).append(
-                (topic, former)
+    def _last_consumer_findings(self, topic: TopicId) -> Iterator[Finding]:
+        """Yield a regression for a topic that has lost its last consumer, if it keeps messages only for consumers."""
+        description = self._new.inventory.descriptions[topic]
+        if description.needs_consumer:
+            cost = "without one, each message is deleted as soon as it is sent"
+            match = Match(
+                "the last consumer is removed", description.part.where("name"), cost=cost, topics=(str(topic),)
             )
-        for same in alike.values():
-            for number, (topic, former) in enumerate(same[:TOPICS_WITH_LINES]):
-                if not (findings := self._of_topic_or_consumer(topic, former)):
+            yield PROMISES_LESS.finding(match)
+
+    def _compare_default_topics(self, removed: Sequence[TopicId]) -> Iterator[Finding]:
+        """Yield the changes of servers and clients when the versions have no topic in common, by judging a topic with
+        the defaults. If the baseline had only policies and the new version has nothing, compare with these."""
+        assumed = [topic for topic in removed if self._old.inventory.descriptions[topic].is_assumed]
+        if not assumed or self._new.topics:
+            yield from self._compare_with_each_client(None, None)
+            return
+        for former in assumed:
+            yield from self._compare_with_each_client(None, former)
+
+    def _compare_pairs(self, pairs: Sequence[Pair]) -> Iterator[Finding]:
+        """Yield the findings of these pairs of topics or consumers.
+
+        Pairs with the same old and new settings give the same findings, so only `TOPICS_WITH_LINES` of them are judged,
+        and the findings of the first also name the rest.
+        """
+
+        def settings_key(pair: Pair) -> Hashable:
+            topic, former = pair
+            return bool(topic and topic.consumer), self._new.signature(topic), self._old.signature(former)
+
+        for equal_pairs in grouped(pairs, settings_key).values():
+            rest = [topic for topic, _ in equal_pairs[TOPICS_WITH_LINES:]]
+            for index, (topic, former) in enumerate(equal_pairs[:TOPICS_WITH_LINES]):
+                findings = self._compare_topic_or_consumer(topic, former)
+                if not findings:
                     break
-                others = [] if number else [other for other, _ in same[TOPICS_WITH_LINES:]]
-                names = tuple(str(name) for name in (topic, *others) if name is not None)
+                represented = [topic, *rest] if index == 0 else [topic]
+                names = tuple(str(name) for name in represented if name is not None)
                 yield from (replace(finding, topics=names) for finding in findings)
 
-    def _of_topic_or_consumer(self, topic: TopicId | None, former: TopicId | None) -> list[Finding]:
-        findings = self._of_pair(topic, former)
+    def _compare_topic_or_consumer(self, topic: TopicId | None, former: TopicId | None) -> list[Finding]:
+        """Return the findings of one pair. For a consumer, those that its topic already has are left out."""
+        findings = self._compare_with_each_client(topic, former)
         if not (findings and topic and topic.consumer and former):
             return findings
-        of_topic = {
-            (finding.kind, finding.problem) for finding in self._of_pair(TopicId(topic.name), TopicId(former.name))
-        }
-        return [finding for finding in findings if (finding.kind, finding.problem) not in of_topic]
+        topic_findings = self._compare_with_each_client(TopicId(topic.name), TopicId(former.name))
+        inherited = {(finding.kind, finding.problem) for finding in topic_findings}
+        return [finding for finding in findings if (finding.kind, finding.problem) not in inherited]
 
-    def _of_pair(self, topic: TopicId | None, former: TopicId | None) -> list[Finding]:
-        """Return the differences of one topic with each of its clients, each once."""
-        new, old = self._new, self._old
-        now, before = _judged_or_error(new, topic), _judged_or_error(old, former)
-        if isinstance(now, PlanError) and isinstance(before, PlanError) and self._comparable:
-            client, former_client = self._comparable[0]  # --set may name what only the library of these clients has
-            now, before = _judged_or_error(new, topic, client), _judged_or_error(old, former, former_client)
+    def _compare_with_each_client(self, topic: TopicId | None, former: TopicId | None) -> list[Finding]:
+        """Return the regressions of one topic, judged with the assumed client and then with each comparable client. A
+        finding that several clients share is returned once."""
+        new = self._new
+        old = self._old
+        now = new.try_judge(topic)
+        before = old.try_judge(former)
+        if isinstance(now, PlanError) and isinstance(before, PlanError) and self._comparable_clients:
+            client, former_client = self._comparable_clients[0]  # --set may name what only their library has
+            now = new.try_judge(topic, client)
+            before = old.try_judge(former, former_client)
         if isinstance(now, PlanError) or isinstance(before, PlanError):
-            return [*self._of_unjudged(topic, former, now, before)]
-        findings = [*differences(new.audit, old.audit, now, before)]
-        is_unchanged = _facts(now) == _facts(before)
+            return [*self._unjudged_topic_findings(topic, former, now, before)]
+
+        findings = [*topic_regressions(new.audit, old.audit, now, before)]
+        is_topic_unchanged = _topic_fingerprint(now) == _topic_fingerprint(before)
         compared = set()
-        for client, former_client in self._comparable:
+        for client, former_client in self._comparable_clients:
             signatures = (client.side, client.signature, former_client.signature)
-            if client.signature == former_client.signature and (is_unchanged or signatures in compared):
+            if client.signature == former_client.signature and (is_topic_unchanged or signatures in compared):
                 continue
             compared.add(signatures)
             with contextlib.suppress(PlanError):  # the audit names such a client as an omission
-                findings += differences(
-                    new.audit, old.audit, new.judged(topic, client), old.judged(former, former_client)
-                )
-        return [*{(finding.kind, finding.problem, finding.where): finding for finding in reversed(findings)}.values()][
-            ::-1
-        ]
+                now = new.judge(topic, client)
+                before = old.judge(former, former_client)
+                findings += topic_regressions(new.audit, old.audit, now, before)
+        return _drop_repeated(findings)
 
-    def _of_unjudged(
-        self, topic: TopicId | None, former: TopicId | None, now: Judged | PlanError, before: Judged | PlanError
+    def _unjudged_topic_findings(
+        self,
+        topic: TopicId | None,
+        former: TopicId | None,
+        now: JudgedTopic | PlanError,
+        before: JudgedTopic | PlanError,
     ) -> Iterator[Finding]:
-        """Yield a finding for a topic that a side cannot judge, unless both refuse the same settings."""
-        are_refused = isinstance(now, PlanError) and isinstance(before, PlanError)
-        if are_refused and self._new.signature(topic) == self._old.signature(former):
+        """Yield a finding for a topic that cannot be judged in one version or in both, unless both were refused with
+        the same settings."""
+        are_both_refused = isinstance(now, PlanError) and isinstance(before, PlanError)
+        if are_both_refused and self._new.signature(topic) == self._old.signature(former):
             return
-        omission = unjudged_topics(
-            str(now if isinstance(now, PlanError) else before), (str(topic or "the defaults"),), None
-        )
-        yield changed_omission(replace(omission, topics=()), is_gone=not isinstance(now, PlanError))
+        reason = str(now if isinstance(now, PlanError) else before)
+        omission = unjudged_topics_omission(reason, (str(topic or "the defaults"),), None)
+        yield changed_omission_finding(replace(omission, topics=()), is_gone=not isinstance(now, PlanError))
 
-    def _of_added_topics(self, added: Sequence[TopicId]) -> Iterator[Finding]:
-        """Yield the errors that new topics and consumers have by their own settings."""
-        new, old = self._new, self._old
-        alike = grouped(added, lambda topic: (bool(topic.consumer), new.signature(topic)))
-        firsts = (next(iter(group.topics), None) for group in old.audit.groups)
-        everywhere = (
-            set.intersection(*(old.errors(topic and TopicId(topic.name)) for topic in firsts)) if added else set()
-        )
-        for topics in alike.values():
-            for number, topic in enumerate(topics[:TOPICS_WITH_LINES]):
-                names = tuple(map(str, [topic, *([] if number else topics[TOPICS_WITH_LINES:])]))
-                inherited = new.errors(TopicId(topic.name)) if topic.consumer else everywhere
-                if not (findings := [*self._own_errors(topic, inherited, names)]):
+    def _added_topic_findings(self, added: Sequence[TopicId]) -> Iterator[Finding]:
+        """Yield the errors that new topics and consumers have because of their own settings.
+
+        Of those with equal settings, only `TOPICS_WITH_LINES` are judged, and the findings of the first also name the
+        rest.
+        """
+        if not added:
+            return
+        cluster_errors = self._errors_in_all_old_topics()
+        by_settings = grouped(added, lambda topic: (bool(topic.consumer), self._new.signature(topic)))
+        for topics in by_settings.values():
+            for index, topic in enumerate(topics[:TOPICS_WITH_LINES]):
+                represented = [topic, *topics[TOPICS_WITH_LINES:]] if index == 0 else [topic]
+                inherited = self._new.error_ids(TopicId(topic.name)) if topic.consumer else cluster_errors
+                findings = [*self._judge_added_topic(topic, inherited, tuple(map(str, represented)))]
+                if not findings:
                     break
                 yield from findings
 
-    def _own_errors(self, topic: TopicId, inherited: set[str], names: tuple[str, ...]) -> Iterator[Finding]:
-        judged = _judged_or_error(self._new, topic)
+    def _errors_in_all_old_topics(self) -> set[str]:
+        """Return the ids of the errors that every topic of the baseline has. A new topic is not to blame for these."""
+        samples = (next(iter(group.topics), None) for group in self._old.audit.groups)
+        return set.intersection(*(self._old.error_ids(topic and TopicId(topic.name)) for topic in samples))
+
+    def _judge_added_topic(self, topic: TopicId, inherited: set[str], names: tuple[str, ...]) -> Iterator[Finding]:
+        """Yield the errors that a new topic or consumer causes itself, as findings about the topics ``names``.
+        ``inherited`` are the ids of the errors that its cluster or its topic has anyway."""
+        judged = self._new.try_judge(topic)
         if isinstance(judged, PlanError):
-            yield changed_omission(unjudged_topics(str(judged), names, None))
+            yield changed_omission_finding(unjudged_topics_omission(str(judged), names, None))
             return
-        for finding in _errors_by(judged, Scope.CLIENT if topic.consumer else Scope.TOPIC, inherited):
+        for finding in _self_caused_errors(judged, Scope.CLIENT if topic.consumer else Scope.TOPIC, inherited):
             yield replace(finding, topics=names)
 
-    def _of_unpaired_clients(self) -> Iterator[Finding]:
-        """Yield the errors that new clients have by their own settings, and name those that are gone."""
-        new, kept = self._new, set(self._clients.values())
-        for client in (
-            client for client in new.inventory.clients if not (client in self._clients or client.is_assumed)
-        ):
+    def _added_client_findings(self) -> Iterator[Finding]:
+        """Yield the errors that new clients cause by their own settings, with one topic of each group."""
+        new = self._new
+        for client in new.inventory.clients:
+            if client in self._former_clients or client.is_assumed:
+                continue
             for group in new.audit.groups:
                 topic = next(iter(group.topics), None)
                 with contextlib.suppress(PlanError):
-                    errors = _errors_by(new.judged(topic, client), Scope.CLIENT, new.errors(topic))
+                    errors = _self_caused_errors(new.judge(topic, client), Scope.CLIENT, new.error_ids(topic))
                     yield from (replace(finding, topics=tuple(map(str, group.topics))) for finding in errors)
-        for client in (client for client in self._old.inventory.clients if not (client in kept or client.is_assumed)):
-            yield CLIENT_REMOVED.finding(
-                Match(f"the {client.side} is removed", IN_BASELINE.format(client.part.file.where()))
-            )
+
+    def _removed_client_findings(self) -> Iterator[Finding]:
+        """Yield a note for each producer and consumer that only the baseline has."""
+        kept = set(self._former_clients.values())
+        for client in self._old.inventory.clients:
+            if client not in kept and not client.is_assumed:
+                place = IN_BASELINE.format(client.part.file.where())
+                yield CLIENT_REMOVED.finding(Match(f"the {client.side} is removed", place))
 
 
-def _traits(topic: TopicId, description: Description) -> Traits:
-    name = description.key or (topic.consumer or topic.name,)
-    part = description.part
-    return Traits(description.is_assumed, name, bool(description.key), part.file.place().name, content_of(part))
+def _topic_traits(topic: TopicId, description: Description) -> Traits:
+    """Return what a topic or a consumer is recognized by in another version: its name, its file and its settings."""
+    return Traits(
+        kind=description.is_assumed,
+        name=description.key or (topic.consumer or topic.name,),
+        is_named=bool(description.key),
+        path=description.part.file.place().name,
+        content=settings_set(description.part),
+    )
 
 
 def _client_traits(client: Client) -> Traits:
-    """A client that keeps its file stays the same under another name."""
-    return Traits(client.side, client.name, False, client.part.file.place().name, content_of(client.part))
+    """Return what a client is recognized by in another version. Its name is not binding, so a client that keeps its
+    file is still recognized after a renaming."""
+    path = client.part.file.place().name
+    return Traits(kind=client.side, name=client.name, is_named=False, path=path, content=settings_set(client.part))
 
 
-def _judged_or_error(side: _Side, topic: TopicId | None, *clients: Client) -> Judged | PlanError:
-    try:
-        return side.judged(topic, *clients)
-    except PlanError as error:
-        return error
+def _drop_repeated(findings: Sequence[Finding]) -> list[Finding]:
+    """Return each finding once. Of those with the same id, problem and place, the first is kept, at the position of the
+    last."""
+    distinct = {(finding.kind, finding.problem, finding.where): finding for finding in reversed(findings)}
+    return [*reversed(distinct.values())]
 
 
-def _facts(judged: Judged) -> object:
-    """Return a value that is equal for topics that no client can tell apart."""
+def _topic_fingerprint(judged: JudgedTopic) -> object:
+    """Return a value that is equal for topics with the same nodes, guarantees and settings. No client can tell such
+    topics apart."""
     subject = judged.subject
     return (
         subject.shape.cluster,
@@ -278,12 +364,14 @@ def _facts(judged: Judged) -> object:
     )
 
 
-def _errors_by(judged: Judged, scope: Scope, inherited: set[str]) -> Iterator[Finding]:
-    """Yield the errors that stand at a setting of this scope, or whose ids are not ``inherited`` from the cluster."""
+def _self_caused_errors(judged: JudgedTopic, scope: Scope, inherited: set[str]) -> Iterator[Finding]:
+    """Yield the errors that a topic or a client causes itself: those that point at a setting of its ``scope``, and
+    those whose ids are not ``inherited`` from the cluster."""
     subject = judged.subject
     keys = (key for key in subject.origins if subject.values.declared.scope_of(key) is scope)
-    places = {(place.file, place.line or place.key) for key in keys for place in subject.origins[key]}
-    for finding in (finding for finding in judged.findings if finding.is_error):
-        place = finding.location and (finding.location.file, finding.location.line or finding.location.key)
-        if place in places or finding.kind not in inherited:
+    scope_places = {(place.file, place.line or place.key) for key in keys for place in subject.origins[key]}
+    for finding in judged.findings:
+        location = finding.location
+        is_at_own_setting = location is not None and (location.file, location.line or location.key) in scope_places
+        if finding.is_error and (is_at_own_setting or finding.kind not in inherited):
             yield finding

@@ -9,8 +9,8 @@ from checkers.module_aliases import lazy_exports
 __getattr__ = lazy_exports(
     __name__,
     {
-        "advice": "remedy_for",
-        "rows": "FAULT HEAD MOMENT_S NOTHING_LOST Row outage_of row_of",
-        "runs": "FILE prove with_queue_counts",
+        "advice": "suggest_remedy",
+        "rows": "FAULT HEAD MOMENT_S NOTHING_LOST Row build_row describe_outage",
+        "runs": "FILE add_queue_counts prove",
     },
 )

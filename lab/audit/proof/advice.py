@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from checkers.claims import Claims
 from checkers.remedy import GROUPS, MODE, REPLICAS, Remedy, topology_phrase
-from lab.audit.proof.failure_domains import FailureDomain, plan_tables_of
+from lab.audit.proof.failure_domains import FailureDomain, failure_plan_tables
 from lab.events import EVENTS, Event
 from lab.events.added_defects import with_caveat
 from lab.events.claimed_advice import advice_for, all_remedies, fewest_promising
@@ -34,54 +34,64 @@ class _PlannedCluster:
 
     @cached_property
     def plan(self) -> Plan:
+        """The tables as a plan. Raises PlanError if they are none."""
         return build_plan(self.tables, "the proof's plan")
 
     @cached_property
     def values(self) -> Resolved:
+        """The settings in force, with the defaults of the plan's release."""
         return product_of(self.plan).resolved_settings(self.plan)
 
     @cached_property
     def claims(self) -> Claims:
+        """What the system guarantees with these settings."""
         return product_of(self.plan).stated_claims(self.plan, self.values)
 
     def lacking(self, settings: Mapping[str, str]) -> dict[str, str]:
+        """Return those of the settings that are not yet in force."""
         return lacking_changes(self.plan, self.values, settings)
 
     def changed(self, changes: Mapping[str, str]) -> "_PlannedCluster":
+        """Return the cluster with these changes. Raises PlanError if they cannot work."""
         changed = _PlannedCluster(with_changes(self.tables, changes))
         _ = changed.claims  # raises PlanError for changes that cannot work
         return changed
 
 
-def remedy_for(domain: FailureDomain, *, lost: bool, stays: bool, power: bool = True) -> str:
-    """Return what would have avoided the worst consequence; empty if the failure had none, or nothing is known.
+def suggest_remedy(domain: FailureDomain, *, lost: bool, stays: bool, power: bool = True) -> str:
+    """Return the advice that would have avoided the worst consequence of a domain's failure; empty if the failure had
+    none, or nothing is known to help.
 
-    `lost` says that acknowledged messages were lost, and `stays` that sends failed until the domain was back. `power`
-    is False if hosts were killed instead of losing power.
+    ``lost`` says that acknowledged messages were lost, and ``stays`` that sends failed until the domain was back.
+    ``power`` is False if hosts were killed instead of losing power.
     """
     if not (lost or stays):
         return ""
-    cluster = _PlannedCluster(plan_tables_of(domain, power=power, system=ROCKETMQ, release=domain.release))
+    cluster = _PlannedCluster(failure_plan_tables(domain, power=power, system=ROCKETMQ, release=domain.release))
     if not lost:
-        return _against_downtime(domain, cluster)
-    placement = _placement(domain) if _holds_several_replicas(domain) else ""
+        return _advice_against_downtime(domain, cluster)
+    placement = _placement_advice(domain) if _holds_several_replicas(domain) else ""
     if domain.kind == "disk" and placement:
         return placement  # no setting helps if all copies are destroyed
-    return _changes_text(_against_loss(domain, cluster), cluster) or placement
+    return _changes_text(_changes_against_loss(domain, cluster), cluster) or placement
 
 
-def _against_loss(domain: FailureDomain, cluster: _PlannedCluster) -> dict[str, str]:
-    """Return the fewest changes with which the claims rule out the loss, or else those that make it rarer."""
+def _changes_against_loss(domain: FailureDomain, cluster: _PlannedCluster) -> dict[str, str]:
+    """Return the fewest changes of settings that rule out a loss when the domain fails, or else those that make it
+    rarer. Empty if the domain has no broker."""
     if not domain.brokers_by_group:
         return {}
-    event = _event_of(domain, cluster)
+    event = _matching_event(domain, cluster)
     changes = fewest_promising(cluster, event, all_remedies(cluster, event)) or advice_for(cluster, event)
-    to_copy = cluster.lacking((cluster.claims.to_copy or Remedy()).changes)
-    return to_copy | changes if to_copy.keys() & changes.keys() else changes  # as a finding does, name all of a remedy
+    copy_changes = cluster.lacking((cluster.claims.to_copy or Remedy()).changes)
+    return (
+        copy_changes | changes if copy_changes.keys() & changes.keys() else changes
+    )  # as a finding does, name all of a remedy
 
 
-def _event_of(domain: FailureDomain, cluster: _PlannedCluster) -> Event:
-    """Return the event whose promise covers the plan's fault. An operator promotes a slave only after a lost disk."""
+def _matching_event(domain: FailureDomain, cluster: _PlannedCluster) -> Event:
+    """Return the event of an assessment that corresponds to the domain's failure, so that its advice can be used. An
+    operator promotes a slave only after a lost disk."""
     fault = cluster.tables["fault"][0]["kind"]
     if fault == "destroy":
         return EVENT_BY_NAME["destroy-leader"]
@@ -93,11 +103,13 @@ def _event_of(domain: FailureDomain, cluster: _PlannedCluster) -> Event:
     return replace(EVENT_BY_NAME[name], operator=Operator.WAITS)
 
 
-def _against_downtime(domain: FailureDomain, cluster: _PlannedCluster) -> str:
-    """Return the placement, the number of brokers or the mode with which sends would have gone on."""
-    lab_cluster, claims = domain.lab_cluster, cluster.claims
+def _advice_against_downtime(domain: FailureDomain, cluster: _PlannedCluster) -> str:
+    """Return the advice with which sends would have gone on while the domain was away: another placement, more nodes or
+    another mode. Empty if none is known."""
+    lab_cluster = domain.lab_cluster
+    claims = cluster.claims
     if _holds_several_replicas(domain):
-        return _placement(domain)
+        return _placement_advice(domain)
     if not domain.brokers_by_group:
         has_all_name_servers = len(domain.nodes) >= lab_cluster.name_servers
         return "another name server, on a host of its own" if has_all_name_servers else ""
@@ -106,26 +118,30 @@ def _against_downtime(domain: FailureDomain, cluster: _PlannedCluster) -> str:
     if not any(node.endswith("-0") for node in domain.nodes):
         waits_for_slave = claims.needed_replicas > 1 and min(lab_cluster.sizes) < 3
         return "a second slave: the master waits for one of them" if waits_for_slave else ""
-    return " or ".join(_move_text(alternative, cluster.plan) for alternative in claims.outlook.alternatives)
+    return " or ".join(_mode_change_text(alternative, cluster.plan) for alternative in claims.outlook.alternatives)
 
 
-def _move_text(move: Remedy, plan: Plan) -> str:
+def _mode_change_text(move: Remedy, plan: Plan) -> str:
+    """Return the advice to move to a mode with automatic failover, with a caveat about that mode's known defects."""
     advice = f"the mode {move.topology[MODE]} with {move.topology[REPLICAS]} brokers: another takes over by itself"
     return with_caveat(advice, plan, move)
 
 
 def _holds_several_replicas(domain: FailureDomain) -> bool:
+    """Return whether the domain has more than one broker of some group, so that several copies fail together."""
     return any(count > 1 for count in domain.brokers_by_group.values())
 
 
-def _placement(domain: FailureDomain) -> str:
+def _placement_advice(domain: FailureDomain) -> str:
+    """Return the advice to put the replicas into separate domains of this kind, such as hosts or rooms."""
     if domain.lab_cluster.mode == DLEDGER:
         return f"members in three {domain.kind}s: a majority must be left"
     return f"replicas that do not share a {domain.kind}"
 
 
 def _changes_text(changes: Mapping[str, str], cluster: _PlannedCluster) -> str:
-    """Return changes in the flat form of a `Remedy` for a cell, with the keys as a broker's file has them."""
+    """Return changes as text for a cell of the table: the topology in words, and each setting as a broker's file spells
+    it."""
     remedy = Remedy.from_table(changes)
     has_groups = len(cluster.plan.cluster.nodes) > 1 or GROUPS in remedy.topology
     topology = [topology_phrase(key, value, has_groups=has_groups) for key, value in remedy.topology.items()]

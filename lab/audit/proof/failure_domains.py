@@ -4,11 +4,12 @@ which the lab lets each of them fail. Pure."""
 import re
 import zlib
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, OWN_MONITOR, ROCKETMQ
+from lab.settings.grouping import grouped
 from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, NameServer, by_domain, release_numbers
 from lab.systems.rocketmq.deployment.lab_clusters import LabCluster
 from lab.systems.rocketmq.settings import DEFAULT_VERSION
@@ -23,7 +24,7 @@ APPOINTING_S: Final = 20
 LIMIT_S: Final = 18
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class FailureDomain:
     """One thing that can fail alone: its kind, its name in the owner's topology, and the lab's nodes that fail with
     it."""
@@ -46,44 +47,51 @@ class FailureDomain:
 
     @property
     def title(self) -> str:
-        """The name in tables."""
-        alike = f" (and {', '.join(self.like)})" if self.like else ""
-        return f"{self.kind} {self.name}{alike}"
+        """The domain's name in tables, with those of the domains that it represents."""
+        represented = f" (and {', '.join(self.like)})" if self.like else ""
+        return f"{self.kind} {self.name}{represented}"
 
 
 def failure_domains(cluster: Cluster, lab_cluster: LabCluster) -> Iterator[FailureDomain]:
-    """Yield every failure domain of a lab cluster. If two domains have the same nodes and fail in the same way, only
-    the first is returned."""
+    """Yield every failure domain of the part of the owner's ``cluster`` that ``lab_cluster`` rebuilds. If two domains
+    have the same nodes and fail in the same way, only the first is yielded."""
     servers = [server for server in cluster.name_server if server.address in lab_cluster.nodes]
     brokers = [broker for broker in cluster.broker if broker.address + broker.name in lab_cluster.nodes]
     yielded: set[tuple[str, tuple[str, ...]]] = set()
+    for kind, name, nodes in _candidate_domains(servers, brokers):
+        lab_nodes = tuple(sorted(_lab_node_name(node, lab_cluster) for node in nodes))
+        # A name server stores nothing, so for it a power loss is the same as a kill.
+        has_store = any(isinstance(node, Broker) for node in nodes)
+        fault = _fault_kind(kind) if has_store or kind == "line" else "kill"
+        if (fault, lab_nodes) in yielded:
+            continue
+        yielded.add((fault, lab_nodes))
+        yield FailureDomain(
+            kind=kind,
+            name=name,
+            nodes=lab_nodes,
+            masters=tuple(_replaceable_masters(nodes, brokers, lab_cluster)),
+            lab_cluster=lab_cluster,
+            release=_newest_release(nodes),
+        )
 
-    def domain_of(kind: str, name: str, nodes: Sequence[NameServer | Broker]) -> Iterator[FailureDomain]:
-        names = tuple(sorted(_node(node, lab_cluster) for node in nodes))
-        kept = any(
-            isinstance(node, Broker) for node in nodes
-        )  # a name server stores nothing, so a power loss is the same as a kill
-        fault = _fault(kind) if kept or kind == "line" else _fault("")
-        if (fault, names) not in yielded:
-            yielded.add((fault, names))
-            masters = tuple(_orphaned(nodes, brokers, lab_cluster))
-            yield FailureDomain(kind, name, names, masters, lab_cluster, release=_newest_release(nodes))
 
+def _candidate_domains(
+    servers: Sequence[NameServer], brokers: Sequence[Broker]
+) -> Iterator[tuple[str, str, Sequence[NameServer | Broker]]]:
+    """Yield the kind, the name and the nodes of each thing that can fail: every node, room, line, host and disk."""
     for server in servers:
-        yield from domain_of("name server", server.address, [server])
+        yield "name server", server.address, [server]
     for broker in brokers:
-        yield from domain_of("broker", broker.name, [broker])
-    for room, nodes in by_domain([*servers, *brokers], "room").items():
-        yield from domain_of("room", room, nodes)
-    for line, nodes in by_domain([*servers, *brokers], "line").items():
-        yield from domain_of("line", line, nodes)
-    for host, nodes in by_domain([*servers, *brokers], "host").items():
-        yield from domain_of("host", host, nodes)
+        yield "broker", broker.name, [broker]
+    for kind in ("room", "line", "host"):
+        for name, nodes in by_domain([*servers, *brokers], kind).items():
+            yield kind, name, nodes
     for disk, nodes in by_domain(brokers, "disk").items():
-        yield from domain_of("disk", disk, nodes)
-    with_own_disk = [broker for broker in brokers if not broker.disk]
-    for broker in with_own_disk:
-        yield from domain_of("disk", f"of {broker.name}", [broker])
+        yield "disk", disk, nodes
+    for broker in brokers:
+        if not broker.disk:  # it shares its disk with no other
+            yield "disk", f"of {broker.name}", [broker]
 
 
 def all_failure_domains(cluster: Cluster, clusters: Sequence[LabCluster]) -> Iterator[FailureDomain]:
@@ -97,23 +105,26 @@ def all_failure_domains(cluster: Cluster, clusters: Sequence[LabCluster]) -> Ite
                 yield domain
 
 
-def one_of_each_kind(domains: Iterable[FailureDomain]) -> Iterator[FailureDomain]:
-    """Yield one domain of each kind. Domains are of the same kind if they fail in the same way, and with as many name
-    servers, masters and slaves."""
-    alike: dict[tuple[Any, ...], list[FailureDomain]] = {}
-    for domain in domains:
-        parts = [name.rpartition("-") for name in domain.nodes]
-        masters = sum(name != "namesrv" and number == "0" for name, _, number in parts)
-        brokers = sum(name != "namesrv" for name, _, _ in parts)
-        elects = domain.lab_cluster.mode != MASTER_SLAVE
-        groups = tuple(sorted(Counter(name for name, _, _ in parts if name != "namesrv").values()))
-        key = (id(domain.lab_cluster), _fault(domain.kind), len(parts) - brokers, 0 if elects else masters, groups)
-        alike.setdefault(key, []).append(domain)
-    for first, *similar in alike.values():
-        yield replace(first, like=tuple(other_domain.name for other_domain in similar))
+def representative_domains(domains: Iterable[FailureDomain]) -> Iterator[FailureDomain]:
+    """Yield one of each set of domains whose failures have the same effect, for --quick. Its `like` names the
+    others."""
+    for first, *similar in grouped(domains, _effect_key).values():
+        yield replace(first, like=tuple(domain.name for domain in similar))
 
 
-def _node(node: NameServer | Broker, lab_cluster: LabCluster) -> str:
+def _effect_key(domain: FailureDomain) -> Hashable:
+    """Return a key that is equal for domains of one lab cluster that fail in the same way, and with as many name
+    servers, masters and slaves. Where masters are elected, all brokers count alike."""
+    brokers = [node for node in domain.nodes if node.rpartition("-")[0] != "namesrv"]
+    name_servers = len(domain.nodes) - len(brokers)
+    has_fixed_masters = domain.lab_cluster.mode == MASTER_SLAVE
+    masters = sum(node.endswith("-0") for node in brokers) if has_fixed_masters else 0
+    brokers_per_group = tuple(sorted(Counter(node.rpartition("-")[0] for node in brokers).values()))
+    return id(domain.lab_cluster), _fault_kind(domain.kind), name_servers, masters, brokers_per_group
+
+
+def _lab_node_name(node: NameServer | Broker, lab_cluster: LabCluster) -> str:
+    """Return the name of the lab's node that stands for one of the owner's name servers or brokers."""
     return lab_cluster.nodes[node.address if isinstance(node, NameServer) else node.address + node.name]
 
 
@@ -124,95 +135,126 @@ def _newest_release(nodes: Sequence[NameServer | Broker]) -> str:
     return ".".join(map(str, max(releases, default=default)))
 
 
-def _orphaned(
+def _replaceable_masters(
     nodes: Sequence[NameServer | Broker], brokers: Sequence[Broker], lab_cluster: LabCluster
 ) -> Iterator[str]:
-    """Yield the masters among the nodes of which a slave is left."""
+    """Yield the lab's names of the masters among the failing ``nodes`` whose group still has a slave to promote."""
     for node in nodes:
         if isinstance(node, Broker) and node.master:
             remaining = [slave for slave in brokers if slave.group == node.group and slave not in nodes]
             if remaining:
-                yield _node(node, lab_cluster)
+                yield _lab_node_name(node, lab_cluster)
 
 
-def _fault(kind: str) -> str:
+def _fault_kind(kind: str) -> str:
+    """Return the kind of fault with which the lab lets a kind of domain fail."""
     return {"line": "blackhole", "disk": "destroy", "host": "power", "room": "power"}.get(kind, "kill")
 
 
-def plan_tables_of(
+def failure_plan_tables(
     domain: FailureDomain, *, power: bool, release: str = "", system: str = "", monitor: str = OWN_MONITOR
 ) -> dict[str, Any]:
-    """Return the plan in which the domain fails under load, as tables of a plan file."""
-    lab_cluster = domain.lab_cluster
-    kind = _fault(domain.kind)
+    """Return the plan in which the domain fails under load, as tables of a plan file.
+
+    Without ``power``, hosts are killed instead of losing power. An empty ``system`` means our own nodes; otherwise
+    Apache's ``release`` runs.
+    """
+    kind = _fault_kind(domain.kind)
     if kind == "power" and not power:
         kind = "kill"
-    first: dict[str, Any] = {"id": "gone", "kind": kind, "target": _target(domain), "at": f"{AT_S}s"}
-    faults = [first]
-    if kind != "destroy":
-        first["for"] = f"{GONE_S if kind == 'kill' else SILENT_S}s"
-    elif lab_cluster.mode != MASTER_SLAVE and system == ROCKETMQ:
-        first |= {
-            "options": {"rejoin": "yes"},
-            "for": f"{GONE_S}s",
-        }  # the groups of a release cannot change their members
-    elif lab_cluster.mode == MASTER_SLAVE:
-        if len(domain.masters) < sum(node.endswith("-0") for node in domain.nodes):
-            first["options"] = {"rejoin": "yes"}  # no slave is left that could be promoted
-            first["for"] = f"{GONE_S}s"
-        for master in domain.masters:
-            group = master.rpartition("-")[0]
-            slave = LONGEST_LOG if max(lab_cluster.sizes) > 2 else "slave"
-            promoted = {"id": f"promoted-{group}", "kind": "promote", "target": f"{group}/{slave}"}
-            faults.append({**promoted, "at": f"{AT_S + 3}s"})
-    if lab_cluster.mode == CONTROLLER:
-        first["for"] = f"{APPOINTING_S}s"
-    cluster: dict[str, Any] = {"mode": lab_cluster.mode, "namesrvs": lab_cluster.name_servers}
-    if lab_cluster.mode != MASTER_SLAVE:
-        cluster |= {"groups": len(lab_cluster.sizes), "replicas": lab_cluster.sizes[0]}
-    else:
-        cluster |= {"sizes": list(lab_cluster.sizes), "promote_by": "restart"}
-        cluster["promote_as"] = lab_cluster.settings["master"]["brokerRole"]
-        if kind == "destroy" and not any(node.endswith("-0") for node in domain.nodes):
-            cluster["replace_after"] = (
-                f"{SILENT_S}s"  # a new slave takes time, and monitoring needs time to notice the loss
-            )
-    if system == ROCKETMQ:
-        cluster |= {"system": system, "version": release}
-    settings = {table: dict(keys) for table, keys in lab_cluster.settings.items()}
-    if lab_cluster.mode == DLEDGER:  # a member's failure costs most while it is the leader
-        ids = dict.fromkeys(f"n{node.rpartition('-')[2]}" for node in domain.nodes if not node.startswith("namesrv"))
-        settings["broker"] |= {"preferredLeaderId": ";".join(ids)} if ids else {}
-    drain = {}
-    if first.get("options"):  # the broker returns without topics, so nothing can be read back: short limits are enough
-        drain = {"drain": {"consume_within": "10s", "budget": "30s"}}
-    return {
+    failure = _failure_table(domain, kind, system)
+    needs_promotion = kind == "destroy" and domain.lab_cluster.mode == MASTER_SLAVE
+    tables = {
         "name": "audit",
-        "text": f"{domain.title} fails: {_target(domain).replace('+', ', ')}",
+        "text": f"{domain.title} fails: {_fault_target(domain).replace('+', ', ')}",
         "time_limit": f"{LIMIT_S * 4 if system == ROCKETMQ else LIMIT_S}s",
         "seed": 7,
-        "cluster": cluster,
+        "cluster": _cluster_table(domain, kind, system, release),
         "load": {"rate": 200, "clients": 8, "queues": 2, "operation_timeout": "1500ms"},
-        **settings,
-        "fault": faults,
+        **_settings_tables(domain),
+        "fault": [failure, *_promotion_tables(domain)] if needs_promotion else [failure],
         "monitor": {"command": monitor, "every": "1s"},
-        **drain,
     }
+    if failure.get("options"):  # the broker returns without topics, so nothing can be read back: short limits suffice
+        tables["drain"] = {"consume_within": "10s", "budget": "30s"}
+    return tables
 
 
-def _target(domain: FailureDomain) -> str:
-    """Return the target of the fault. Where controllers appoint masters, the fault hits whichever member is master if
-    the domain has one member of the group."""
-    groups = Counter(node.rpartition("-")[0] for node in domain.nodes)
-    lone_groups = [name for name, count in groups.items() if count == 1 and name != "namesrv"]
+def _failure_table(domain: FailureDomain, kind: str, system: str) -> dict[str, Any]:
+    """Return the plan's table for the fault of this ``kind`` that takes the domain away, with how long it stays
+    away."""
+    mode = domain.lab_cluster.mode
+    table: dict[str, Any] = {"id": "gone", "kind": kind, "target": _fault_target(domain), "at": f"{AT_S}s"}
+    if kind != "destroy":
+        table["for"] = f"{GONE_S if kind == 'kill' else SILENT_S}s"
+    elif _must_rejoin(domain, system):
+        table["options"] = {"rejoin": "yes"}
+        table["for"] = f"{GONE_S}s"
+    if mode == CONTROLLER:
+        table["for"] = f"{APPOINTING_S}s"
+    return table
+
+
+def _must_rejoin(domain: FailureDomain, system: str) -> bool:
+    """Return whether brokers that have lost their disks must come back empty, since nothing can replace them."""
+    if domain.lab_cluster.mode != MASTER_SLAVE:
+        return system == ROCKETMQ  # the groups of a release cannot change their members
+    failing_masters = sum(node.endswith("-0") for node in domain.nodes)
+    return len(domain.masters) < failing_masters  # one has no slave left that could be promoted
+
+
+def _promotion_tables(domain: FailureDomain) -> Iterator[dict[str, Any]]:
+    """Yield the plan's tables for the faults in which an operator promotes a slave of each destroyed master."""
+    for master in domain.masters:
+        group = master.rpartition("-")[0]
+        slave = LONGEST_LOG if max(domain.lab_cluster.sizes) > 2 else "slave"
+        yield {"id": f"promoted-{group}", "kind": "promote", "target": f"{group}/{slave}", "at": f"{AT_S + 3}s"}
+
+
+def _cluster_table(domain: FailureDomain, fault_kind: str, system: str, release: str) -> dict[str, Any]:
+    """Return the plan's table `cluster`: the mode and the nodes of the domain's lab cluster, and how lost ones are
+    replaced."""
+    lab_cluster = domain.lab_cluster
+    table: dict[str, Any] = {"mode": lab_cluster.mode, "namesrvs": lab_cluster.name_servers}
+    if lab_cluster.mode != MASTER_SLAVE:
+        table |= {"groups": len(lab_cluster.sizes), "replicas": lab_cluster.sizes[0]}
+    else:
+        table |= {"sizes": list(lab_cluster.sizes), "promote_by": "restart"}
+        table["promote_as"] = lab_cluster.settings["master"]["brokerRole"]
+        if fault_kind == "destroy" and not any(node.endswith("-0") for node in domain.nodes):
+            # A new slave takes time, and monitoring needs time to notice the loss.
+            table["replace_after"] = f"{SILENT_S}s"
+    if system == ROCKETMQ:
+        table |= {"system": system, "version": release}
+    return table
+
+
+def _settings_tables(domain: FailureDomain) -> dict[str, dict[str, str]]:
+    """Return the plan's tables with the owner's settings. With DLedger, the failing members are the preferred leaders,
+    since a member's failure costs most while it leads."""
+    tables = {name: dict(settings) for name, settings in domain.lab_cluster.settings.items()}
+    if domain.lab_cluster.mode == DLEDGER:
+        ids = dict.fromkeys(f"n{node.rpartition('-')[2]}" for node in domain.nodes if not node.startswith("namesrv"))
+        if ids:
+            tables["broker"]["preferredLeaderId"] = ";".join(ids)
+    return tables
+
+
+def _fault_target(domain: FailureDomain) -> str:
+    """Return the domain's nodes as the target of a fault. Where controllers appoint masters, the domain's only member
+    of a group is replaced by whichever member is master."""
     if domain.lab_cluster.mode != CONTROLLER:
-        lone_groups = []
-    return "+".join(
-        f"{group}/master" if (group := node.rpartition("-")[0]) in lone_groups else node for node in domain.nodes
-    )
+        return "+".join(domain.nodes)
+    members = Counter(node.rpartition("-")[0] for node in domain.nodes)
+    targets = []
+    for node in domain.nodes:
+        group = node.rpartition("-")[0]
+        targets.append(f"{group}/master" if group != "namesrv" and members[group] == 1 else node)
+    return "+".join(targets)
 
 
-def file_name(domain: FailureDomain) -> str:
-    """Return the file name of the domain's plan, whatever characters its name has."""
+def plan_file_name(domain: FailureDomain) -> str:
+    """Return a safe file name for the domain's plan: the plain characters of its name, and a checksum that keeps it
+    unique."""
     readable = re.sub(r"[^a-zA-Z0-9.]+", "-", f"{domain.kind}-{domain.name}").strip("-.")[:60]
     return f"{readable}-{zlib.crc32(f'{domain.kind} {domain.name} {domain.nodes}'.encode()):08x}.toml"

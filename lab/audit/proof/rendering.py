@@ -9,7 +9,7 @@ from typing import Any, Final
 from checkers.text.escaping import printable
 from checkers.text.tables import render_columns, render_markdown
 from lab.audit.proof.rows import HEAD, Row
-from lab.audit.report import marked
+from lab.audit.report import escape_markdown
 from lab.findings.finding import SEVERITY_TEXT, Finding
 from lab.systems.rocketmq.deployment.cluster import Cluster
 from lab.systems.rocketmq.deployment.overview import overview
@@ -18,9 +18,11 @@ TEMPLATE: Final = "audit/audit.html.j2"
 
 
 def proof_text(rows: Sequence[Row], *, as_markdown: bool) -> str:
-    """Return the table of a proof."""
+    """Return the table of `--prove`, with one row for each failure domain, for a terminal or as Markdown."""
     if as_markdown:
-        return render_markdown(HEAD, [[*map(marked, row.cells()[:-1]), f"`{printable(row.command)}`"] for row in rows])
+        return render_markdown(
+            HEAD, [[*map(escape_markdown, row.cells()[:-1]), f"`{printable(row.command)}`"] for row in rows]
+        )
     return "\n".join(map(printable, render_columns([HEAD, *(row.cells() for row in rows)])))
 
 
@@ -28,13 +30,16 @@ def render_markdown_page(
     cluster: Cluster, findings: Sequence[Finding], rows: Sequence[Row], notes: Sequence[str]
 ) -> str:
     """Return the report as Markdown, for documents and issues."""
-    parts = [*(f"* {marked(line)}" for line in overview(cluster)), ""]
+    parts = [*(f"* {escape_markdown(line)}" for line in overview(cluster)), ""]
     if findings:
-        cells = [[*map(marked, (finding.problem, finding.where, finding.cost, finding.change))] for finding in findings]
+        cells = [
+            [*map(escape_markdown, (finding.problem, finding.where, finding.cost, finding.change))]
+            for finding in findings
+        ]
         parts += [render_markdown(("finding", "where", "costs", "change"), cells), ""]
     if rows:
         parts += [proof_text(rows, as_markdown=True), ""]
-    parts += [f"{marked(note)}." for note in notes]
+    parts += [f"{escape_markdown(note)}." for note in notes]
     return "\n".join(parts).rstrip() + "\n"
 
 

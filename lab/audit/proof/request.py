@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from checkers.safe_files import replace_file
-from lab.audit.proof.failure_domains import FailureDomain, all_failure_domains, one_of_each_kind
+from lab.audit.proof.failure_domains import FailureDomain, all_failure_domains, representative_domains
 from lab.audit.proof.rendering import render_html, render_markdown_page
 from lab.audit.proof.rows import Row
 from lab.audit.proof.runs import prove
@@ -19,7 +19,7 @@ from lab.systems.rocketmq.deployment.cluster import Cluster, write_cluster
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ProofRequest:
     """The options of `--prove`."""
 
@@ -46,7 +46,7 @@ def prove_and_report(
     cluster: Cluster, findings: Sequence[Finding], request: ProofRequest
 ) -> tuple[list[Row], list[str]]:
     """Run the proof and write its pages. Return its rows, the worst first, and notes on how it ran."""
-    rows, notes = _rows_and_notes(cluster, request)
+    rows, notes = _run_proof(cluster, request)
     folder = request.folder
     for name, content in (
         ("report.md", render_markdown_page(cluster, findings, rows, notes)),
@@ -58,7 +58,9 @@ def prove_and_report(
     return rows, [*notes, f"page: {folder / 'report.html'}"]
 
 
-def _rows_and_notes(cluster: Cluster, request: ProofRequest) -> tuple[list[Row], list[str]]:
+def _run_proof(cluster: Cluster, request: ProofRequest) -> tuple[list[Row], list[str]]:
+    """Rebuild the cluster in the lab, and let each chosen failure domain fail. Return the rows, the worst first, and
+    notes on how the runs differed from the owner's cluster."""
     request.execution.refuse_shared_cores()
     clusters, notes = lab_clusters(cluster, request.system)
     domains = _chosen_domains([*all_failure_domains(cluster, clusters)], request)
@@ -87,7 +89,7 @@ def _rows_and_notes(cluster: Cluster, request: ProofRequest) -> tuple[list[Row],
 def _chosen_domains(domains: list[FailureDomain], request: ProofRequest) -> list[FailureDomain]:
     """Return the domains that `--quick` and `--only` leave. Raises PlanError if `--only` matches none."""
     if request.quick:
-        domains = [*one_of_each_kind(domains)]
+        domains = [*representative_domains(domains)]
     if not request.only:
         return domains
     chosen = [domain for domain in domains if any(word in domain.title for word in request.only)]

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from checkers.summary import RecoveryState
-from lab.audit.proof.advice import remedy_for
+from lab.audit.proof.advice import suggest_remedy
 from lab.audit.proof.failure_domains import FailureDomain
 from lab.finished_runs.outcome import Outcome
 
@@ -25,31 +25,31 @@ MOMENT_S: Final = 0.5
 """In seconds: a shorter outage only delays a send a little."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
-    """What the failure of one domain cost. ``away_s`` is None if sends did not work again before the domain itself was
-    back."""
+    """What the failure of one domain cost. The names of the fields are the keys in JSON."""
 
-    thing: str
+    thing: str  # the title of the domain
     nodes: tuple[str, ...]
-    verdict: str
-    lost: int
-    acknowledged: int
-    outage_of: str
-    away_s: float | None
-    queues: int
-    queues_all: int
-    noticed: str
-    helps: str
-    command: str
-    problem: str = ""
-    report: str = ""
+    verdict: str = ""
+    lost: int = 0
+    acknowledged: int = 0
+    outage_of: str = ""  # how long sends failed, as text
+    away_s: float | None = None  # the same in seconds; None if sends failed until the domain itself was back
+    queues: int = 0  # how many were affected
+    queues_all: int = 0
+    noticed: str = ""  # how soon the monitoring reported the failure
+    helps: str = ""  # what would have helped
+    command: str  # repeats the run
+    problem: str = ""  # why the run could not be carried out
+    report: str = ""  # the path of the run's page
 
     @property
     def rank(self) -> tuple[float, ...]:
-        """The sort key; the worst row has the smallest."""
-        outage_of = float("inf") if self.away_s is None else self.away_s
-        return (not self.problem, -self.lost, self.verdict == "valid", -outage_of, -self.queues)
+        """The sort key that puts the worst row first: runs that did not work, then by lost messages, verdict, downtime
+        and affected queues."""
+        outage_s = float("inf") if self.away_s is None else self.away_s
+        return (not self.problem, -self.lost, self.verdict == "valid", -outage_s, -self.queues)
 
     def cells(self) -> tuple[str, ...]:
         """Return the row's cells, in the order of `HEAD`."""
@@ -60,45 +60,45 @@ class Row:
         return (self.thing, lost, self.outage_of, queues, self.noticed, self.helps or "–", self.command)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the row for programs."""
+        """Return the row as plain JSON values."""
         return {name: getattr(self, name) for name in self.__slots__}
 
 
-def row_of(domain: FailureDomain, outcome: Outcome, command: str, *, power: bool = True) -> Row:
-    """Return the row for the outcome of a run: what the failure of this domain cost. `power` is False if hosts
-    were killed instead of losing power."""
+def build_row(domain: FailureDomain, outcome: Outcome, command: str, *, power: bool = True) -> Row:
+    """Return what the failure of a domain cost, from the outcome of its run. ``power`` is False if hosts were killed
+    instead of losing power."""
     if not outcome.ran:
-        return Row(
-            domain.title, domain.nodes, "", 0, 0, "", None, 0, 0, "", "", command, outcome.reason.splitlines()[0]
-        )
-    outage, outage_s = outage_of(next((fault.rto or {} for fault in outcome.faults if fault.id == FAULT), {}))
+        return Row(thing=domain.title, nodes=domain.nodes, command=command, problem=outcome.reason.splitlines()[0])
+    recovery = next((fault.rto or {} for fault in outcome.faults if fault.id == FAULT), {})
+    outage_text, outage_s = describe_outage(recovery)
     lost = outcome.lost or 0
     return Row(
-        domain.title,
-        domain.nodes,
-        outcome.verdict,
-        lost,
-        outcome.acknowledged or 0,
-        outage,
-        outage_s,
-        outcome.examined.get("affected", 0),
-        outcome.examined.get("queues", 0),
-        _noticed_text(outcome.examined.get("noticed")),
-        remedy_for(domain, lost=lost > 0, stays=outage_s is None, power=power),
-        command,
+        thing=domain.title,
+        nodes=domain.nodes,
+        verdict=outcome.verdict,
+        lost=lost,
+        acknowledged=outcome.acknowledged or 0,
+        outage_of=outage_text,
+        away_s=outage_s,
+        queues=outcome.examined.get("affected", 0),
+        queues_all=outcome.examined.get("queues", 0),
+        noticed=_noticed_text(outcome.examined.get("noticed")),
+        helps=suggest_remedy(domain, lost=lost > 0, stays=outage_s is None, power=power),
+        command=command,
         report=outcome.report or "",
     )
 
 
-def _noticed_text(row: dict[str, Any] | None) -> str:
-    """Return how soon the monitoring reported the fault."""
-    if row is None or row["after"] is None:
+def _noticed_text(noticed: dict[str, Any] | None) -> str:
+    """Return how soon the monitoring reported the fault, as text. ``noticed`` is that entry of the run's verdict."""
+    if noticed is None or noticed["after"] is None:
         return "never"
-    return f"{row['after'][1]:.1f} s"
+    return f"{noticed['after'][1]:.1f} s"
 
 
-def outage_of(recovery: dict[str, Any]) -> tuple[str, float | None]:
-    """Return how long sends to the worst queue failed, as text and in seconds."""
+def describe_outage(recovery: dict[str, Any]) -> tuple[str, float | None]:
+    """Return how long sends to the worst queue failed, as text and in seconds. The seconds are None if sends failed for
+    as long as the fault lasted, or longer. ``recovery`` is the fault's entry in the run's outcome."""
     state = recovery.get("state", RecoveryState.NO_DATA)
     if state in (RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA):
         return "not at all", 0.0

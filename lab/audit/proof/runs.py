@@ -11,8 +11,8 @@ import msgspec
 
 from checkers.safe_files import read_regular, replace_file
 from checkers.summary import RecoveryState
-from lab.audit.proof.failure_domains import FailureDomain, file_name, plan_tables_of
-from lab.audit.proof.rows import FAULT, Row, row_of
+from lab.audit.proof.failure_domains import FailureDomain, failure_plan_tables, plan_file_name
+from lab.audit.proof.rows import FAULT, Row, build_row
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell, worst_run
 from lab.batch.suite_table import render_outcome
@@ -38,36 +38,45 @@ def prove(
     """
     if not (folder / FILE).exists() and any(folder.glob("*.json")):
         show.line(f"{folder} has rows of another release; the proof starts again from the beginning")
-    tables = {file_name(domain): plan_tables_of(domain, **plan_options) for domain in domains}
-    cells = [_cell(domain, tables[file_name(domain)]) for domain in domains]
+    tables = {plan_file_name(domain): failure_plan_tables(domain, **plan_options) for domain in domains}
+    cells = [_domain_cell(domain, tables[plan_file_name(domain)]) for domain in domains]
 
-    def plan_of_cell(cell: Cell, seed: int, rate: int) -> Plan:
+    def build_cell_plan(cell: Cell, seed: int, rate: int) -> Plan:
         return build_plan(tables[cell.scenario], str(folder / cell.scenario))
 
-    def described(cell: Cell, outcome: Outcome) -> str:
+    def describe_run(cell: Cell, outcome: Outcome) -> str:
         return f"{cell.text}: {render_outcome(outcome)}"
 
-    with TableRuns(folder / FILE, "failure domains", out, execution, show, with_queue_counts) as runs:
+    with TableRuns(folder / FILE, "failure domains", out, execution, show, add_queue_counts) as runs:
         for name, plan in tables.items():
             replace_file(folder / name, tables_text(plan).encode())
-        runs.carry_out(cells, plan_of_cell, describe=described)
+        runs.carry_out(cells, build_cell_plan, describe=describe_run)
     if runs.interrupted:
         raise InterruptedJudgingError("the proof was interrupted; run the same command again to continue from here")
     rows = []
     for domain, cell in zip(domains, cells, strict=True):
         command = shlex.join(lab_command("run", str(folder / cell.scenario)))
-        rows.append(row_of(domain, worst_run(runs.of(cell)).outcome, command, power=plan_options["power"]))
+        rows.append(build_row(domain, worst_run(runs.of(cell)).outcome, command, power=plan_options["power"]))
     return rows
 
 
-def _cell(domain: FailureDomain, tables: dict[str, Any]) -> Cell:
-    fingerprint = hashlib.sha256(tables_text(tables).encode()).hexdigest()
-    seed, rate = tables["seed"], tables["load"]["rate"]
-    return Cell(file_name(domain), domain.title, "", None, seed, rate, more_runs=0, fingerprint=fingerprint)
+def _domain_cell(domain: FailureDomain, tables: dict[str, Any]) -> Cell:
+    """Return the batch's cell for one run of a domain's plan. Its fingerprint makes a changed plan run again."""
+    return Cell(
+        scenario=plan_file_name(domain),
+        text=domain.title,
+        configuration="",
+        expected=None,
+        seed=tables["seed"],
+        rate=tables["load"]["rate"],
+        more_runs=0,
+        fingerprint=hashlib.sha256(tables_text(tables).encode()).hexdigest(),
+    )
 
 
-def with_queue_counts(outcome: Outcome) -> Outcome:
-    """Add to an outcome how many queues the failure affected, and when it was noticed. Only its folder has that."""
+def add_queue_counts(outcome: Outcome) -> Outcome:
+    """Return the outcome with the number of affected queues, and with when the failure was noticed. Both are read from
+    the verdict in the run's folder, since an outcome lacks them."""
     if outcome.folder is None:
         return outcome
     verdict = msgspec.json.decode(read_regular(RunDir(Path(outcome.folder)).verdict))

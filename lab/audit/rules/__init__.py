@@ -1,1 +1,1 @@
-"""The rules of all systems. Each is a `Rule` that checks a `Case`; the catalogue finds those of every module here."""
+"""The rules of all systems. Each is a `Rule` that checks a `RuleInput`; the catalogue finds them in every module."""

@@ -7,17 +7,19 @@ from lab.findings.finding import Severity
 from lab.findings.forecast import Failure
 
 
-def _severity_of_duplicates(hazard: Hazard, _: Claims) -> Severity:
+def _duplicates_severity(hazard: Hazard, _: Claims) -> Severity:
+    """Return a warning if a setting would prevent the duplicates, and a note if the broker has none."""
     return Severity.RISK if hazard.remedy else Severity.FACT
 
 
-def _severity_of_dropping(_: Hazard, claims: Claims) -> Severity:
-    """A log still has the message, which an operator can find and send again."""
+def _dropped_message_severity(_: Hazard, claims: Claims) -> Severity:
+    """Return a warning if consuming removes a message. In a log it is only a note, since an operator can find the
+    message and send it again."""
     return Severity.RISK if claims.consuming_removes else Severity.FACT
 
 
 def _failures_that_fail_sends(claims: Claims) -> tuple[Failure, ...]:
-    """Return the failures in which a send gets a bad result. With replicas, retries outlast the others."""
+    """Return the failures in which a send gets a bad result. With replicas, retries outlast the other failures."""
     if claims.replicas > 1 and not claims.outlook.repeats_sends:
         return (Failure.BROKER_DOWN, Failure.LEADER_ALONE, Failure.ALL_DOWN)
     return (Failure.LEADER_ALONE if claims.replicas > 1 else Failure.BROKER_DOWN, Failure.ALL_DOWN)
@@ -32,7 +34,7 @@ IGNORED_SEND_RESULT = HazardRule(
     change="check the result, and send again",
     about="producers",
     problem="a producer does not check whether a send has succeeded ({setting})",
-    harmful=_failures_that_fail_sends,
+    harmful_failures=_failures_that_fail_sends,
 )
 
 DUPLICATES = HazardRule(
@@ -44,7 +46,7 @@ DUPLICATES = HazardRule(
     change="let consumers drop duplicates by a key of the message",
     about="producers",
     problem="a producer retries without idempotence ({setting})",
-    severity_of=_severity_of_duplicates,
+    match_severity=_duplicates_severity,
 )
 
 FAILED_MESSAGE_DROPPED = HazardRule(
@@ -56,7 +58,7 @@ FAILED_MESSAGE_DROPPED = HazardRule(
     change="give such messages a dead-letter queue",
     about="consumers",
     problem="a consumer gives a message up after {amount} ({setting})",
-    severity_of=_severity_of_dropping,
+    match_severity=_dropped_message_severity,
 )
 
 LITTLE_HANDLING_TIME = HazardRule(

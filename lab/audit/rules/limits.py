@@ -7,7 +7,7 @@ from typing import Final
 from checkers.claims import Claims
 from checkers.loss_bounds import DeadLetters, Hazard
 from lab.audit.hazard_rule import HazardRule
-from lab.audit.rule_input import Case, at_setting
+from lab.audit.rule_input import RuleInput, match_at_setting
 from lab.findings.finding import Severity
 from lab.findings.forecast import Failure
 from lab.findings.hazards import limit_severity, size_text
@@ -24,8 +24,9 @@ _LARGEST_RESERVE_GB: Final = 4
 _BY_CONSUMER: Final = (frozenset({Failure.CONSUMER_DOWN}),)
 
 
-def _severity_of_attempts(limit: Hazard, claims: Claims) -> Severity:
-    """Return LOSS if one crash of a consumer uses up all attempts, unless it acknowledges early anyway."""
+def _delivery_limit_severity(limit: Hazard, claims: Claims) -> Severity:
+    """Return the severity of a limit on deliveries: a loss if one crash of a consumer uses up all attempts, and else a
+    warning. A consumer that acknowledges early loses the message anyway, so it gets the warning."""
     return Severity.LOSS if limit.amount <= 1 and not claims.to_acknowledge_late else Severity.RISK
 
 
@@ -42,7 +43,7 @@ AGE_LIMIT = HazardRule(
     is_chosen=True,
     harmed_by=_BY_CONSUMER,
     problem="{setting} {deletes} messages after {amount}, read or not",
-    severity_of=limit_severity,
+    match_severity=limit_severity,
 )
 
 IDLE_LIMIT = HazardRule(
@@ -55,7 +56,7 @@ IDLE_LIMIT = HazardRule(
     about="limits",
     harmed_by=_BY_CONSUMER,
     problem="{setting} discards the waiting messages when no consumer is connected",
-    severity_of=limit_severity,
+    match_severity=limit_severity,
 )
 
 LENGTH_LIMIT = HazardRule(
@@ -68,7 +69,7 @@ LENGTH_LIMIT = HazardRule(
     about="limits",
     cause="length limit",
     problem="{setting} {deletes} the oldest messages, read or not",
-    severity_of=limit_severity,
+    match_severity=limit_severity,
 )
 
 SIZE_LIMIT = HazardRule(
@@ -81,7 +82,7 @@ SIZE_LIMIT = HazardRule(
     about="limits",
     cause="size limit",
     problem="{setting} {deletes} the oldest messages, read or not",
-    severity_of=limit_severity,
+    match_severity=limit_severity,
 )
 
 PROGRESS_EXPIRES = HazardRule(
@@ -94,7 +95,7 @@ PROGRESS_EXPIRES = HazardRule(
     about="consumers",
     is_general=True,
     problem="{setting} deletes the offsets of an idle consumer group",
-    severity_of=limit_severity,
+    match_severity=limit_severity,
 )
 
 DELIVERY_LIMIT = HazardRule(
@@ -108,7 +109,7 @@ DELIVERY_LIMIT = HazardRule(
     is_general=True,
     harmed_by=_BY_CONSUMER,
     problem="{setting} {deletes} a message after {amount}",
-    severity_of=_severity_of_attempts,
+    match_severity=_delivery_limit_severity,
 )
 
 EVICTION = HazardRule(
@@ -120,7 +121,7 @@ EVICTION = HazardRule(
     about="limits",
     harmed_by=_BY_CONSUMER,
     problem="{setting} evicts whole queues when the memory is full",
-    severity_of=limit_severity,
+    match_severity=limit_severity,
 )
 
 DISK_CLEANUP = HazardRule(
@@ -145,15 +146,19 @@ COMPACTION = HazardRule(
 
 
 class _DiskAlarmRule(HazardRule):
-    def matches(self, case: Case) -> Iterator[Match]:
-        """Advise only a limit that fits the volumes, where their size is known."""
-        subject = case.subject
-        reserve, volume = subject.claims.outlook.disk_reserve, subject.configuration.deployment.smallest_volume()
-        for match in super().matches(case):
+    """The rule about a low limit of free disk space, whose advice depends on the size of the volumes."""
+
+    def matches(self, rule_input: RuleInput) -> Iterator[Match]:
+        """Yield the usual matches. If the size of the volumes is known, advise a limit that fits them, or a larger
+        volume if none does."""
+        subject = rule_input.subject
+        reserve = subject.claims.outlook.disk_reserve
+        volume = subject.configuration.deployment.smallest_volume()
+        for match in super().matches(rule_input):
             if reserve is None or volume is None:
                 yield match
             elif fitting_gb := min(int(_RESERVED_SHARE * volume.value / _GIGABYTE), _LARGEST_RESERVE_GB):
-                fitted = at_setting(subject, match.problem, reserve.setting, {reserve.setting: f"{fitting_gb}GB"})
+                fitted = match_at_setting(subject, match.problem, reserve.setting, {reserve.setting: f"{fitting_gb}GB"})
                 yield replace(match, change=fitted.change, fixes=fitted.fixes)
             else:
                 change = f"enlarge the volume of {size_text(volume.value)} ({volume.place}), and then raise the limit"
@@ -172,7 +177,7 @@ LATE_DISK_ALARM = _DiskAlarmRule(
 )
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="dead-letters-dropped",
     finds="a dead-letter exchange that is missing, or that leads to no other queue",
     severity=Severity.RISK,
@@ -180,7 +185,10 @@ LATE_DISK_ALARM = _DiskAlarmRule(
     change="declare the exchange, and bind a queue to it with the routing key of these messages",
     about="limits",
 )
-def dead_letters_dropped(case: Case) -> Iterator[Match]:
-    outlook = case.subject.claims.outlook
+def dead_letters_dropped(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if the topic's dead letters reach no other queue."""
+    outlook = rule_input.subject.claims.outlook
     if outlook.dead_letters is DeadLetters.DROPPED:
-        yield at_setting(case.subject, "the dead-letter exchange leads to no other queue", outlook.dead_letter_setting)
+        yield match_at_setting(
+            rule_input.subject, "the dead-letter exchange leads to no other queue", outlook.dead_letter_setting
+        )

@@ -8,8 +8,8 @@ from dataclasses import replace
 import msgspec
 
 from checkers.loss_bounds import Purpose, Quorum
-from lab.audit.deployment_fixes import to_separate, to_spread
-from lab.audit.rule_input import Case, at_fact, at_places
+from lab.audit.deployment_fixes import separation_fix, spreading_fix
+from lab.audit.rule_input import RuleInput, match_at_fact, match_at_places
 from lab.events.placement import (
     HOST,
     USUAL_ZONES,
@@ -30,9 +30,10 @@ from lab.findings.forecast import WITH_DISK, Failure
 from lab.findings.rule import Match, Rule
 from lab.findings.setup_mistakes import MistakeKind
 from lab.settings.deployment import BROKER, DisruptionBudget, Fact, NodeSet, Ready, Spread
+from lab.systems.config_parsing.inventory import ReplicaZones
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="shared-host",
     finds="too many nodes on one host",
     severity=Severity.LOSS,
@@ -44,17 +45,22 @@ from lab.settings.deployment import BROKER, DisruptionBudget, Fact, NodeSet, Rea
     counted=Counted.IF_NEW_WITH_REPLICAS,
     harmed_by=WITH_DISK,
 )
-def shared_host(case: Case) -> Iterator[Match]:
-    subject = case.subject
-    for quorum in _placed_quorums(subject):
-        matches = [*_shared_addresses(subject, quorum), *_shared_pins(subject, quorum), *_few_hosts(subject, quorum)]
+def shared_host(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match for each way in which too many members of a quorum can end up on one host."""
+    subject = rule_input.subject
+    for quorum in _quorums_to_keep_apart(subject):
+        matches = [
+            *_shared_address_matches(subject, quorum),
+            *_pinned_host_matches(subject, quorum),
+            *_too_few_hosts_matches(subject, quorum),
+        ]
         for nodes in subject.configuration.deployment.with_role(quorum.role):
-            matches += _not_kept_apart(subject, quorum, nodes, HOST)
+            matches += _weak_spread_matches(subject, quorum, nodes, HOST)
         worst = Severity.LOSS if quorum.role == BROKER else Severity.OUTAGE  # a host may be lost with its disks
         yield from (replace(match, role=quorum.role, severity=match.severity or worst) for match in matches)
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="shared-zone",
     finds="too many nodes in one availability zone",
     severity=Severity.OUTAGE,
@@ -66,18 +72,20 @@ def shared_host(case: Case) -> Iterator[Match]:
     is_general=True,
     counted=Counted.IF_NEW_WITH_REPLICAS,
 )
-def shared_zone(case: Case) -> Iterator[Match]:
-    subject = case.subject
-    for quorum in _placed_quorums(subject):
+def shared_zone(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match for each way in which too many members of a quorum can end up in one zone."""
+    subject = rule_input.subject
+    for quorum in _quorums_to_keep_apart(subject):
         matches: list[Match] = []
-        for nodes in () if subject.configuration.zones else subject.configuration.deployment.with_role(quorum.role):
-            if nodes.hosts is None or nodes.hosts.value is not Spread.TOGETHER:  # that says more
-                matches += _not_kept_apart(subject, quorum, nodes, ZONE)
-        matches += [*_crowded_zones(subject, quorum)] or _few_zones(subject, quorum)
+        if not subject.configuration.zones:  # --zones overrules the deployment
+            for nodes in subject.configuration.deployment.with_role(quorum.role):
+                if nodes.hosts is None or nodes.hosts.value is not Spread.TOGETHER:  # `shared_host` says more
+                    matches += _weak_spread_matches(subject, quorum, nodes, ZONE)
+        matches += [*_crowded_zone_matches(subject, quorum)] or _too_few_zones_matches(subject, quorum)
         yield from (replace(match, role=quorum.role) for match in matches)
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="idle-selector",
     finds="a spread constraint or a disruption budget whose selector matches none of its own pods",
     severity=Severity.RISK,
@@ -86,18 +94,21 @@ def shared_zone(case: Case) -> Iterator[Match]:
     cause="idle selector",
     counted=Counted.NEVER,
 )
-def idle_selector(case: Case) -> Iterator[Match]:
-    for nodes in case.subject.configuration.deployment.nodes:
+def idle_selector(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match for each spread constraint and disruption budget that selects none of its own pods."""
+    for nodes in rule_input.subject.configuration.deployment.nodes:
         for label in nodes.idle_selectors or ():
-            match = at_places(f"a spread constraint of {nodes.name} selects none of its pods", [label.place])
+            match = match_at_places(f"a spread constraint of {nodes.name} selects none of its pods", [label.place])
             yield replace(match, change=f"select their label, {label.value}")
-        if wanted := nodes.idle_budget:
-            match = at_places(f"the disruption budget of {nodes.name} selects none of its pods", [wanted.place])
+        if budget_label := nodes.idle_budget:
+            match = match_at_places(
+                f"the disruption budget of {nodes.name} selects none of its pods", [budget_label.place]
+            )
             cost = "a drain of several hosts may evict them all at once"
-            yield replace(match, cost=cost, change=f"select their label, {wanted.value}")
+            yield replace(match, cost=cost, change=f"select their label, {budget_label.value}")
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="disruption-budget",
     finds="a PodDisruptionBudget that allows more evictions than a quorum can spare",
     severity=Severity.RISK,
@@ -105,22 +116,26 @@ def idle_selector(case: Case) -> Iterator[Match]:
     change="maxUnavailable: 1",
     about="quorum",
 )
-def disruption_budget(case: Case) -> Iterator[Match]:
-    deployment = case.subject.configuration.deployment
-    covered: Counter[Fact[DisruptionBudget]] = Counter()
+def disruption_budget(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match for each disruption budget that lets more pods be evicted at once than their quorums can spare. One
+    eviction is always allowed."""
+    deployment = rule_input.subject.configuration.deployment
+    pods_by_budget: Counter[Fact[DisruptionBudget]] = Counter()
     spare: dict[Fact[DisruptionBudget], int] = {}
     for nodes in deployment.nodes:
         if nodes.budget and nodes.count:
-            covered[nodes.budget] += nodes.count.value
-            for quorum in case.subject.claims.quorums:
+            pods_by_budget[nodes.budget] += nodes.count.value
+            for quorum in rule_input.subject.claims.quorums:
                 if quorum.role in nodes.roles and quorum.members > 1:
                     spare[nodes.budget] = min(quorum.spare, spare.get(nodes.budget, quorum.spare))
-    for budget, pods in covered.items():
+    for budget, pods in pods_by_budget.items():
         if (evictable := budget.value.evictable(pods)) > max(1, spare.get(budget, pods)):
-            yield at_places(f"the disruption budget lets {evictable} of {pods} pods be evicted at once", [budget.place])
+            yield match_at_places(
+                f"the disruption budget lets {evictable} of {pods} pods be evicted at once", [budget.place]
+            )
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="ordered-start",
     finds="`OrderedReady` with a readiness probe that needs other nodes",
     severity=Severity.RISK,
@@ -129,8 +144,10 @@ def disruption_budget(case: Case) -> Iterator[Match]:
     about="quorum",
     counted=Counted.NEVER,
 )
-def ordered_start(case: Case) -> Iterator[Match]:
-    subject = case.subject
+def ordered_start(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match for each StatefulSet that starts its pods one by one, although none becomes ready without the
+    others."""
+    subject = rule_input.subject
     if any(mistake.kind is MistakeKind.FORCED_BOOT for mistake in subject.unbuilt.mistakes):  # no node waits then
         return
     for nodes in subject.configuration.deployment.with_role():
@@ -140,17 +157,19 @@ def ordered_start(case: Case) -> Iterator[Match]:
             problem = f"{nodes.name} starts its pods in order, and its readiness probe needs other nodes"
             event = "restart-all" if nodes.ready.value is Ready.PORT else ""
             harmed_by = (frozenset({Failure.ALL_DOWN, Failure.REPLACEMENT}),)
-            yield replace(at_places(problem, [nodes.ready.place]), event=event, harmed_by=harmed_by)
+            yield replace(match_at_places(problem, [nodes.ready.place]), event=event, harmed_by=harmed_by)
 
 
-def _placed_quorums(subject: Subject) -> Iterator[Quorum]:
-    """Yield the quorums whose members should not fail together.
+def _quorums_to_keep_apart(subject: Subject) -> Iterator[Quorum]:
+    """Yield the quorums whose members should not share a host or a zone; none if advice has already spread the nodes.
 
-    If no file describes a topic, its single copy is only assumed. Applications may create replicated ones, so all
-    brokers count.
+    If no file describes a topic, its single copy is only assumed. Applications may create replicated topics, so all
+    brokers count as one quorum then.
     """
+    if subject.is_spread:
+        return
     brokers = max(subject.shape.cluster.nodes)
-    for quorum in () if subject.is_spread else subject.claims.quorums:
+    for quorum in subject.claims.quorums:
         if quorum.role == BROKER and quorum.purpose is not Purpose.SENDS:
             continue
         if quorum.members > 1:
@@ -159,32 +178,35 @@ def _placed_quorums(subject: Subject) -> Iterator[Quorum]:
             yield msgspec.structs.replace(quorum, noun=BROKER, members=brokers, needed=brokers // 2 + 1)
 
 
-def _not_kept_apart(subject: Subject, quorum: Quorum, nodes: NodeSet, domain: str) -> Iterator[Match]:
+def _weak_spread_matches(subject: Subject, quorum: Quorum, nodes: NodeSet, domain: str) -> Iterator[Match]:
+    """Yield a match unless the deployment forces these nodes into separate hosts or zones (``domain``). It is an error
+    if they certainly share one, and a warning if the scheduler decides."""
     spread = nodes.hosts if domain == HOST else nodes.zones
     if spread is None or spread.value is Spread.REQUIRED:
         return
     if spread.value is Spread.TOGETHER:
-        change = to_separate(nodes, subject.configuration.form, domain)
-        yield replace(at_places(f"all {quorum.noun}s share one {domain}", [spread.place]), change=change)
+        change = separation_fix(nodes, subject.configuration.form, domain)
+        yield replace(match_at_places(f"all {quorum.noun}s share one {domain}", [spread.place]), change=change)
         return
-    of_set = "" if nodes.count and nodes.count.value == 1 else f" of {nodes.name}"  # single pods share one finding
-    problem = f"the scheduler may put several {quorum.noun}s{of_set} into one {domain}"
+    set_name = "" if nodes.count and nodes.count.value == 1 else f" of {nodes.name}"  # single pods share one finding
+    problem = f"the scheduler may put several {quorum.noun}s{set_name} into one {domain}"
     if spread.value is Spread.PREFERRED and not spread.default_of:
         problem += ", since keeping them apart is only preferred"
-    change = to_spread(nodes, spread, domain)
+    change = spreading_fix(nodes, spread, domain)
     is_soft = spread.value is Spread.PREFERRED  # most charts have that, and it works while there are enough hosts
     is_general = is_soft or (domain == ZONE and bool(spread.default_of))  # many clusters have only one zone
-    match = replace(at_fact(problem, spread), severity=Severity.RISK, change=change)
+    match = replace(match_at_fact(problem, spread), severity=Severity.RISK, change=change)
     yield replace(match, cause=SCHEDULER_CAUSE, is_general=is_general)
 
 
-def _most_on_one_host(subject: Subject, quorum: Quorum) -> int:
-    """Return how many members of a quorum may share a host."""
+def _allowed_on_one_host(subject: Subject, quorum: Quorum) -> int:
+    """Return how many members of a quorum may share a host, so that its failure costs neither the quorum nor all
+    copies."""
     copies = subject.claims.copies if quorum.role == BROKER else quorum.members
     return max(1, min(quorum.spare, copies - 1))
 
 
-def _shared_pins(subject: Subject, quorum: Quorum) -> Iterator[Match]:
+def _pinned_host_matches(subject: Subject, quorum: Quorum) -> Iterator[Match]:
     """Yield a match for each host to which too many nodes are pinned, though not all of them."""
     if subject.configuration.inventory.hosts:  # the system's own rules know which nodes copy each other
         return
@@ -193,24 +215,27 @@ def _shared_pins(subject: Subject, quorum: Quorum) -> Iterator[Match]:
         if nodes.pinned_host and nodes.count and nodes.hosts is None:
             by_host.setdefault(nodes.pinned_host, []).append(nodes.count)
     for host, counts in by_host.items():
-        if (together := sum(count.value for count in counts)) > _most_on_one_host(subject, quorum):
-            yield at_places(f"{together} {quorum.role}s run on the host {host}", [count.place for count in counts])
+        if (together := sum(count.value for count in counts)) > _allowed_on_one_host(subject, quorum):
+            yield match_at_places(
+                f"{together} {quorum.role}s run on the host {host}", [count.place for count in counts]
+            )
 
 
-def _few_hosts(subject: Subject, quorum: Quorum) -> Iterator[Match]:
-    """Yield a match if affinities list several hosts, and too few to keep the members of a quorum apart."""
-    sets = subject.configuration.deployment.with_role(quorum.role)
-    lists = [nodes.allowed_hosts for nodes in sets if nodes.allowed_hosts and nodes.allowed_hosts.value[1:]]
-    hosts = len({*allowed_places(sets, HOST)})
-    if lists and hosts and math.ceil(quorum.members / hosts) > _most_on_one_host(subject, quorum):
+def _too_few_hosts_matches(subject: Subject, quorum: Quorum) -> Iterator[Match]:
+    """Yield a match if node affinities allow several hosts, but too few to keep the members of a quorum apart."""
+    node_sets = subject.configuration.deployment.with_role(quorum.role)
+    host_lists = [nodes.allowed_hosts for nodes in node_sets if nodes.allowed_hosts and nodes.allowed_hosts.value[1:]]
+    hosts = len({*allowed_places(node_sets, HOST)})
+    if host_lists and hosts and math.ceil(quorum.members / hosts) > _allowed_on_one_host(subject, quorum):
         problem = f"the affinity allows {hosts} hosts for {quorum.members} {quorum.noun}s"
-        yield at_places(problem, [allowed.place for allowed in lists])
+        yield match_at_places(problem, [allowed.place for allowed in host_lists])
 
 
-def _few_zones(subject: Subject, quorum: Quorum) -> Iterator[Match]:
-    """Yield a match if selectors and affinities allow several zones, and even the best placement in them is crowded."""
-    sets = subject.configuration.deployment.with_role(quorum.role)
-    zones = allowed_places(sets, ZONE)
+def _too_few_zones_matches(subject: Subject, quorum: Quorum) -> Iterator[Match]:
+    """Yield a match if selectors and affinities allow several zones, but even the best placement in them puts more
+    members of a quorum into one zone than it can spare."""
+    node_sets = subject.configuration.deployment.with_role(quorum.role)
+    zones = allowed_places(node_sets, ZONE)
     if subject.configuration.zones or len({*zones}) < 2:
         return
     if quorum.role != BROKER:
@@ -218,52 +243,64 @@ def _few_zones(subject: Subject, quorum: Quorum) -> Iterator[Match]:
     elif placement := placement_by_affinity(subject):
         together = replace(placement, spreads_replicas=True).most_replicas(quorum.members)
         zones = max(placement.groups, key=most_together)
-        is_crowded = together > max(1, quorum.spare) or _holds_votes(subject, zones)
+        is_crowded = together > max(1, quorum.spare) or _one_zone_breaks_elections(subject, zones)
     else:
         return
     if is_crowded:
         problem = f"at least {most_together(zones)} of {len(zones)} {quorum.role}s are in one of their allowed zones"
-        yield at_places(problem, [nodes.allowed_zones.place for nodes in sets if nodes.allowed_zones])
+        yield match_at_places(problem, [nodes.allowed_zones.place for nodes in node_sets if nodes.allowed_zones])
 
 
-def _holds_votes(subject: Subject, zones: Zones) -> bool:
-    """Return whether brokers in these zones vote, and lose their majority with one zone."""
+def _one_zone_breaks_elections(subject: Subject, zones: Zones) -> bool:
+    """Return whether the brokers elect their leaders, and would lose their majority with the fullest zone. ``zones``
+    has the zone of each broker."""
     brokers_vote = any(other.purpose is Purpose.FAILOVER and other.role == BROKER for other in subject.claims.quorums)
     return brokers_vote and most_together(zones) > max(1, (len(zones) - 1) // 2)
 
 
-def _shared_addresses(subject: Subject, quorum: Quorum) -> Iterator[Match]:
+def _shared_address_matches(subject: Subject, quorum: Quorum) -> Iterator[Match]:
+    """Yield a match for each host that occurs in the addresses of too many members of a quorum."""
     for host, addresses in addresses_by_host(subject, quorum.role).items():
-        if len(addresses) > _most_on_one_host(subject, quorum):
+        if len(addresses) > _allowed_on_one_host(subject, quorum):
             problem = f"{len(addresses)} {quorum.role}s run on the host {host}"
-            yield at_places(problem, [address.place for address in addresses])
+            yield match_at_places(problem, [address.place for address in addresses])
 
 
-def _crowded_zones(subject: Subject, quorum: Quorum) -> Iterator[Match]:
-    """Yield a match if one zone has more members of a quorum than it can spare.
+def _crowded_zone_matches(subject: Subject, quorum: Quorum) -> Iterator[Match]:
+    """Yield a match if --zones or the brokers' settings put more members of a quorum into one zone than it can spare.
 
     That a system may choose several brokers of one zone, although it need not, is no error.
     """
-    chosen = placement_by_option(subject)
-    if (placement := chosen or placement_by_settings(subject)) is None:
+    by_option = placement_by_option(subject)
+    placement = by_option or placement_by_settings(subject)
+    if placement is None:
         return
     if quorum.role == BROKER:
         zones = max(placement.groups, key=most_together)
         together = replace(placement, spreads_replicas=True).most_replicas(quorum.members)
-    elif chosen:
-        together = most_together(zones := placement.of_role(quorum.role, quorum.members))
+    elif by_option:
+        zones = placement.of_role(quorum.role, quorum.members)
+        together = most_together(zones)
     else:
         return
-    ((name, size),) = Counter(zones).most_common(1)
-    if together <= max(1, quorum.spare) and not _holds_votes(subject, zones):
+    ((fullest_zone, size),) = Counter(zones).most_common(1)
+    exceeds_spare = together > max(1, quorum.spare)
+    if not exceeds_spare and not _one_zone_breaks_elections(subject, zones):
         return
     problem = f"{size} of {len(zones)} {quorum.role}s are in one zone"
-    if chosen:
-        yield Match(f"{problem} ({name})", chosen.source, location=subject.place_of("")[1])
-    elif together > max(1, quorum.spare) and len({*zones}) >= USUAL_ZONES and (dumped := replica_zones(subject)):
-        fullest = Counter(dumped.zones).most_common(1)[0][0]
-        problem = f"{dumped.title} has {together} of its {len(dumped.zones)} replicas in one zone ({fullest})"
-        yield replace(at_places(problem, [dumped.place]), change="move the replicas to brokers in different zones")
+    if by_option:
+        yield Match(f"{problem} ({fullest_zone})", by_option.source, location=subject.place_of("")[1])
+    elif exceeds_spare and len({*zones}) >= USUAL_ZONES and (dumped := replica_zones(subject)):
+        yield _crowded_replicas_match(dumped, together)
     else:
-        values = [zone for zone in known_zones(subject) if zone.value == name]
-        yield at_places(f"{problem} ({values[0].key}={name})", [zone.place for zone in values], values[0].key)
+        settings = [zone for zone in known_zones(subject) if zone.value == fullest_zone]
+        key = settings[0].key
+        yield match_at_places(f"{problem} ({key}={fullest_zone})", [zone.place for zone in settings], key)
+
+
+def _crowded_replicas_match(replicas: ReplicaZones, together: int) -> Match:
+    """Return the match for a dumped partition that has ``together`` replicas in one zone, although the cluster has
+    enough zones."""
+    ((fullest_zone, _),) = Counter(replicas.zones).most_common(1)
+    problem = f"{replicas.title} has {together} of its {len(replicas.zones)} replicas in one zone ({fullest_zone})"
+    return replace(match_at_places(problem, [replicas.place]), change="move the replicas to brokers in different zones")

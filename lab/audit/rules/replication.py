@@ -6,7 +6,7 @@ from typing import Final
 
 from checkers.loss_bounds import Purpose
 from checkers.remedy import REPLICAS, Remedy
-from lab.audit.rule_input import Case, as_assumed, at_setting
+from lab.audit.rule_input import RuleInput, add_assumption, match_at_setting
 from lab.errors import PlanError
 from lab.events.user_topic import Subject
 from lab.findings.finding import DEFAULT_FLUSH, Basis, Counted, Severity
@@ -21,7 +21,7 @@ ONE_COPY: Final = "one copy"
 """The cause of `single_copy`, and of an `unsynced` that only one copy makes an error."""
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="single-copy",
     finds="one replica of the messages, or of the metadata",
     severity=Severity.LOSS,
@@ -30,27 +30,22 @@ ONE_COPY: Final = "one copy"
     about="replication",
     counted=Counted.BY_MEASURE,
 )
-def single_copy(case: Case) -> Iterator[Match]:
-    subject, claims = case.subject, case.subject.claims
-    if claims.replicas == 1 and (with_lost_disk := _losing(case, Failure.BROKER_DOWN, Failure.DISK_LOST)):
-        remedy = _remedy_for_copies(case)
-        change = Remedy.from_table(remedy)
-        of_quorums = (quorum.setting for quorum in claims.outlook.quorums if quorum.purpose is Purpose.SENDS)
-        setting = next(of_quorums, next(iter(change.settings), ""))
-        setting = setting if remedy and REPLICAS not in change.topology else ""
-        match = _at_cause(subject, "each message is on one node only", setting, remedy or _to_copy(subject))
-        if setting and not match.condition and Guess.TOPIC in subject.configuration.inventory.guesses:
-            match = replace(match, condition=f"unless a {subject.configuration.inventory.noun} asks for more replicas")
-        if match.condition and subject.configuration.inventory.is_assumed(TopicId(subject.topic)):
-            match = replace(match, basis=Basis.ASSUMED_TOPIC)
-        yield replace(match, event=with_lost_disk[0].event, cause=ONE_COPY)
-    for quorum in claims.quorums if claims.replicas > 1 and case.forecasts else ():
-        if quorum.has_metadata and quorum.members == 1 and quorum.role == BROKER:
-            problem = f"one broker is the only {quorum.noun}, and so has the only valid copy of the metadata"
-            yield replace(at_setting(subject, problem), change=f"run three {quorum.noun}s", harmed_by=WITH_DISK)
+def single_copy(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if one lost disk destroys the only copy of the messages, or else that of the metadata."""
+    subject = rule_input.subject
+    claims = subject.claims
+    if claims.replicas == 1 and (disk_losses := _lost_disk_forecasts(rule_input)):
+        match = _single_message_copy_match(subject, _remedy_for_copies(rule_input))
+        yield replace(match, event=disk_losses[0].event, cause=ONE_COPY)
+    if claims.replicas > 1 and rule_input.forecasts:
+        for quorum in claims.quorums:
+            if quorum.has_metadata and quorum.members == 1 and quorum.role == BROKER:
+                problem = f"one broker is the only {quorum.noun}, and so has the only valid copy of the metadata"
+                match = match_at_setting(subject, problem)
+                yield replace(match, change=f"run three {quorum.noun}s", harmed_by=WITH_DISK)
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="failover-loses",
     finds="the next leader may lack messages: `acks=1`, unclean elections, asynchronous replication",
     severity=Severity.LOSS,
@@ -59,19 +54,23 @@ def single_copy(case: Case) -> Iterator[Match]:
     about="replication",
     counted=Counted.BY_MEASURE,
 )
-def failover_loses(case: Case) -> Iterator[Match]:
-    subject, claims = case.subject, case.subject.claims
-    with_lost_disk = _losing(case, Failure.BROKER_DOWN, Failure.DISK_LOST)
-    if claims.replicas > 1 and with_lost_disk and with_lost_disk[0].is_single_failure:
-        problem, remedy = "the next leader may lack acknowledged messages", _remedy_for_copies(case)
-        match = _at_first_setting(subject, problem, remedy) if remedy else _bounded_at_best(subject, problem)
-        if match.condition and subject.configuration.inventory.is_assumed(TopicId(subject.topic)):
-            match = _at_policy(subject, match)
-        is_rare = claims.copies > 1 or claims.all_in_sync  # no event provokes that loss
-        yield match if is_rare else replace(match, event=_telling_event(case))
+def failover_loses(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if a replicated topic can lose acknowledged messages when only its leader fails."""
+    subject = rule_input.subject
+    claims = subject.claims
+    disk_losses = _lost_disk_forecasts(rule_input)
+    if not (claims.replicas > 1 and disk_losses and disk_losses[0].is_single_failure):
+        return
+    problem = "the next leader may lack acknowledged messages"
+    remedy = _remedy_for_copies(rule_input)
+    match = _match_at_remedy(subject, problem, remedy) if remedy else _incurable_loss_match(subject, problem)
+    if match.condition and subject.configuration.inventory.is_assumed(TopicId(subject.topic)):
+        match = _reword_for_policy(subject, match)
+    is_rare = claims.copies > 1 or claims.all_in_sync  # no event provokes that loss
+    yield match if is_rare else replace(match, event=_event_showing_missing_copies(rule_input))
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="lone-leader",
     finds="a leader without followers acknowledges: `min.insync.replicas=1`",
     severity=Severity.RISK,
@@ -81,15 +80,19 @@ def failover_loses(case: Case) -> Iterator[Match]:
     cause="lone leader",
     counted=Counted.BY_MEASURE,
 )
-def lone_leader(case: Case) -> Iterator[Match]:
-    subject, claims = case.subject, case.subject.claims
-    with_lost_disk = _losing(case, Failure.BROKER_DOWN, Failure.DISK_LOST)
-    if claims.replicas > 1 and with_lost_disk and not with_lost_disk[0].is_single_failure:
-        match = _at_first_setting(subject, "a leader without followers acknowledges alone", _remedy_for_copies(case))
-        yield match if claims.copies > 1 else replace(match, event=_telling_event(case))
+def lone_leader(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if a replicated topic loses messages only when its followers fall behind and its leader is then
+    lost."""
+    subject = rule_input.subject
+    disk_losses = _lost_disk_forecasts(rule_input)
+    if subject.claims.replicas > 1 and disk_losses and not disk_losses[0].is_single_failure:
+        match = _match_at_remedy(
+            subject, "a leader without followers acknowledges alone", _remedy_for_copies(rule_input)
+        )
+        yield match if subject.claims.copies > 1 else replace(match, event=_event_showing_missing_copies(rule_input))
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="unsynced",
     finds="acknowledgements before the fsync",
     severity=Severity.LOSS,
@@ -100,15 +103,18 @@ def lone_leader(case: Case) -> Iterator[Match]:
     is_general=True,
     counted=Counted.BY_MEASURE,
 )
-def unsynced(case: Case) -> Iterator[Match]:
-    subject, claims = case.subject, case.subject.claims
+def unsynced(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if messages are acknowledged before their fsync, so that a power cut of all replicas loses them. It
+    is an error with one replica, and a warning with several."""
+    subject = rule_input.subject
+    claims = subject.claims
     bound = claims.outlook.unsynced
     if claims.synced or (bound is not None and not bound.seconds):
         return
-    for forecast in _losing(case, Failure.ALL_DOWN)[:1]:
+    for forecast in _forecasts_with_loss(rule_input, Failure.ALL_DOWN)[:1]:
         remedy = subject.lacking(claims.to_sync.settings) if claims.to_sync else {}
         setting = next(iter(remedy), bound.setting if bound else "")
-        match = at_setting(subject, "messages are acknowledged before their fsync", setting, remedy)
+        match = match_at_setting(subject, "messages are acknowledged before their fsync", setting, remedy)
         if claims.replicas > 1:
             change = f"separate power supplies or zones; or {match.change}, which slows sends" if remedy else ""
             basis = Basis.VENDOR_DEFAULT if _syncs_no_later_than_default(subject, setting) else match.basis
@@ -116,12 +122,12 @@ def unsynced(case: Case) -> Iterator[Match]:
         else:
             cost = f"a power cut of that one node may lose {forecast.extent}"
             change = match.change or "add replicas with separate power supplies"
-            match = replace(match, cost=cost, change=change, cause="" if match.basis is Basis.STATED else ONE_COPY)
-            match = replace(match, brief=DEFAULT_FLUSH)
-        yield replace(as_assumed(match, subject, setting), amount=forecast.extent, event=forecast.event)
+            cause = "" if match.basis is Basis.STATED else ONE_COPY
+            match = replace(match, cost=cost, change=change, cause=cause, brief=DEFAULT_FLUSH)
+        yield replace(add_assumption(match, subject, setting), amount=forecast.extent, event=forecast.event)
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="early-acknowledgement",
     finds="consumers that acknowledge before they handle",
     severity=Severity.LOSS,
@@ -131,13 +137,35 @@ def unsynced(case: Case) -> Iterator[Match]:
     about="consumers",
     counted=Counted.BY_MEASURE,
 )
-def early_acknowledgement(case: Case) -> Iterator[Match]:
-    subject = case.subject
-    for forecast in _losing(case, Failure.CONSUMER_DOWN)[:1]:
+def early_acknowledgement(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if a consumer's crash loses messages. It is only a warning if that consumer is assumed."""
+    subject = rule_input.subject
+    for forecast in _forecasts_with_loss(rule_input, Failure.CONSUMER_DOWN)[:1]:
         remedy = subject.claims.to_acknowledge_late.settings
         setting = next(iter(remedy), "")
-        match = _at_cause(subject, "a message counts as consumed before it is handled", setting, remedy)
+        match = _match_naming_setting(subject, "a message counts as consumed before it is handled", setting, remedy)
         yield replace(match, event=forecast.event, severity=Severity.RISK if subject.is_assumed(setting) else None)
+
+
+def _single_message_copy_match(subject: Subject, remedy: Mapping[str, str]) -> Match:
+    """Return the match for a topic with one replica. It points at the setting that would add replicas, or at the number
+    of nodes if the ``remedy`` needs more of them."""
+    inventory = subject.configuration.inventory
+    change = Remedy.from_table(remedy)
+    setting = ""
+    if remedy and REPLICAS not in change.topology:
+        quorum_settings = (
+            quorum.setting for quorum in subject.claims.outlook.quorums if quorum.purpose is Purpose.SENDS
+        )
+        setting = next(quorum_settings, next(iter(change.settings), ""))
+    match = _match_naming_setting(
+        subject, "each message is on one node only", setting, remedy or _changes_to_add_copies(subject)
+    )
+    if setting and not match.condition and Guess.TOPIC in inventory.guesses:
+        match = replace(match, condition=f"unless a {inventory.noun} asks for more replicas")
+    if match.condition and inventory.is_assumed(TopicId(subject.topic)):
+        match = replace(match, basis=Basis.ASSUMED_TOPIC)
+    return match
 
 
 def _syncs_no_later_than_default(subject: Subject, setting: str) -> bool:
@@ -145,49 +173,62 @@ def _syncs_no_later_than_default(subject: Subject, setting: str) -> bool:
     if not setting or subject.given_value(setting) is None:
         return False
     try:
-        own, default = subject.claims.outlook.unsynced, subject.with_values([], [setting]).claims.outlook.unsynced
+        stated_delay = subject.claims.outlook.unsynced
+        default_delay = subject.with_values([], without=[setting]).claims.outlook.unsynced
     except PlanError:
         return False
-    is_of_servers = subject.values.declared.scope_of(setting) is Scope.SERVER
-    return is_of_servers and own is not None and default is not None and own.seconds <= default.seconds
+    if stated_delay is None or default_delay is None:
+        return False
+    return subject.values.declared.scope_of(setting) is Scope.SERVER and stated_delay.seconds <= default_delay.seconds
 
 
-def _losing(case: Case, *failures: Failure) -> list[Forecast]:
-    """Return the forecasts of the events with all these failures in which the cluster loses messages."""
+def _forecasts_with_loss(rule_input: RuleInput, *failures: Failure) -> list[Forecast]:
+    """Return the forecasts of the events that include all these failures, and in which the cluster loses messages."""
     return [
         forecast
-        for forecast in case.forecasts
+        for forecast in rule_input.forecasts
         if forecast.loss is not Loss.NONE and not forecast.loses_only_deliveries and forecast.failures >= {*failures}
     ]
 
 
-def _telling_event(case: Case) -> str:
-    """Return the event that shows a lack of copies best: an isolated leader, or else a lost disk."""
-    isolations = _losing(case, Failure.BROKER_DOWN, Failure.LEADER_ALONE)
-    single = [forecast for forecast in isolations if forecast.is_single_failure]
-    return (single or _losing(case, Failure.BROKER_DOWN, Failure.DISK_LOST))[0].event
+def _lost_disk_forecasts(rule_input: RuleInput) -> list[Forecast]:
+    """Return the forecasts of the events in which a broker loses its disk, and the cluster loses messages."""
+    return _forecasts_with_loss(rule_input, Failure.BROKER_DOWN, Failure.DISK_LOST)
 
 
-def _remedy_for_copies(case: Case) -> Mapping[str, str]:
-    """Return the changes against the worst event with a lost disk, or else those against the telling one."""
-    worst = _losing(case, Failure.BROKER_DOWN, Failure.DISK_LOST)[-1]
-    return case.advise(worst.event) or case.advise(_telling_event(case))
+def _event_showing_missing_copies(rule_input: RuleInput) -> str:
+    """Return the name of the event that best shows a lack of copies: an isolated leader, or else a lost disk."""
+    isolations = _forecasts_with_loss(rule_input, Failure.BROKER_DOWN, Failure.LEADER_ALONE)
+    single_failures = [forecast for forecast in isolations if forecast.is_single_failure]
+    return (single_failures or _lost_disk_forecasts(rule_input))[0].event
 
 
-def _at_first_setting(subject: Subject, problem: str, remedy: Mapping[str, str]) -> Match:
-    return _at_cause(subject, problem, next(iter(Remedy.from_table(remedy).settings), ""), remedy)
+def _remedy_for_copies(rule_input: RuleInput) -> Mapping[str, str]:
+    """Return the changes that prevent the loss in the worst event with a lost disk. If there are none, return those for
+    the event that best shows the lack of copies."""
+    worst = _lost_disk_forecasts(rule_input)[-1]
+    return rule_input.advise(worst.event) or rule_input.advise(_event_showing_missing_copies(rule_input))
 
 
-def _at_cause(subject: Subject, problem: str, setting: str, remedy: Mapping[str, str]) -> Match:
+def _match_at_remedy(subject: Subject, problem: str, remedy: Mapping[str, str]) -> Match:
+    """Return a match that points at the first setting which the ``remedy`` changes."""
+    return _match_naming_setting(subject, problem, next(iter(Remedy.from_table(remedy).settings), ""), remedy)
+
+
+def _match_naming_setting(subject: Subject, problem: str, setting: str, remedy: Mapping[str, str]) -> Match:
+    """Return a match at the setting that causes a problem. Its value is added to the problem's text, or becomes a
+    condition if it is only assumed."""
     problem += f" ({subject.shown(setting)})" if setting and not subject.is_assumed(setting) else ""
-    return as_assumed(at_setting(subject, problem, setting, remedy), subject, setting)
+    return add_assumption(match_at_setting(subject, problem, setting, remedy), subject, setting)
 
 
-def _at_policy(subject: Subject, match: Match) -> Match:
-    """Return a match about a setting that a policy cannot give, for the topics that only this policy describes."""
+def _reword_for_policy(subject: Subject, match: Match) -> Match:
+    """Return a match reworded for queues that only a policy describes. If its fix is a setting of the queue, no policy
+    can make it, and the applications must declare the queues anew."""
     if subject.values.declared.scope_of(match.setting) is not Scope.TOPIC:
         return match
-    noun, policy = subject.configuration.inventory.noun, subject.topic.strip("()")
+    noun = subject.configuration.inventory.noun
+    policy = subject.topic.strip("()")
     return replace(
         match,
         problem=f"the {policy} mirrors {noun}s, and a mirror that takes over may lack acknowledged messages",
@@ -196,17 +237,18 @@ def _at_policy(subject: Subject, match: Match) -> Match:
     )
 
 
-def _bounded_at_best(subject: Subject, problem: str) -> Match:
-    """Return the match for a system in which settings only reduce or bound the loss."""
+def _incurable_loss_match(subject: Subject, problem: str) -> Match:
+    """Return the match for a loss that no setting rules out. Its advice names the settings that reduce or bound it."""
     outlook = subject.claims.outlook
     remedy = outlook.to_bound.changes
     setting = outlook.alone.setting if outlook.alone else next(iter(outlook.to_bound.settings), "")
-    match = at_setting(subject, problem, setting, remedy)
-    to_copy = at_setting(subject, problem, remedy=_to_copy(subject)).change
-    effects = [f"{to_copy} only reduces the risk"] if to_copy else []
+    match = match_at_setting(subject, problem, setting, remedy)
+    copy_advice = match_at_setting(subject, problem, remedy=_changes_to_add_copies(subject)).change
+    effects = [f"{copy_advice} only reduces the risk"] if copy_advice else []
     effects += [f"on the servers alone, {match.change} bounds the loss"] if remedy else []
     return replace(match, change="; ".join([*effects, "no setting rules it out"])) if effects else match
 
 
-def _to_copy(subject: Subject) -> dict[str, str]:
+def _changes_to_add_copies(subject: Subject) -> dict[str, str]:
+    """Return the changes, not yet in force, with which messages are copied before they are acknowledged."""
     return subject.lacking((subject.claims.to_copy or Remedy()).changes)

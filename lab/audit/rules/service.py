@@ -3,17 +3,18 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from checkers.loss_bounds import Purpose
+from checkers.loss_bounds import Purpose, Quorum
 from checkers.text.formatting import many
-from lab.audit.rule_input import Case, at_setting
+from lab.audit.rule_input import RuleInput, match_at_setting
 from lab.audit.rules.replication import THREE_NODES
 from lab.events.added_defects import with_caveat
+from lab.events.user_topic import Subject
 from lab.findings.finding import Basis, Counted, Severity
 from lab.findings.forecast import Failure, Forecast, Service
 from lab.findings.rule import Match, Rule
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="fragile-quorum",
     finds="sends need every replica",
     severity=Severity.OUTAGE,
@@ -22,14 +23,17 @@ from lab.findings.rule import Match, Rule
     about="quorum",
     counted=Counted.BY_MEASURE,
 )
-def fragile_quorum(case: Case) -> Iterator[Match]:
-    forecast = _broker_failure(case)
-    if forecast and forecast.service is Service.STOPS and case.subject.claims.replicas > 1:  # one copy has its own rule
-        for match in _without_spare(case, Purpose.SENDS, "sends need"):
+def fragile_quorum(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if one failed broker stops the sends to a replicated topic, since they need every replica."""
+    forecast = _broker_failure_forecast(rule_input)
+    if (
+        forecast and forecast.service is Service.STOPS and rule_input.subject.claims.replicas > 1
+    ):  # one copy has its own rule
+        for match in _fragile_quorum_matches(rule_input, Purpose.SENDS, "sends need"):
             yield replace(match, event=forecast.event)
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="fragile-failover",
     finds="elections need every voter",
     severity=Severity.OUTAGE,
@@ -38,11 +42,12 @@ def fragile_quorum(case: Case) -> Iterator[Match]:
     about="quorum",
     counted=Counted.BY_MEASURE,
 )
-def fragile_failover(case: Case) -> Iterator[Match]:
-    return _without_spare(case, Purpose.FAILOVER, "a failover needs")
+def fragile_failover(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if electing a new leader needs every voter."""
+    return _fragile_quorum_matches(rule_input, Purpose.FAILOVER, "a failover needs")
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="fragile-offsets",
     finds="consumer offsets that have one replica, or need all replicas",
     severity=Severity.OUTAGE,
@@ -51,12 +56,13 @@ def fragile_failover(case: Case) -> Iterator[Match]:
     about="consumers",
     counted=Counted.BY_MEASURE,
 )
-def fragile_offsets(case: Case) -> Iterator[Match]:
-    for match in _without_spare(case, Purpose.PROGRESS, "the progress of consumer groups needs"):
+def fragile_offsets(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if storing consumer offsets needs every one of their replicas."""
+    for match in _fragile_quorum_matches(rule_input, Purpose.PROGRESS, "the progress of consumer groups needs"):
         yield replace(match, harmed_by=(frozenset({Failure.BROKER_DOWN}),))
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="fragile-transaction-state",
     finds="transaction state that has one replica, or needs all replicas",
     severity=Severity.OUTAGE,
@@ -65,12 +71,13 @@ def fragile_offsets(case: Case) -> Iterator[Match]:
     about="producers",
     counted=Counted.BY_MEASURE,
 )
-def fragile_transaction_state(case: Case) -> Iterator[Match]:
-    for match in _without_spare(case, Purpose.TRANSACTIONS, "the state of transactions needs"):
+def fragile_transaction_state(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if committing a transaction needs every replica of the transactions' state."""
+    for match in _fragile_quorum_matches(rule_input, Purpose.TRANSACTIONS, "the state of transactions needs"):
         yield replace(match, condition="if producers use transactions")
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="manual-failover",
     finds="nobody takes over from a leader",
     severity=Severity.OUTAGE,
@@ -81,20 +88,23 @@ def fragile_transaction_state(case: Case) -> Iterator[Match]:
     is_general=True,
     counted=Counted.BY_MEASURE,
 )
-def manual_failover(case: Case) -> Iterator[Match]:
-    claims, forecast = case.subject.claims, _broker_failure(case)
+def manual_failover(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match if a replicated topic needs an operator to replace a failed leader. It is only a warning if another
+    group of brokers still takes sends."""
+    claims = rule_input.subject.claims
+    forecast = _broker_failure_forecast(rule_input)
     if forecast is None or claims.replicas == 1 or claims.fails_over or claims.successor == "leaderless":
         return
-    match = at_setting(case.subject, "no follower takes over from a failed leader")
+    match = match_at_setting(rule_input.subject, "no follower takes over from a failed leader")
     change = manual_failover.change
     if forecast.service is Service.DEGRADED:
         cost = "its group takes no sends meanwhile, so producers must retry at another, and ordered sends stop"
         change = "move to a mode in which a follower takes over by itself"
         match = replace(match, severity=Severity.RISK, cost=cost, basis=Basis.VENDOR_DEFAULT)  # of the mode
-    elif needs := case.subject.needs_of_clients(claims.outlook.to_keep_serving):
+    elif needs := rule_input.subject.needs_of_clients(claims.outlook.to_keep_serving):
         change += f", and {needs}"
     for alternative in claims.outlook.alternatives:
-        change = with_caveat(change, case.subject.plan, alternative)
+        change = with_caveat(change, rule_input.subject.plan, alternative)
     yield replace(match, change=change)
 
 
@@ -106,23 +116,36 @@ QUORUM_RULES = {
 }
 
 
-def _broker_failure(case: Case) -> Forecast | None:
-    return next((forecast for forecast in case.forecasts if Failure.BROKER_DOWN in forecast.failures), None)
+def _broker_failure_forecast(rule_input: RuleInput) -> Forecast | None:
+    """Return the forecast of the first event in which a broker goes down; None if there is none."""
+    return next((forecast for forecast in rule_input.forecasts if Failure.BROKER_DOWN in forecast.failures), None)
 
 
-def _without_spare(case: Case, purpose: Purpose, needs: str) -> Iterator[Match]:
-    """Yield a match for each quorum with this purpose that needs all its members, unless there is only one broker."""
-    subject = case.subject
-    if _broker_failure(case) is None or max(subject.shape.cluster.nodes) == 1:
+def _fragile_quorum_matches(rule_input: RuleInput, purpose: Purpose, needs: str) -> Iterator[Match]:
+    """Yield a match for each quorum with this purpose that needs all its members, unless there is only one broker.
+    ``needs`` begins the problem's text, as in "sends need"."""
+    subject = rule_input.subject
+    if _broker_failure_forecast(rule_input) is None or max(subject.shape.cluster.nodes) == 1:
         return
     for quorum in subject.claims.quorums:
         if quorum.purpose is not purpose or quorum.spare > 0:
             continue
-        only = "its one copy" if quorum.noun == "replica" else f"the only {quorum.noun}"
-        members = only if quorum.members == 1 else f"{quorum.needed} of {many(quorum.members, quorum.noun)}"
-        away = "it" if quorum.members == 1 else "one of them"
-        setting_suffices = quorum.remedy.settings and not quorum.remedy.topology
-        setting = quorum.setting if setting_suffices or subject.given_value(quorum.setting) else ""
-        setting = "" if subject.unbuilt.lacks_nodes else setting  # its value is not the user's then
-        problem = f"{needs} {members}" + (f" ({subject.shown(setting)})" if setting else "")
-        yield replace(at_setting(subject, problem, setting, quorum.remedy.changes), role=quorum.role, amount=away)
+        if quorum.members == 1:
+            members = "its one copy" if quorum.noun == "replica" else f"the only {quorum.noun}"
+            absent = "it"
+        else:
+            members = f"{quorum.needed} of {many(quorum.members, quorum.noun)}"
+            absent = "one of them"
+        setting = _setting_to_blame(subject, quorum)
+        problem = f"{needs} {members} ({subject.shown(setting)})" if setting else f"{needs} {members}"
+        yield replace(
+            match_at_setting(subject, problem, setting, quorum.remedy.changes), role=quorum.role, amount=absent
+        )
+
+
+def _setting_to_blame(subject: Subject, quorum: Quorum) -> str:
+    """Return the setting that leaves a quorum without a spare member; empty if the number of nodes is the cause."""
+    if subject.unbuilt.lacks_nodes:  # the lab has lowered the value, so it is not the user's
+        return ""
+    setting_suffices = quorum.remedy.settings and not quorum.remedy.topology
+    return quorum.setting if setting_suffices or subject.given_value(quorum.setting) else ""

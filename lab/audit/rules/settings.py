@@ -19,7 +19,7 @@ NOT_PERSISTENT = HazardRule(
     change="store the messages on disk",
     about="store",
     problem="with {setting} messages do not outlive the server's process",
-    harmful=_failures_that_empty_memory,
+    harmful_failures=_failures_that_empty_memory,
 )
 
 PROGRESS_IN_MEMORY = HazardRule(

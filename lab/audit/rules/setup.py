@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from lab.audit.rule_input import Case, at_places
+from lab.audit.rule_input import RuleInput, match_at_places
 from lab.findings.finding import Severity
 from lab.findings.forecast import WITH_DISK, Failure, Service
 from lab.findings.rule import Match, Rule
@@ -12,6 +12,8 @@ from lab.findings.setup_mistakes import Damage, MistakeKind
 
 
 class _Consequence(NamedTuple):
+    """What one kind of `Damage` means for a finding: its severity and cost, and its effect on forecasts."""
+
     severity: Severity
     cost: str
     harmed_by: tuple[frozenset[Failure], ...]
@@ -19,7 +21,7 @@ class _Consequence(NamedTuple):
     service_without_fault: Service = Service.CONTINUES
 
 
-_OF_SECRETS: Final = (MistakeKind.NOT_ADMITTED, MistakeKind.RENAMED_COMMAND)
+_KINDS_WITH_SECRETS: Final = (MistakeKind.NOT_ADMITTED, MistakeKind.RENAMED_COMMAND)
 """Their lines may give a password under any name, so the screen quotes none."""
 _WITH_BROKER: Final = (frozenset({Failure.BROKER_DOWN}),)
 _CONSEQUENCES: Final = {
@@ -66,14 +68,22 @@ _CONSEQUENCES: Final = {
 }
 
 
-def _rule(kind: MistakeKind, finds: str, severity: Severity, change: str, about: str, milder: str = "") -> Rule[Case]:
-    def check(case: Case) -> Iterator[Match]:
-        for mistake in case.subject.unbuilt.mistakes:
+def _mistake_rule(
+    kind: MistakeKind, finds: str, severity: Severity, change: str, about: str, milder: str = ""
+) -> Rule[RuleInput]:
+    """Return the rule that reports the mistakes of one ``kind`` which a reader has found in the user's files. The other
+    arguments become the fields of the `Rule`."""
+
+    def check(rule_input: RuleInput) -> Iterator[Match]:
+        """Yield a match for each mistake of this rule's kind, with the consequences of its damage."""
+        for mistake in rule_input.subject.unbuilt.mistakes:
             if mistake.kind is kind:
                 consequence = _CONSEQUENCES[mistake.damage]
-                places = [replace(place, is_secret=True) if kind in _OF_SECRETS else place for place in mistake.places]
+                places = [
+                    replace(place, is_secret=True) if kind in _KINDS_WITH_SECRETS else place for place in mistake.places
+                ]
                 yield replace(
-                    at_places(mistake.problem, places),
+                    match_at_places(mistake.problem, places),
                     severity=consequence.severity,
                     cost=consequence.cost,
                     change=mistake.change,
@@ -87,21 +97,21 @@ def _rule(kind: MistakeKind, finds: str, severity: Severity, change: str, about:
     return Rule(id=kind.value, finds=finds, severity=severity, milder=milder, change=change, about=about, check=check)
 
 
-SAME_IDENTITY = _rule(
+SAME_IDENTITY = _mistake_rule(
     MistakeKind.SAME_IDENTITY,
     "several nodes with one id or name",
     Severity.LOSS,
     "give each node its own",
     "quorum",
 )
-SHARED_STORE = _rule(
+SHARED_STORE = _mistake_rule(
     MistakeKind.SHARED_STORE,
     "several containers that write into one folder of one volume",
     Severity.LOSS,
     "give each node a volume or a subfolder of its own",
     "store",
 )
-NOT_ADMITTED = _rule(
+NOT_ADMITTED = _mistake_rule(
     MistakeKind.NOT_ADMITTED,
     "nodes that refuse or miss each other: passwords, cookies, cluster ids, `protected-mode`, `bind`, TLS, 127.0.0.1",
     Severity.LOSS,
@@ -109,35 +119,35 @@ NOT_ADMITTED = _rule(
     "quorum",
     milder="a warning if only a replaced master is refused",
 )
-RENAMED_COMMAND = _rule(
+RENAMED_COMMAND = _mistake_rule(
     MistakeKind.RENAMED_COMMAND,
     "`rename-command` for a command that Sentinel needs",
     Severity.OUTAGE,
     "keep the command, or give it a name and repeat that in `sentinel rename-command`",
     "quorum",
 )
-READ_ONLY_FILE = _rule(
+READ_ONLY_FILE = _mistake_rule(
     MistakeKind.READ_ONLY_FILE,
     "a Sentinel that starts with a read-only file, or a node with a read-only store",
     Severity.OUTAGE,
     "copy the file to a writable folder at the start, and start with the copy",
     "quorum",
 )
-FORCED_BOOT = _rule(
+FORCED_BOOT = _mistake_rule(
     MistakeKind.FORCED_BOOT,
     "RabbitMQ with `force_boot` at each start",
     Severity.RISK,
     "remove it; nodes that start together, as with podManagementPolicy: Parallel, return from a full stop without it",
     "placement",
 )
-DELAYED_EXCHANGE = _rule(
+DELAYED_EXCHANGE = _mistake_rule(
     MistakeKind.DELAYED_EXCHANGE,
     "an exchange of the type `x-delayed-message` in a cluster",
     Severity.LOSS,
     "delay messages in a quorum queue with a time to live and a dead-letter exchange",
     "replication",
 )
-TOO_FEW_NODES = _rule(
+TOO_FEW_NODES = _mistake_rule(
     MistakeKind.TOO_FEW_NODES,
     "a deployment with fewer nodes than its topics or its consumer offsets have replicas",
     Severity.OUTAGE,

@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from lab.audit.rule_input import Case, at_places
+from lab.audit.rule_input import RuleInput, match_at_places
 from lab.findings.finding import Severity
 from lab.findings.forecast import WITH_DISK, Failure
 from lab.findings.rule import Match, Rule
 
 
-@Rule[Case](
+@Rule[RuleInput](
     id="degraded",
     finds="a dump with stopped nodes, a network partition, or replicas that are not in sync",
     severity=Severity.LOSS,
@@ -17,11 +17,13 @@ from lab.findings.rule import Match, Rule
     change="repair the cluster, and dump it again",
     about="quorum",
 )
-def degraded(case: Case) -> Iterator[Match]:
-    subject = case.subject
+def degraded(rule_input: RuleInput) -> Iterator[Match]:
+    """Yield a match for each outage that a dump shows in the cluster or in this topic. It counts as a loss if only one
+    copy is left."""
+    subject = rule_input.subject
     for outage in subject.configuration.deployment.outages:
         if outage.topic in ("", subject.topic):
-            match = at_places(outage.problem, [outage.place])
+            match = match_at_places(outage.problem, [outage.place])
             if outage.leaves_one_copy:
                 cost = "sends may be refused now, and the messages that only the leader has are lost with its disk"
                 yield replace(match, cost=cost, harmed_by=WITH_DISK)

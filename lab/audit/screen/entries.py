@@ -1,7 +1,7 @@
 """Decides what the screen shows of a cluster's findings: one entry for each cause, and a count of the general ones.
 
-No level and no exit code depends on this. An error always has an entry, which is a few words if it is folded.
-All that was not judged has one, too.
+A *folded* finding is only counted or named, unless --all is given. No level and no exit code depends on that. An error
+always has an entry, which is a few words if it is folded. All that was not judged has one, too.
 """
 
 import re
@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 from lab.audit.result import Audit
 from lab.audit.rules.limits import EVICTION
@@ -27,7 +27,7 @@ _CACHE_NAME: Final = re.compile(r"(?i)(?<![a-z])cache(?![a-z])")
 
 
 class Fold(IntEnum):
-    """Why a finding says little about this cluster. The one that says the most comes first."""
+    """Why a finding is folded, that is, shown only briefly. The reason that hides the least comes first."""
 
     NONE = 0
     ASSUMED = 1  # it rests on a client or a topic that no file shows
@@ -36,9 +36,14 @@ class Fold(IntEnum):
     CACHE = 4  # it is about messages, and the server is a cache
 
 
+class _FoldedFinding(NamedTuple):
+    finding: Finding
+    fold: Fold
+
+
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """Findings with one cause. The first speaks for those with its sentence."""
+    """One item on the screen: findings with the same cause. The first is printed for all that have its sentence."""
 
     findings: tuple[Finding, ...]
     fold: Fold = Fold.NONE
@@ -50,26 +55,26 @@ class Entry:
 
     @property
     def by_sentence(self) -> list[list[Finding]]:
-        """Its findings, with those together that have the same words and figures. The first begins the first list."""
+        """The findings, grouped by equal id, sentence and fix. The first group begins with `first`."""
         return [*grouped(self.findings, lambda finding: (finding.kind, finding.sentence, finding.change)).values()]
 
     @property
     def parts(self) -> list["Entry"]:
-        """An entry for each sentence of its first rule, for forms that have one fix and one list of topics for each.
-        The findings of other rules stay with the first."""
-        further = [alike for alike in self.by_sentence[1:] if alike[0].kind == self.first.kind]
-        moved = {id(finding) for alike in further for finding in alike}
-        kept = [finding for finding in self.findings if id(finding) not in moved]
-        return [Entry(tuple(findings), self.fold) for findings in (kept, *further)]
+        """The entry split into one for each distinct sentence of its first rule, for output such as a table, which has
+        one fix and one list of topics in a row. Findings of other rules stay in the first part."""
+        split_off = [group for group in self.by_sentence[1:] if group[0].kind == self.first.kind]
+        split_ids = {id(finding) for group in split_off for finding in group}
+        kept = [finding for finding in self.findings if id(finding) not in split_ids]
+        return [Entry(tuple(findings), self.fold) for findings in (kept, *split_off)]
 
     @property
     def is_omission(self) -> bool:
-        """Whether it names something that was not judged."""
+        """Whether the entry names something that was not judged."""
         return self.first.counted is Counted.AS_OMISSION
 
     @property
     def describes_deployment(self) -> bool:
-        """Whether it is folded, and follows from a deployment on one machine."""
+        """Whether the entry is folded because it only follows from running the cluster on one machine."""
         return self.fold is not Fold.NONE and any(finding.footprint for finding in self.findings)
 
     @property
@@ -80,51 +85,57 @@ class Entry:
     @property
     def ids(self) -> str:
         """The ids of its findings, as --accept takes them."""
-        return ids_of(self.findings)
+        return join_ids(self.findings)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Selection:
-    """The findings of one screen. Each is in exactly one of these."""
+    """The findings of one screen, sorted by how they are shown. Each is in exactly one of the fields."""
 
     entries: Sequence[Entry]
     folded: Sequence[Finding] = ()  # warnings and notes
-    of_cache: Sequence[Finding] = ()  # those about messages, including errors, if the server is a cache
+    cache_findings: Sequence[Finding] = ()  # those about messages, including errors, if the server is a cache
     surplus: Sequence[Finding] = ()  # beyond `SHOWN_OF_A_RULE` entries of one rule
     accepted: Sequence[Finding] = ()
 
 
-def selection_of(audit: Audit, *, shows_all: bool = False) -> Selection:
-    """Return what the screen of a cluster shows. With ``shows_all``, each finding has an entry of its own."""
+def select_findings(audit: Audit, *, shows_all: bool = False) -> Selection:
+    """Decide how the screen shows each finding of a cluster: in an entry with others of the same cause, or only
+    counted. With ``shows_all``, each finding has an entry of its own."""
     if shows_all:
-        return unfolded(audit.findings, limit=len(audit.findings))
-    is_cache = bool(cache_sign(audit))
-    folded, of_cache = [], []
-    by_cause: dict[object, list[tuple[Fold, Finding]]] = {}
+        return select_unfolded(audit.findings, limit=len(audit.findings))
+    is_cache = bool(cache_evidence(audit))
+    accepted = [finding for finding in audit.findings if finding.is_accepted]
     findings = [finding for finding in audit.findings if not finding.is_accepted]
-    unconfirmed = {(finding.setting, finding.where) for finding in findings if finding.rule == NO_ACKNOWLEDGEMENT.id}
-    for number, finding in enumerate(findings):
-        fold = fold_of(finding, is_cache=is_cache)
+    # All findings at a line that switches acknowledgements off have that line as their cause.
+    no_ack_lines = {(finding.setting, finding.where) for finding in findings if finding.rule == NO_ACKNOWLEDGEMENT.id}
+    folded = []
+    cache_findings = []
+    by_cause: dict[object, list[_FoldedFinding]] = {}
+    for index, finding in enumerate(findings):
+        fold = fold_reason(finding, is_cache=is_cache)
         if fold is Fold.CACHE:
-            of_cache.append(finding)
+            cache_findings.append(finding)
         elif fold is not Fold.NONE and not finding.is_error:
             folded.append(finding)
         else:
             line = (finding.setting, finding.where)
-            by_cause.setdefault(line if line in unconfirmed else finding.cause or number, []).append((fold, finding))
-    entries = sorted(map(_entry, by_cause.values()), key=lambda entry: (entry.level != "error", entry.fold))
-    shown, surplus = _limited(entries, SHOWN_OF_A_RULE)
-    return Selection(shown, folded, of_cache, surplus, [finding for finding in audit.findings if finding.is_accepted])
+            cause = line if line in no_ack_lines else finding.cause or index
+            by_cause.setdefault(cause, []).append(_FoldedFinding(finding, fold))
+    entries = sorted(map(_build_entry, by_cause.values()), key=lambda entry: (entry.level != "error", entry.fold))
+    shown, surplus = _limit_per_rule(entries, SHOWN_OF_A_RULE)
+    return Selection(entries=shown, folded=folded, cache_findings=cache_findings, surplus=surplus, accepted=accepted)
 
 
-def unfolded(findings: Sequence[Finding], limit: int = SHOWN_OF_A_RULE) -> Selection:
-    """Return an entry for each finding that is not accepted, with at most ``limit`` of one rule."""
-    shown, surplus = _limited([Entry((finding,)) for finding in findings if not finding.is_accepted], limit)
-    return Selection(shown, surplus=surplus, accepted=[finding for finding in findings if finding.is_accepted])
+def select_unfolded(findings: Sequence[Finding], limit: int = SHOWN_OF_A_RULE) -> Selection:
+    """Return a selection in which each unaccepted finding has its own entry, with at most ``limit`` for one rule."""
+    shown, surplus = _limit_per_rule([Entry((finding,)) for finding in findings if not finding.is_accepted], limit)
+    return Selection(entries=shown, surplus=surplus, accepted=[finding for finding in findings if finding.is_accepted])
 
 
-def fold_of(finding: Finding, *, is_cache: bool = False) -> Fold:
-    """Return why a finding is folded, if it is."""
+def fold_reason(finding: Finding, *, is_cache: bool = False) -> Fold:
+    """Return why the screen shows a finding only briefly, or `Fold.NONE` if it is shown in full. ``is_cache`` says that
+    the server holds no messages."""
     if finding.counted is Counted.AS_OMISSION:
         return Fold.NONE
     if is_cache and finding.about in _ABOUT_MESSAGES and finding.severity in (Severity.LOSS, Severity.RISK):
@@ -139,45 +150,56 @@ def fold_of(finding: Finding, *, is_cache: bool = False) -> Fold:
     return Fold.GENERAL if is_general or finding.severity is Severity.FACT else Fold.NONE
 
 
-def cache_sign(audit: Audit) -> str:
-    """Return what shows that a server is a cache, as a clause. It is empty if nothing does, and if a file or an option
-    describes a client that sends or receives messages."""
+def cache_evidence(audit: Audit) -> str:
+    """Return the clause that says why a server is evidently a cache: it evicts keys, or is named so. Empty if nothing
+    shows that, or if a file or an option describes a client that sends or receives messages."""
     reader = readers().get(audit.system)
     if reader is None or not reader.signs.may_be_cache or not audit.groups:
         return ""
     subject = audit.groups[0].judged.subject
-    values, configuration = subject.values, subject.configuration
+    values = subject.values
     given_scopes = {values.declared.scope_of(value.key) for value in values.assignments if value.is_given}
-    if given_scopes - {Scope.SERVER} or any(not client.is_assumed for client in configuration.inventory.clients):
+    has_real_client = any(not client.is_assumed for client in subject.configuration.inventory.clients)
+    if given_scopes - {Scope.SERVER} or has_real_client:
         return ""
     if eviction := next((finding for finding in audit.findings if finding.rule == EVICTION.id), None):
         return f"it evicts any key when its memory is full ({eviction.where})"
-    sets = configuration.deployment.with_role()
-    names = [next(filter(_CACHE_NAME.search, (nodes.name, *(nodes.profiles or ()))), "") for nodes in sets]
-    return f"its name or its profile is {names[0]}" if names and all(names) else ""
+    cache_names = [
+        next(filter(_CACHE_NAME.search, (nodes.name, *(nodes.profiles or ()))), "")
+        for nodes in subject.configuration.deployment.with_role()
+    ]
+    return f"its name or its profile is {cache_names[0]}" if cache_names and all(cache_names) else ""
 
 
 def is_plain_cache(audit: Audit) -> bool:
-    """Return whether a cluster is a cache that has no error and nothing undecided apart from its messages."""
-    entries = selection_of(audit).entries if cache_sign(audit) else None
-    return entries is not None and not any(entry.first.is_error or entry.first.is_undecided for entry in entries)
+    """Return whether a cluster is a cache without errors and undecided findings, apart from those about messages."""
+    if not cache_evidence(audit):
+        return False
+    return not any(entry.first.is_error or entry.first.is_undecided for entry in select_findings(audit).entries)
 
 
-def ids_of(findings: Iterable[Finding]) -> str:
-    """Return the ids of findings as one word for --accept."""
+def join_ids(findings: Iterable[Finding]) -> str:
+    """Return the distinct ids of findings, joined by commas, as --accept takes them."""
     return ",".join(dict.fromkeys(finding.kind for finding in findings))
 
 
-def _entry(with_folds: Sequence[tuple[Fold, Finding]]) -> Entry:
-    """An error speaks for its cause, and of several the one that says the most about this cluster. The entry is
-    folded only if all its findings are."""
-    ordered = sorted(with_folds, key=lambda pair: pair[1].rule != NO_ACKNOWLEDGEMENT.id)  # the others follow from it
-    ordered.sort(key=lambda pair: (not pair[1].is_error, pair[0] is not Fold.NONE))
-    is_shown = any(fold is Fold.NONE for fold, _ in ordered)
-    return Entry(tuple(finding for _, finding in ordered), Fold.NONE if is_shown else ordered[0][0])
+def _build_entry(members: Sequence[_FoldedFinding]) -> Entry:
+    """Return the entry for findings with one cause. It is folded only if all of them are.
+
+    Errors come first, and among equals the unfolded findings. Then comes a missing acknowledgement, since the other
+    findings follow from it.
+    """
+
+    def precedence(member: _FoldedFinding) -> tuple[bool, bool, bool]:
+        return not member.finding.is_error, member.fold is not Fold.NONE, member.finding.rule != NO_ACKNOWLEDGEMENT.id
+
+    ordered = sorted(members, key=precedence)
+    is_shown = any(member.fold is Fold.NONE for member in ordered)
+    return Entry(tuple(member.finding for member in ordered), Fold.NONE if is_shown else ordered[0].fold)
 
 
-def _limited(entries: Iterable[Entry], limit: int) -> tuple[list[Entry], list[Finding]]:
+def _limit_per_rule(entries: Iterable[Entry], limit: int) -> tuple[list[Entry], list[Finding]]:
+    """Return the first ``limit`` entries of each rule, and the findings of all further entries."""
     counts: Counter[str] = Counter()
     shown: list[Entry] = []
     surplus: list[Finding] = []

@@ -9,9 +9,9 @@ from typing import Final
 from checkers.text.escaping import printable
 from checkers.text.formatting import many
 from lab.audit.screen.entries import Entry
-from lab.audit.screen.quoting import fitted
+from lab.audit.screen.quoting import fit_quote
 from lab.audit.screen.source_lines import SourceLines
-from lab.audit.screen.wrapping import WIDTH, wrapped
+from lab.audit.screen.wrapping import WIDTH, wrap_text
 from lab.findings.finding import SCHEDULER_CAUSE, Finding, Severity
 from lab.settings.formats.text_files import Place, places_text
 
@@ -34,96 +34,106 @@ class Style:
 
 
 def entry_lines(entry: Entry, style: Style) -> Iterator[str]:
-    """Yield an entry for a terminal."""
-    return _omission_lines(entry, style) if entry.is_omission else _full_lines(entry, style)
+    """Yield the lines of one entry for a terminal."""
+    return _omission_lines(entry, style) if entry.is_omission else _finding_lines(entry, style)
 
 
-def statement(finding: Finding) -> str:
-    """Return the problem of a finding with its condition."""
+def problem_text(finding: Finding) -> str:
+    """Return the problem of a finding, followed by its condition if it has one."""
     return ", ".join(filter(None, (finding.problem, finding.condition)))
 
 
-def first_place(finding: Finding) -> str:
-    """Return the first place of a finding as text."""
-    return str(next(iter(_places(finding)), finding.where))
-
-
-def _full_lines(entry: Entry, style: Style) -> Iterator[str]:
-    finding, places = entry.first, _places(entry.first)
-    yield from _heading(entry.level, entry)
+def _finding_lines(entry: Entry, style: Style) -> Iterator[str]:
+    """Yield the lines of an error, a warning or a note: its heading, the quoted line, other places and topics, the
+    effect, the fix, and the command that shows it."""
+    finding = entry.first
+    places = _finding_places(finding)
+    yield from _heading_lines(entry.level, entry)
     yield from _source_lines(finding, style)
     yield from _other_place_lines(entry, style)
     yield from _topic_lines(entry, style)
     for effect in finding.effects or [finding.cost]:
-        yield from _remark("effect", effect)
+        yield from _remark_lines("effect", effect)
     if finding.severity is not Severity.FACT:
         is_rendered = bool(places) and style.sources.is_rendered(places[0]) and not finding.condition
-        yield from _remark("fix, in the chart's values or template" if is_rendered else "fix", _fix(finding))
-        yield from _remark("caution", finding.caution)
+        yield from _remark_lines("fix, in the chart's values or template" if is_rendered else "fix", _fix_text(finding))
+        yield from _remark_lines("caution", finding.caution)
     if finding.command:
         yield printable(f"  = see it: {finding.command}")
-    yield from _further_lines(entry, style)
+    yield from _also_lines(entry, style)
 
 
-def _further_lines(entry: Entry, style: Style) -> Iterator[str]:
-    """Yield the findings of an entry that say something else than its first, each in its own words."""
+def _also_lines(entry: Entry, style: Style) -> Iterator[str]:
+    """Yield an "also" remark for each sentence of an entry other than its first. Beyond `OTHER_SENTENCES` for one rule,
+    they are only counted."""
     counts: Counter[str] = Counter()
-    for alike in entry.by_sentence[1:]:
-        counts[alike[0].kind] += 1
-        if counts[alike[0].kind] <= OTHER_SENTENCES:
-            yield from _further_remark(alike, entry, style)
+    for findings in entry.by_sentence[1:]:
+        counts[findings[0].kind] += 1
+        if counts[findings[0].kind] <= OTHER_SENTENCES:
+            yield from _also_remark(findings, entry, style)
     for kind, count in counts.items():
         if count > OTHER_SENTENCES:
-            yield from _remark("also", f"{count - OTHER_SENTENCES:,} more of {kind}, which --all shows")
+            yield from _remark_lines("also", f"{count - OTHER_SENTENCES:,} more of {kind}, which --all shows")
 
 
-def _further_remark(alike: Sequence[Finding], entry: Entry, style: Style) -> list[str]:
-    """Return one further sentence, with the topics, the place, the harm and the fix in which it differs."""
-    finding, first, topics = alike[0], entry.first, _topics_of(alike)
-    has_other_topics = bool(topics) and {*topics} != {*_topics_of(entry.by_sentence[0])}
+def _also_remark(findings: Sequence[Finding], entry: Entry, style: Style) -> list[str]:
+    """Return the remark for ``findings`` of an entry that share a sentence. It has only what differs from the entry's
+    first finding: the topics, the place, the harm or the fix."""
+    finding = findings[0]
+    first = entry.first
+    topics = _affected_topics(findings)
+    has_other_topics = bool(topics) and {*topics} != {*_affected_topics(entry.by_sentence[0])}
     label = f"also, for {many(len(topics), style.noun)} ({places_text(topics, 1)})" if has_other_topics else "also"
     if finding.kind != first.kind:
-        return _remark(label, finding.sentence.removesuffix("."))
-    if has_other_topics and (finding.sentence, bool(finding.caution)) == (first.sentence, bool(first.caution)):
+        return _remark_lines(label, finding.sentence.removesuffix("."))
+    differs_only_in_fix = finding.sentence == first.sentence and bool(finding.caution) == bool(first.caution)
+    if has_other_topics and differs_only_in_fix:
         others = many(len(topics), f"other {style.noun}")
-        return _remark(f"fix for {others} ({places_text(topics, 1)})", _fix(finding))
-    where = places_text((other.where for other in alike), OTHER_PLACES)
-    parts = [f"{statement(finding)} ({where})" if not has_other_topics else statement(finding)]
-    parts += [finding.cost] if finding.cost != first.cost and finding.problem == first.problem else []
-    parts += [f"fix: {finding.change}"] if finding.change != first.change else []
-    return _remark(label, "; ".join(parts))
+        return _remark_lines(f"fix for {others} ({places_text(topics, 1)})", _fix_text(finding))
+    where = places_text((other.where for other in findings), OTHER_PLACES)
+    parts = [problem_text(finding) if has_other_topics else f"{problem_text(finding)} ({where})"]
+    if finding.cost != first.cost and finding.problem == first.problem:
+        parts.append(finding.cost)
+    if finding.change != first.change:
+        parts.append(f"fix: {finding.change}")
+    return _remark_lines(label, "; ".join(parts))
 
 
 def _omission_lines(entry: Entry, style: Style) -> Iterator[str]:
+    """Yield the lines about something that was not judged. A minor omission gets one sentence; one that may decide a
+    loss, and any with --all, also gets its effect and the next step."""
     finding = entry.first
     if not (finding.is_undecided or finding.is_error or style.shows_all):
-        yield from wrapped(f"{NOT_JUDGED}[{entry.ids}]: {finding.where}: {finding.problem}")
+        yield from wrap_text(f"{NOT_JUDGED}[{entry.ids}]: {finding.where}: {finding.problem}")
         return
-    yield from _heading(NOT_JUDGED, entry)
+    yield from _heading_lines(NOT_JUDGED, entry)
     yield from _source_lines(finding, style, is_quoted=bool(finding.location and finding.location.key))
     yield from _topic_lines(entry, style)
-    yield from _remark("effect", finding.cost)
+    yield from _remark_lines("effect", finding.cost)
     is_long = len(finding.command) > LONGEST_COMMAND and not style.shows_all
     if finding.severity is not Severity.FACT:
-        yield from _remark("next", finding.change + (" (--all prints the commands)" if is_long else ""))
+        yield from _remark_lines("next", finding.change + (" (--all prints the commands)" if is_long else ""))
     if finding.command and not is_long:
         yield printable(f"  = run: {finding.command}")
 
 
-def _heading(label: str, entry: Entry) -> list[str]:
-    return wrapped(f"{label}[{entry.ids}]: {statement(entry.first)}")
+def _heading_lines(label: str, entry: Entry) -> list[str]:
+    """Return the first lines of an entry, in the form "label[ids]: problem"."""
+    return wrap_text(f"{label}[{entry.ids}]: {problem_text(entry.first)}")
 
 
-def _fix(finding: Finding) -> str:
+def _fix_text(finding: Finding) -> str:
+    """Return the fix of a finding without the caution at its end, which gets a line of its own."""
     return finding.change.removesuffix(f"; {finding.caution}") if finding.caution else finding.change
 
 
-def _remark(label: str, text: str) -> list[str]:
-    return wrapped(f"{label}: {text}", "  = ", hanging=0) if text else []
+def _remark_lines(label: str, text: str) -> list[str]:
+    """Return the wrapped lines "= label: text" below a finding; none for an empty text."""
+    return wrap_text(f"{label}: {text}", "  = ", hanging=0) if text else []
 
 
-def _places(finding: Finding) -> Sequence[Place]:
-    """Return the places of a finding. Without typed ones, its text stands for the first."""
+def _finding_places(finding: Finding) -> Sequence[Place]:
+    """Return the places of a finding. If it has only a location and a text FILE:LINE, make one place of these."""
     location = finding.location
     if location is None or finding.places:
         return finding.places
@@ -132,42 +142,49 @@ def _places(finding: Finding) -> Sequence[Place]:
 
 
 def _source_lines(finding: Finding, style: Style, *, is_quoted: bool = True) -> Iterator[str]:
-    """Yield the first place of a finding, and its line with the value marked."""
-    place = next(iter(_places(finding)), None)
+    """Yield "--> FILE:LINE" for the first place of a finding. With ``is_quoted``, also yield that line of the file,
+    with carets below the value."""
+    place = next(iter(_finding_places(finding)), None)
     if place is None:
-        yield from wrapped(finding.where, "  --> ", hanging=0)
+        yield from wrap_text(finding.where, "  --> ", hanging=0)
         return
     unset = f": {place.key} is not set" if place.default_of and place.key else ""
-    yield from wrapped(style.sources.title(place) + unset, "  --> ", hanging=0)
+    yield from wrap_text(style.sources.title(place) + unset, "  --> ", hanging=0)
     keys = (place.key, place.key.rpartition(".")[2])
     quotes = style.sources.quotes(place, keys, finding.problem) if is_quoted else {}
-    digits = len(str(place.line))
-    for number, whole in quotes.items():
-        marked = whole._replace(start=0) if finding.marks_key else whole
-        text, start, end = fitted(marked, WIDTH - digits - len("   | "))
-        yield f"  {number:>{digits}} | {text}"
+    number_width = len(str(place.line))
+    for number, quote in quotes.items():
+        marked = quote._replace(start=0) if finding.marks_key else quote
+        text, start, end = fit_quote(marked, WIDTH - number_width - len("   | "))
+        yield f"  {number:>{number_width}} | {text}"
         if number == place.line:
-            yield f"  {'':>{digits}} | {' ' * _columns(text[:start])}{'^' * max(1, _columns(text[start:end]))}"
+            indent = " " * _display_width(text[:start])
+            carets = "^" * max(1, _display_width(text[start:end]))
+            yield f"  {'':>{number_width}} | {indent}{carets}"
 
 
-def _columns(text: str) -> int:
+def _display_width(text: str) -> int:
+    """Return how many columns a text takes in a terminal, where wide characters such as Chinese ones take two."""
     return sum(2 if unicodedata.east_asian_width(character) in "WF" else 1 for character in text)
 
 
 def _other_place_lines(entry: Entry, style: Style) -> list[str]:
-    places = [*dict.fromkeys(place for finding in entry.by_sentence[0] for place in _places(finding))][1:]
+    """Return the remark "also at", with the further places that have the entry's first sentence."""
+    places = [*dict.fromkeys(place for finding in entry.by_sentence[0] for place in _finding_places(finding))][1:]
     titles = (style.sources.title(place) if style.sources.is_rendered(place) else str(place) for place in places)
-    return _remark("also at", places_text(titles, None if style.shows_all else OTHER_PLACES))
+    return _remark_lines("also at", places_text(titles, None if style.shows_all else OTHER_PLACES))
 
 
 def _topic_lines(entry: Entry, style: Style) -> list[str]:
-    topics = _topics_of(entry.by_sentence[0])
+    """Return the remark that lists the topics of an entry; none if it concerns no topic or all of them."""
+    topics = _affected_topics(entry.by_sentence[0])
     if not topics or {*topics} == style.all_topics:
         return []
-    return _remark(many(len(topics), style.noun) if topics[1:] else style.noun, places_text(topics, 3))
+    return _remark_lines(many(len(topics), style.noun) if len(topics) > 1 else style.noun, places_text(topics, 3))
 
 
-def _topics_of(findings: Sequence[Finding]) -> list[str]:
-    """Return the topics that findings name. Where the scheduler puts a pod is no matter of single topics."""
-    of_topics = (finding for finding in findings if finding.cause != SCHEDULER_CAUSE)
-    return [*dict.fromkeys(topic for finding in of_topics for topic in finding.topics)]
+def _affected_topics(findings: Sequence[Finding]) -> list[str]:
+    """Return the distinct topics of the findings. Findings about where the scheduler puts pods are skipped, since they
+    do not concern single topics."""
+    topic_findings = (finding for finding in findings if finding.cause != SCHEDULER_CAUSE)
+    return [*dict.fromkeys(topic for finding in topic_findings for topic in finding.topics)]

@@ -4,25 +4,27 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.text.escaping import printable
-from lab.audit.screen.entries import Entry, Fold, ids_of
-from lab.audit.screen.entry_text import statement
+from lab.audit.screen.entries import Entry, Fold, join_ids
+from lab.audit.screen.entry_text import problem_text
 from lab.findings.finding import Footprint
 
 _DESCRIPTIONS: Final = {Footprint.ONE_NODE: "a single node", Footprint.ONE_HOST: "a single host"}
 
 
 def folded_error_lines(entries: Sequence[Entry]) -> list[str]:
-    """Return the line with the cause of each of these errors, and the one option that excuses them; nothing without
-    entries. It is not wrapped, so that the option can be copied."""
+    """Return the one line that names the causes of these folded errors, and the option that excuses them; no line
+    without entries. It is not wrapped, so that the option can be copied."""
     if not entries:
         return []
     entries = sorted(entries, key=lambda entry: not entry.describes_deployment)
-    causes = "; ".join(dict.fromkeys(cause for entry in entries for cause in _causes(entry)))
-    ids = ids_of(finding for entry in entries for finding in entry.findings)
-    return [printable(f"Folded {'errors' if entries[1:] else 'error'} ({causes}): see --all, or pass --accept {ids}")]
+    causes = "; ".join(dict.fromkeys(cause for entry in entries for cause in _cause_phrases(entry)))
+    ids = join_ids(finding for entry in entries for finding in entry.findings)
+    noun = "errors" if len(entries) > 1 else "error"
+    return [printable(f"Folded {noun} ({causes}): see --all, or pass --accept {ids}")]
 
 
-def _causes(entry: Entry) -> Iterator[str]:
+def _cause_phrases(entry: Entry) -> Iterator[str]:
+    """Yield a few words for each cause of a folded error: the kind of deployment, an assumption, or a default."""
     first = entry.first
     if entry.describes_deployment:
         yield from (_DESCRIPTIONS[finding.footprint] for finding in entry.findings if finding.footprint)
@@ -30,4 +32,4 @@ def _causes(entry: Entry) -> Iterator[str]:
     elif entry.fold is Fold.ASSUMED:
         yield f"{first.problem}, {first.condition or 'with the assumed defaults'}"
     else:
-        yield first.brief or f"by default, {statement(first)}"
+        yield first.brief or f"by default, {problem_text(first)}"

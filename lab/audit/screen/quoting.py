@@ -35,26 +35,28 @@ class Quote(NamedTuple):
     end: int
 
 
-def quote_of(
+def quote_line(
     lines: Sequence[str], index: int, keys: Sequence[str], sentence: str, *, is_code: bool = False
 ) -> Quote | None:
-    """Return the line with this index, or None if nothing of it can be shown.
+    """Return the line with this index as the screen may show it: with secrets masked, and with the setting's value
+    marked. None if nothing of it can be shown.
 
-    ``keys`` are the spellings of the setting to mark. ``sentence`` is that of the finding, which has no secret.
+    ``keys`` are the spellings of the setting to mark. ``sentence`` is that of the finding; it has no secret, so values
+    that occur in it may be shown.
     """
     line = printable(lines[index][: 10 * LINE_MAX].expandtabs(4).strip("\ufeff").rstrip())
     if is_code:
-        line = _LITERAL.sub(lambda literal: _code_literal(literal[0], keys, sentence), line).rstrip()
+        line = _LITERAL.sub(lambda literal: _redact_literal(literal[0], keys, sentence), line).rstrip()
     elif index and VALUE_OF_VARIABLE.match(line) and is_secret(lines[index - 1].rpartition(":")[2].strip(" \"'")):
         line = f"value: {MASK}"
     elif not (is_public(lines, index) or _WITHOUT_SECRET.fullmatch(line)):
-        line = _setting_alone(line, keys, sentence)
+        line = _redact_line(line, keys, sentence)
     line = masked_text(line).strip()
     return Quote(line, *_marked_span(line, keys, is_code=is_code)) if line else None
 
 
-def fitted(quote: Quote, width: int) -> Quote:
-    """Return the part of a line around its mark that fits into ``width`` columns."""
+def fit_quote(quote: Quote, width: int) -> Quote:
+    """Return a quoted line cut to ``width`` columns around its marked part, with "…" where text was dropped."""
     text, start, end = quote
     if len(text) <= width:
         return quote
@@ -64,8 +66,9 @@ def fitted(quote: Quote, width: int) -> Quote:
     return Quote(text, start - dropped, min(end - dropped, width))
 
 
-def _setting_with(line: str, keys: Sequence[str]) -> re.Match[str] | None:
-    """Return the last place where a line gives a value to one of the keys, since the last one counts."""
+def _find_setting(line: str, keys: Sequence[str]) -> re.Match[str] | None:
+    """Return the match, with the groups `key` and `value`, where a line gives a value to one of the keys. Of several,
+    the last is returned, since that one counts."""
     for key in filter(None, keys):
         pattern = rf"(?<![\w.])[\"']?(?P<key>(?:--[a-z-]{{0,40}})?{re.escape(key)}){_AFTER_KEY}{_VALUE}"
         if matches := [*re.finditer(pattern, line, re.IGNORECASE)]:
@@ -74,45 +77,52 @@ def _setting_with(line: str, keys: Sequence[str]) -> re.Match[str] | None:
 
 
 def _marked_span(line: str, keys: Sequence[str], *, is_code: bool) -> tuple[int, int]:
-    """Return the columns of a setting's value; of a line without one, those of the whole line."""
-    if setting := _setting_with(line, keys):
+    """Return the first and the end column of the value to mark in a line. If none of the ``keys`` occurs, mark the
+    value of the line's first setting, or else the whole line."""
+    if setting := _find_setting(line, keys):
         return setting.span("value")
     end = len(re.sub(r"\s+#.*|,$", "", line))
     first = None if is_code else _FIRST_SETTING.match(line)
     return (first.end() if first and first.end() < end else 0), end
 
 
-def _setting_alone(line: str, keys: Sequence[str], sentence: str) -> str:
-    """Return what can be shown of a line that may have a secret."""
-    if setting := _setting_with(line, keys):
-        before, after = line[: setting.start()].strip(" -"), line[setting.end() :].strip(" ,")
-        value = _shown_value(setting["key"], setting["value"], sentence)
+def _redact_line(line: str, keys: Sequence[str], sentence: str) -> str:
+    """Return what can be shown of a line that may have a secret: only the setting with one of the ``keys``, or else its
+    first setting if the value is harmless. Empty if nothing can be shown."""
+    if setting := _find_setting(line, keys):
+        has_text_before = line[: setting.start()].strip(" -")
+        has_text_after = line[setting.end() :].strip(" ,")
+        value = _redact_value(setting["key"], setting["value"], sentence)
         assignment = line[setting.start() : setting.start("value")] + value
-        return f"{CUT if before else ''} {assignment} {CUT if after and value != CUT else ''}"
+        return f"{CUT if has_text_before else ''} {assignment} {CUT if has_text_after and value != CUT else ''}"
     first = _FIRST_SETTING.match(line)
-    if first is None or not (re.search("[=:]", first[0]) or _is_word_of(first["key"], sentence)):
+    if first is None or not (re.search("[=:]", first[0]) or _is_key_or_value_in(first["key"], sentence)):
         return ""
-    value = _shown_value(first["key"], line[first.end() :], sentence)
+    value = _redact_value(first["key"], line[first.end() :], sentence)
     return "" if value == CUT else first[0] + value
 
 
-def _shown_value(key: str, value: str, sentence: str) -> str:
-    is_known = not value or _PLAIN_VALUE.fullmatch(value) or _is_word_of(value.strip("\"'"), sentence)
+def _redact_value(key: str, value: str, sentence: str) -> str:
+    """Return a value for the screen: masked if its key names a secret, itself if it is as plain as a number or the
+    finding's ``sentence`` shows it, and else "…"."""
+    is_harmless = not value or _PLAIN_VALUE.fullmatch(value) or _is_key_or_value_in(value.strip("\"'"), sentence)
     if is_secret(key):
         return MASK
-    return value if is_known else CUT
+    return value if is_harmless else CUT
 
 
-def _code_literal(literal: str, keys: Sequence[str], sentence: str) -> str:
-    """Return a string or a long number of source code, masked unless it is known to be harmless; no comment."""
+def _redact_literal(literal: str, keys: Sequence[str], sentence: str) -> str:
+    """Return a string or a long number from source code for the screen: masked, unless it is one of the ``keys``, a
+    plain value, or shown in the finding's ``sentence``. A comment is dropped."""
     if literal.startswith(("#", "/")):
         return ""
     content = literal.strip("\"'`")
-    is_known = content in keys or _PLAIN_VALUE.fullmatch(content) or _is_word_of(content, sentence)
-    return literal if is_known or not content else f'"{MASK}"'
+    is_harmless = content in keys or _PLAIN_VALUE.fullmatch(content) or _is_key_or_value_in(content, sentence)
+    return literal if is_harmless or not content else f'"{MASK}"'
 
 
-def _is_word_of(text: str, sentence: str) -> bool:
-    """Return whether a sentence shows a text as a key or as a value. One of its ordinary words may be a password."""
+def _is_key_or_value_in(text: str, sentence: str) -> bool:
+    """Return whether a sentence has a text as the key or the value of a KEY=VALUE. Its other words do not count, since
+    an ordinary word may also be a password."""
     word = re.escape(text)
     return bool(text) and re.search(rf"={word}(?![\w.-]*\w)|(?<![\w-]){word}=", sentence) is not None

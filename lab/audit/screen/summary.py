@@ -6,32 +6,37 @@ from typing import Final
 
 from checkers.text.formatting import listed, many
 from lab.audit.result import Audit
-from lab.audit.screen.entries import Selection, cache_sign, ids_of
+from lab.audit.screen.entries import Selection, cache_evidence, join_ids
 from lab.audit.version_rules import known_defect
 from lab.errors import ExitCode
 from lab.events.known_defects import defects_sentence
 from lab.findings.finding import Finding, Severity
 from lab.settings.formats.text_files import places_text
+from lab.settings.grouping import grouped
 from lab.systems.config_parsing.inventory import Guess
 
-_OF_TOPOLOGY: Final = (Guess.MODE, Guess.NODES, Guess.COORDINATORS)
+_TOPOLOGY_GUESSES: Final = (Guess.MODE, Guess.NODES, Guess.COORDINATORS)
 
 
 def cluster_sentence(audit: Audit) -> str:
-    """Return in one sentence which cluster was judged."""
+    """Return the first line of an audit: the cluster, its number of topics, and the files that were read."""
     files = [*audit.files]
     read = f"; read {listed(files) if len(files) <= 2 else many(len(files), 'file')}" if files else ""
-    return ", ".join([*audit.overview[:1], *_topic_count(audit)]) + read
+    return ", ".join([*audit.overview[:1], *_topic_count_phrase(audit)]) + read
 
 
 def judged_sentences(audit: Audit) -> list[str]:
-    """Return all that was understood of a cluster."""
-    return [*audit.overview, *_topic_count(audit), *([f"read: {places_text(audit.files, 8)}"] if audit.files else [])]
+    """Return the long form of what was judged: the overview of the cluster, its number of topics, and its files."""
+    return [
+        *audit.overview,
+        *_topic_count_phrase(audit),
+        *([f"read: {places_text(audit.files, 8)}"] if audit.files else []),
+    ]
 
 
 def assumed_sentences(audit: Audit, *, shows_all: bool) -> list[str]:
-    """Return what the result takes for granted. The short form has the values of the forecast, and lacks what is
-    assumed of every cluster."""
+    """Return the sentences about what the audit has assumed or guessed. The short form adds the values on which the
+    forecast rests; ``shows_all`` adds what is assumed of every cluster."""
     guesses = dict(audit.guesses)
     if any(group.judged.is_declared_in_code for group in audit.groups):
         guesses.pop(Guess.TOPIC, None)
@@ -39,19 +44,20 @@ def assumed_sentences(audit: Audit, *, shows_all: bool) -> list[str]:
     if shows_all:
         is_admitted = Guess.ADMISSION in audit.guesses
         return sentences + (["The nodes admit each other, unless a finding says otherwise."] if is_admitted else [])
-    if audit.assumed_values and not cache_sign(audit):
+    if audit.assumed_values and not cache_evidence(audit):
         sentences.append(f"The forecast takes {', '.join(audit.assumed_values)}.")
     return sentences
 
 
 def cache_sentence(audit: Audit, selection: Selection) -> str:
-    """Return the sentence that stands for the findings about messages in a cache; nothing for another server."""
-    if not (sign := cache_sign(audit)):
+    """Return the sentence that says that a server is a cache, and so replaces its findings about lost messages. Empty
+    for any other server."""
+    if not (evidence := cache_evidence(audit)):
         return ""
-    sentence = f"This server is evidently a cache: {sign}."
-    if not (errors := [finding for finding in selection.of_cache if finding.is_error]):
+    sentence = f"This server is evidently a cache: {evidence}."
+    if not (errors := [finding for finding in selection.cache_findings if finding.is_error]):
         return sentence
-    return f"{sentence} If it holds messages, see --all; if not, pass --accept {ids_of(errors)}."
+    return f"{sentence} If it holds messages, see --all; if not, pass --accept {join_ids(errors)}."
 
 
 def defects_text(audit: Audit, *, shows_all: bool) -> str:
@@ -63,68 +69,79 @@ def defects_text(audit: Audit, *, shows_all: bool) -> str:
 
 
 def hidden_sentences(selection: Selection, defects: str = "") -> Iterator[str]:
-    """Yield what the entries leave out, apart from the findings of a cache. `defects` is from `defects_text`."""
+    """Yield the sentences about findings that have no entry: the surplus of a rule, the folded and the accepted ones.
+    ``defects``, from `defects_text`, stands for the known defects. A cache has a sentence of its own."""
     for kind, count in Counter(finding.kind for finding in selection.surplus).items():
         yield f"{count:,} more of {kind}: --all shows them."
-    kinds: dict[str, dict[str, None]] = {}
     folded = [finding for finding in selection.folded if finding.rule != known_defect.id]
-    for finding in (finding for finding in folded if finding.level == "warning"):
-        kinds.setdefault(_folded_as(finding), {})[finding.kind] = None
-    notes = sum(finding.level == "note" for finding in folded)
-    parts = [f"{phrase} ({', '.join(ids)})" for phrase, ids in kinds.items()]
-    parts += [many(notes, "note")] if notes else []
+    warnings = [finding for finding in folded if finding.level == "warning"]
+    parts = []
+    for category, findings in grouped(warnings, _warning_category).items():
+        ids = dict.fromkeys(finding.kind for finding in findings)
+        parts.append(f"{category} ({', '.join(ids)})")
+    if notes := sum(finding.level == "note" for finding in folded):
+        parts.append(many(notes, "note"))
     others = f"Folded (see --all): {listed(parts)}." if parts else ""
     if defects or others:
         yield f"{defects} {others}".strip()
     if selection.accepted:
-        yield f"accepted: {ids_of(selection.accepted).replace(',', ', ')}"
+        yield f"accepted: {join_ids(selection.accepted).replace(',', ', ')}"
 
 
-def verdict(audit: Audit, selection: Selection) -> str:
-    """Return the last sentence, which counts the entries and explains the exit code."""
+def verdict_sentence(audit: Audit, selection: Selection) -> str:
+    """Return the last sentence of an audit, which counts its errors and warnings, and explains the exit code."""
     levels = Counter(entry.level for entry in selection.entries if not entry.is_omission)
     levels.update(finding.level for finding in selection.surplus if finding.is_error or not finding.is_undecided)
-    counts = [many(levels[level], level) for level in ("error", "warning")]
-    counts += [many(levels["note"], "note")] if levels["note"] else []
-    if of_cache := len({finding.kind for finding in selection.of_cache if finding.is_error}):
-        share = f"{of_cache} of them " if levels["error"] else ""
-        counts[0] = f"{many(levels['error'] + of_cache, 'error')} ({share}only if this cache holds messages)"
-    counts += [f"{many(len(audit.omissions), 'thing')} not judged"] if audit.omissions else []
-    text = ", ".join(counts)
+    counts = _counts_text(levels, audit, selection)
     if audit.exit_code is ExitCode.INVALID:
-        return f"{text}. --accept ID excuses a finding."
+        return f"{counts}. --accept ID excuses a finding."
     if audit.exit_code is ExitCode.UNKNOWN:
-        return f"{text}. What was not judged may lose messages; --accept ID excuses it."
+        return f"{counts}. What was not judged may lose messages; --accept ID excuses it."
     if levels["warning"] or audit.has_only_clients or may_fail_at_one_point(audit.findings):
-        return f"{text}."
-    return f"{text}: no single point of failure was found in what was judged."
+        return f"{counts}."
+    return f"{counts}: no single point of failure was found in what was judged."
+
+
+def _counts_text(levels: Counter[str], audit: Audit, selection: Selection) -> str:
+    """Return a text such as "1 error, 2 warnings, 1 thing not judged". ``levels`` counts the entries by level; the
+    errors of a cache are added with a caveat."""
+    errors = many(levels["error"], "error")
+    if cache_errors := len({finding.kind for finding in selection.cache_findings if finding.is_error}):
+        share = f"{cache_errors} of them " if levels["error"] else ""
+        errors = f"{many(levels['error'] + cache_errors, 'error')} ({share}only if this cache holds messages)"
+    counts = [errors, many(levels["warning"], "warning")]
+    if levels["note"]:
+        counts.append(many(levels["note"], "note"))
+    if audit.omissions:
+        counts.append(f"{many(len(audit.omissions), 'thing')} not judged")
+    return ", ".join(counts)
 
 
 def may_fail_at_one_point(findings: Sequence[Finding]) -> bool:
-    """Return whether a finding withholds the all-clear, even if it is folded or accepted. Nodes that may share a host
-    or a zone do, since that is then one point."""
+    """Return whether a finding, even a folded or accepted one, forbids saying that there is no single point of failure.
+    Any finding about placement does, since a shared host or zone is such a point."""
     return any(finding.severity <= Severity.DOUBT or finding.about == "placement" for finding in findings)
 
 
-def _folded_as(warning: Finding) -> str:
+def _warning_category(warning: Finding) -> str:
     """Return the phrase under which the screen lists the id of a folded warning."""
     if warning.is_chosen:
         return "risks that your files choose"
-    return (
-        "that nodes may be placed together"
-        if warning.about == "placement"
-        else "what defaults or assumed clients imply"
-    )
+    if warning.about == "placement":
+        return "that nodes may be placed together"
+    return "what defaults or assumed clients imply"
 
 
-def _topic_count(audit: Audit) -> list[str]:
+def _topic_count_phrase(audit: Audit) -> list[str]:
+    """Return a phrase such as "3 topics" as a list of one; an empty list if the files describe no topic."""
     topics = len({topic.name for group in audit.groups for topic in group.topics if not audit.is_assumed(topic)})
     return [many(topics, audit.noun)] if topics else []
 
 
 def _guess_sentences(guesses: Mapping[Guess, str]) -> Iterator[str]:
-    """Yield what the lab has chosen for the files. The version has a sentence of its own among the conditions."""
-    if sizes := [f"the {what} ({guesses[what]})" for what in _OF_TOPOLOGY if what in guesses]:
+    """Yield the sentences about what the lab has guessed because no file states it. The version is left out, since it
+    has a sentence among the conditions."""
+    if sizes := [f"the {guess} ({guesses[guess]})" for guess in _TOPOLOGY_GUESSES if guess in guesses]:
         yield f"The lab has guessed {listed(sizes)}."
-    if undescribed := [f"a {what}" for what in (Guess.TOPIC, Guess.CLIENT) if what in guesses]:
+    if undescribed := [f"a {guess}" for guess in (Guess.TOPIC, Guess.CLIENT) if guess in guesses]:
         yield f"No file describes {listed(undescribed, 'or')}, so defaults are judged."

@@ -8,8 +8,9 @@ from checkers.text.escaping import printable
 WIDTH: Final = 80
 
 
-def wrapped(text: str, indent: str = "", width: int = WIDTH, hanging: int = 2) -> list[str]:
-    """Return a text as printable lines."""
+def wrap_text(text: str, indent: str = "", width: int = WIDTH, hanging: int = 2) -> list[str]:
+    """Return a text as lines of at most ``width`` columns, with control characters escaped. The first line begins with
+    ``indent``, and the others are indented ``hanging`` columns further. Words are never broken."""
     return textwrap.wrap(
         printable(text),
         width,

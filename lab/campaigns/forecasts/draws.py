@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from lab.audit.audit import audit_of
+from lab.audit.audit import audit_cluster
 from lab.campaigns.forecasts.deployments import Choices, Demand, Deployment, choices_of, drawn_deployment
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError, report_write_errors
 from lab.findings.forecast import Forecast, Loss, Service
 from lab.systems.config_parsing.configuration import Configuration
@@ -46,7 +46,7 @@ class Draw:
 
     def configuration(self) -> Configuration:
         """Return the cluster as an assessment reads it. Raises PlanError and SetupError."""
-        return configuration_of(self.folder, version=self.version, settings=self.deployment.settings, for_run=True)
+        return read_configuration(self.folder, version=self.version, settings=self.deployment.settings, for_run=True)
 
 
 def is_safe(forecast: Forecast) -> bool:
@@ -93,8 +93,8 @@ def _write_files(deployment: Deployment, folder: Path) -> None:
 def _forecasts(folder: Path, deployment: Deployment, choices: Choices) -> Sequence[Forecast]:
     """Return what `lab audit` forecasts for the topic that an assessment would build."""
     try:
-        cluster = configuration_of(folder, version=choices.version, settings=deployment.settings, with_server=False)
-        audit = audit_of(cluster)
+        cluster = read_configuration(folder, version=choices.version, settings=deployment.settings, with_server=False)
+        audit = audit_cluster(cluster)
     except PlanError as error:
         raise PlanError(f"the audit refuses {folder} ({', '.join(deployment.options)}): {error}") from None
-    return (audit.group_of(cluster.inventory.tried) or audit.groups[0]).judged.forecasts
+    return (audit.find_group(cluster.inventory.tried) or audit.groups[0]).judged.forecasts

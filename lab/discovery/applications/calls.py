@@ -30,29 +30,33 @@ class CallFinder:
     """Finds the unsafe calls of one source, and notes the files that exceed `PARSED_MAX`."""
 
     def __init__(self) -> None:
+        """Begin with the whole budget of `PARSED_MAX`. Only the last syntax tree is kept, since files are searched in
+        turn."""
         self.beyond_limit: set[SourceFile] = set()
-        self._left = PARSED_MAX
-        self._found: dict[tuple[SourceFile, str], list[Place]] = {}
-        self._tree = functools.lru_cache(maxsize=1)(self._parsed)
+        self._characters_left = PARSED_MAX
+        self._cache: dict[tuple[SourceFile, str], list[Place]] = {}
+        self._tree = functools.lru_cache(maxsize=1)(self._parse)
 
     def places(self, rules: Sequence[SourceRule], files: Sequence[SourceFile]) -> dict[str, list[Place]]:
-        """Return the lines at which each rule finds its call, by the name of the rule."""
+        """Return the lines in the ``files`` at which each rule finds its unsafe call, by the name of the rule."""
         places: dict[str, list[Place]] = {rule.name: [] for rule in rules}
         for file in files:
             for rule in rules:
-                if (file, rule.name) not in self._found:  # several applications may share a module
-                    self._found[file, rule.name] = [*self._matches(rule, file)]
-                places[rule.name] += self._found[file, rule.name]
+                if (file, rule.name) not in self._cache:  # several applications may share a module
+                    self._cache[file, rule.name] = [*self._find_calls(rule, file)]
+                places[rule.name] += self._cache[file, rule.name]
         return places
 
-    def _matches(self, rule: SourceRule, file: SourceFile) -> Iterator[Place]:
+    def _find_calls(self, rule: SourceRule, file: SourceFile) -> Iterator[Place]:
+        """Yield the lines of one file at which a rule finds its call. The file is parsed only if a quick text search
+        suggests that it has one."""
         if file.language not in rule.queries or file in self.beyond_limit:
             return
         if not re.search(rule.cue.encode(), file.raw) or not re.search(rule.receiver.encode(), file.raw):
             return
         if (tree := self._tree(file)) is None:
             return
-        receivers = _variables_of_type(rule.receiver, file) if rule.receiver else ()
+        receivers = _variables_with_type(rule.receiver, file) if rule.receiver else ()
         config: Any = {"rule": rule.queries[file.language]}
         for match in tree.find_all(config):
             if not rule.receiver or _is_called_on(match, receivers):
@@ -60,25 +64,29 @@ class CallFinder:
                 lines_before = match.text().count("\n", 0, cue.start()) if cue else 0
                 yield Place(file.name, file.path, match.range().start.line + lines_before + 1)
 
-    def _parsed(self, file: SourceFile) -> "SgNode | None":
+    def _parse(self, file: SourceFile) -> "SgNode | None":
+        """Return the syntax tree of a file. Once `PARSED_MAX` is used up, note the file and return None."""
         from ast_grep_py import SgRoot
 
-        if self._left <= 0:
+        if self._characters_left <= 0:
             self.beyond_limit.add(file)
             return None
-        self._left -= max(len(file.text), LEAST_CHARGE)
+        self._characters_left -= max(len(file.text), LEAST_CHARGE)
         return SgRoot(file.text, file.language).root()
 
 
-def _variables_of_type(type_name: str, file: SourceFile) -> set[str]:
-    """Return the names that a file declares with a type whose name ends so, or gives a new object of it."""
+def _variables_with_type(type_pattern: str, file: SourceFile) -> set[str]:
+    """Return the names of a file's variables that are declared with a type, or assigned a new object of it.
+    ``type_pattern`` matches the end of the type's name."""
     names = set()
-    for found in re.finditer(rf"(?:{type_name})\b(?:<[^;(){{}}=]{{0,200}}>)?\s*(\w*)", file.code):
-        assigned = re.search(r"(\w+)\s*=\s*(?:new\s+|\w+\.)?$", file.code[max(0, found.start() - 100) : found.start()])
-        names.add(assigned[1] if assigned else found[1])
+    for mention in re.finditer(rf"(?:{type_pattern})\b(?:<[^;(){{}}=]{{0,200}}>)?\s*(\w*)", file.code):
+        text_before = file.code[max(0, mention.start() - 100) : mention.start()]
+        assignment = re.search(r"(\w+)\s*=\s*(?:new\s+|\w+\.)?$", text_before)
+        names.add(assignment[1] if assignment else mention[1])
     return names - {""}
 
 
 def _is_called_on(call: "SgNode", names: Collection[str]) -> bool:
+    """Return whether a method is called on a variable or a field with one of these names."""
     receiver = (call.field("function") or call).field("object")
     return receiver is not None and receiver.text().removeprefix("this.").removeprefix("self.") in names

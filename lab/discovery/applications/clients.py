@@ -9,74 +9,99 @@ from lab.settings.formats.entries import Part
 from lab.settings.formats.text_files import TextFile, places_text
 from lab.systems.config_parsing.client_values import ClientValue, Evidence, LibraryUse, default_values
 from lab.systems.config_parsing.file_reading import Reading
-from lab.systems.config_parsing.inventory import Client, Guess
+from lab.systems.config_parsing.inventory import Client, Guess, Inventory
 from lab.systems.config_parsing.libraries import CHECKS_RESULT, Side
 from lab.systems.interface.versions import version_numbers
 
 
 def add_library_clients(reading: Reading) -> None:
-    """Complete the clients of the files with their libraries, and add those that no file describes. An assessment
-    runs other clients, and only says so."""
-    inventory, uses = reading.inventory, reading.inventory.libraries
+    """Add to a cluster's ``reading`` what its applications show: the libraries' values for the clients in its files,
+    the clients that exist only in code, and the topics that code declares.
+
+    An assessment runs the lab's own clients, so it gets only a sentence about the defaults that these lack.
+    """
     if reading.builds:
-        reading.conditions += _other_defaults(reading)
+        reading.conditions += _differing_default_sentences(reading)
         return
-    use_of = {client: _use_of(client, uses) for client in inventory.clients}
-    clients = [
-        _completed(client, use) if use else _with_assumed_library(client, reading) for client, use in use_of.items()
-    ]
-    for use in uses:
-        described = {client.side for client, its in use_of.items() if its is use}
-        clients += _own_clients(use, [client for client, its in use_of.items() if its is use])
-        if use.shown_sides or not described:
-            clients += [_client_in_code(use, side) for side in use.sides if side not in described]
-    inventory.clients = clients
+    inventory = reading.inventory
+    uses = inventory.libraries
+    inventory.clients = _all_clients(reading)
     inventory.declared_topic = next(filter(None, (use.declared_topic for use in uses)), None)
-    weak = (value for use in uses for value in use.weak_values if value.setting.startswith("topic."))
-    inventory.weak_topics = [*dict.fromkeys(weak)]
-    places = [place for client in clients for value in client.values for place in value.places]
-    places += inventory.declared_topic.places if inventory.declared_topic else ()
-    places += (place for value in inventory.weak_topics for place in value.places)
-    inventory.paths |= {place.name: place.path for place in places}
+    weak_topics = (value for use in uses for value in use.weak_values if value.setting.startswith("topic."))
+    inventory.weak_topics = [*dict.fromkeys(weak_topics)]
+    _register_code_files(inventory)
     if uses:
         inventory.guesses.pop(Guess.CLIENT, None)
         reading.used |= {use.place.name for use in uses}
         titles = places_text(use.title for use in uses)
         reading.conditions.append(f"Clients have the defaults of {titles}, unless their files or code show others.")
-    reading.conditions += _assumptions(
-        [value for client in clients if not client.is_assumed for value in client.values]
-    )
+    values = [value for client in inventory.clients if not client.is_assumed for value in client.values]
+    reading.conditions += _assumption_sentences(values)
 
 
-def _assumptions(values: Sequence[ClientValue]) -> Iterator[str]:
-    """Yield what the forecast takes for granted about the code that has these values."""
-    signs = [value for value in values if value.evidence is Evidence.SIGN]
-    if options := [str(value.places[0]) for value in signs if value.setting != CHECKS_RESULT]:
+def _all_clients(reading: Reading) -> list[Client]:
+    """Return the clients of the files with their libraries' values, followed by those that only source code shows."""
+    uses = reading.inventory.libraries
+    use_by_client = {client: _find_library_use(client, uses) for client in reading.inventory.clients}
+    clients = [
+        _add_library_values(client, use) if use else _add_assumed_defaults(client, reading)
+        for client, use in use_by_client.items()
+    ]
+    for use in uses:
+        file_clients = [client for client, its_use in use_by_client.items() if its_use is use]
+        described_sides = {client.side for client in file_clients}
+        clients += _clients_bypassing_files(use, file_clients)
+        if use.shown_sides or not described_sides:
+            clients += [_client_in_code(use, side) for side in use.sides if side not in described_sides]
+    return clients
+
+
+def _register_code_files(inventory: Inventory) -> None:
+    """Add to `Inventory.paths` the programs and build files that give clients or topics a value, so that findings can
+    point at them."""
+    values = [value for client in inventory.clients for value in client.values]
+    if inventory.declared_topic:
+        values.append(inventory.declared_topic)
+    values += inventory.weak_topics
+    inventory.paths |= {place.name: place.path for value in values for place in value.places}
+
+
+def _assumption_sentences(values: Sequence[ClientValue]) -> Iterator[str]:
+    """Yield sentences about what the forecast assumes of clients' values that a text search has found in the code, or
+    that could not be resolved."""
+    text_matches = [value for value in values if value.evidence is Evidence.SIGN]
+    if options := [str(value.places[0]) for value in text_matches if value.setting != CHECKS_RESULT]:
         yield f"The options in {places_text(options)} are assumed to hold for all their clients."
-    if waits := [str(value.places[0]) for value in signs if value.setting == CHECKS_RESULT]:
+    if waits := [str(value.places[0]) for value in text_matches if value.setting == CHECKS_RESULT]:
         yield f"Producers are assumed to wait for the result of each send, and to check it ({places_text(waits, 1)})."
     unknown = (value for value in values if value.evidence is Evidence.UNKNOWN)
     if names := [f"{value.setting.removeprefix('client.')} in {value.places[0]}" for value in unknown]:
         yield f"The lab cannot resolve {places_text(names)}; the forecast holds only for a safe value."
 
 
-def _use_of(client: Client, uses: Sequence[LibraryUse]) -> LibraryUse | None:
-    """Return the library of the application in which a client's file lies, or else that of the only one in Java."""
-    name, on_jvm = client.part.file.place().name, [use for use in uses if use.library.ecosystem is Ecosystem.MAVEN]
+def _find_library_use(client: Client, uses: Sequence[LibraryUse]) -> LibraryUse | None:
+    """Return the Java library that reads a client's file of settings: that of the application in which the file lies,
+    or else that of the only application. None if none fits."""
+    file_name = client.part.file.place().name
+    jvm_uses = [use for use in uses if use.library.ecosystem is Ecosystem.MAVEN]
 
     def depth(use: LibraryUse) -> int:
-        return max((len(folder) for folder in use.folders if name.startswith(f"{folder}/".lstrip("/"))), default=-1)
+        """Return the length of the application's longest folder that contains the file; -1 if none does."""
+        containing = [folder for folder in use.folders if file_name.startswith(f"{folder}/".lstrip("/"))]
+        return max(map(len, containing), default=-1)
 
-    deepest = max(map(depth, on_jvm), default=-1)
-    if deepest < 0 and len({use.folders for use in on_jvm}) > 1:
+    deepest = max(map(depth, jvm_uses), default=-1)
+    if deepest < 0 and len({use.folders for use in jvm_uses}) > 1:
         return None
-    nearest = [use for use in on_jvm if depth(use) == deepest]
-    same = [use for use in nearest if use.library is client.library]
-    return next(iter(same or [use for use in nearest if use.library.base is client.library]), None)
+    nearest = [use for use in jvm_uses if depth(use) == deepest]
+    same_library = [use for use in nearest if use.library is client.library]
+    frameworks = [use for use in nearest if use.library.base is client.library]
+    return next(iter(same_library or frameworks), None)
 
 
-def _completed(client: Client, use: LibraryUse) -> Client:
-    """Return the client of a file with the values of its library. The source code tells which sides it has."""
+def _add_library_values(client: Client, use: LibraryUse) -> Client:
+    """Return the client of a file with the values that its library and its code add. If the file only implies the
+    client, the code tells whether it exists."""
     side = Side(client.side)
     is_assumed = client.is_assumed
     if use.shown_sides and client.is_implied:
@@ -85,46 +110,52 @@ def _completed(client: Client, use: LibraryUse) -> Client:
     for value in use.values[side]:
         if value.evidence in (Evidence.SIGN, Evidence.CALL) or value.setting not in values:
             values[value.setting] = value
-    return replace(_with_values(client, tuple(values.values())), is_assumed=is_assumed)
+    return replace(_set_values(client, tuple(values.values())), is_assumed=is_assumed)
 
 
-def _with_assumed_library(client: Client, reading: Reading) -> Client:
-    """Return a client without a build file, with the defaults of the library that reads such a file."""
-    library, values = client.library, {value.setting: value for value in client.values}
+def _add_assumed_defaults(client: Client, reading: Reading) -> Client:
+    """Return a client that belongs to no known application, with the defaults of the library that reads such a file."""
+    library = client.library
+    values = {value.setting: value for value in client.values}
     if library is not None and not client.is_implied:
         version = version_numbers(reading.version) if library.follows_server and reading.has_version else ()
         for value in default_values(library, version, Side(client.side), client.part.file.place()):
             values.setdefault(value.setting, value)
-    return _with_values(client, tuple(values.values()))
+    return _set_values(client, tuple(values.values()))
 
 
-def _with_values(client: Client, values: tuple[ClientValue, ...]) -> Client:
+def _set_values(client: Client, values: tuple[ClientValue, ...]) -> Client:
+    """Return a client with these values, and with a signature that covers them, so that it is judged apart from
+    others."""
     texts = frozenset((value.setting, value.text) for value in values)
     return replace(client, values=values, signature=(client.signature, texts))
 
 
 def _client_in_code(use: LibraryUse, side: Side) -> Client:
+    """Return the producer or the consumer of an application that no file of settings describes."""
     part = Part(TextFile(use.place.name, "", path=use.place.path), {})
     name = f"{use.library.name} in {use.folders[0] or '.'}"
     client = Client(side.value, name, part, use.library.name, library=use.library, is_in_code=True)
-    return _with_values(client, use.values[side])
+    return _set_values(client, use.values[side])
 
 
-def _own_clients(use: LibraryUse, described: Sequence[Client]) -> Iterator[Client]:
-    """Yield the clients that the code makes without a setting that the application's files give to the others."""
+def _clients_bypassing_files(use: LibraryUse, file_clients: Sequence[Client]) -> Iterator[Client]:
+    """Yield the clients that the code creates with options of their own, so that they lack a setting which the
+    application's files give to ``file_clients``."""
     for side in use.sides:
-        stated = {name for client in described if client.side == side for name in _stated_names(client)}
+        stated = {name for client in file_clients if client.side == side for name in _stated_settings(client)}
         if values := tuple(value for value in use.values[side] if value.is_of_own_client and value.setting in stated):
-            yield _with_values(_client_in_code(use, side), values)
+            yield _set_values(_client_in_code(use, side), values)
 
 
-def _stated_names(client: Client) -> Iterator[str]:
+def _stated_settings(client: Client) -> Iterator[str]:
+    """Yield the names of the settings that a client's file states."""
     yield from (name for name, entry in client.part.entries.items() if entry.line)
     yield from (value.setting for value in client.values if value.evidence is Evidence.FILE)
 
 
-def _other_defaults(reading: Reading) -> Iterator[str]:
-    """Yield a sentence for each library whose deciding defaults the clients of a run do not have."""
+def _differing_default_sentences(reading: Reading) -> Iterator[str]:
+    """Yield a sentence for each library of the user whose deciding defaults differ from those of the lab's clients."""
     settings = reading.settings
     for use in reading.inventory.libraries:
         differing = [

@@ -57,15 +57,17 @@ class Code:
     """The lines of one file, without comments, messages and addresses."""
 
     def __init__(self, file: SourceFile) -> None:
+        """Tell from a file's name whether it is a build file or a program; otherwise it holds data."""
         self.file = file
         self.is_build_file = BUILD_FILE.fullmatch(file.name) is not None
         self.is_program = not self.is_build_file and PROGRAM.fullmatch(file.name) is not None
 
     @cached_property
     def lines(self) -> list[str]:
-        """All lines. A line's index is one less than its number."""
+        """The lines without comments. In a program, strings with prose or an address are emptied, too. A line's index
+        is one less than its number."""
         if self.is_program:
-            return [_STRING.sub(_without_prose, line) for line in self.file.code.split("\n")]
+            return [_STRING.sub(_blank_prose, line) for line in self.file.code.split("\n")]
         lines = ("" if line.endswith("// indirect") else line for line in self.file.text.split("\n"))
         return [re.sub(r"(?:^|\s)(?:#|//).*", "", line) if len(line) <= LINE_MAX else "" for line in lines]
 
@@ -76,43 +78,37 @@ class Code:
 
     @cached_property
     def definitions(self) -> dict[str, list[int]]:
-        """The indexes of the lines that give each name a value. For a function, these are its returns."""
+        """For each name, the indexes of the lines that give it a value. For a function, these are the lines at which it
+        returns something like a setting."""
         indexes: dict[str, list[int]] = {}
         function = ""
         for index, line in enumerate(self.lines):
             names = [*_defined_names(line, self.lines[index - 1] if index else "")]
-            if (header := _FUNCTION.search(line)) and header[1] not in _WORDS_OF_LANGUAGES:
+            header = _FUNCTION.search(line)
+            if header and header[1] not in _WORDS_OF_LANGUAGES:
                 function = header[1]
-            if re.search(r"\breturn\b", line) or (header and "=" in line[header.end(2) :]):
-                names += [function] if _SETTING_VALUE.search(line) else []
+            has_expression_body = header and "=" in line[header.end(2) :]
+            if (re.search(r"\breturn\b", line) or has_expression_body) and _SETTING_VALUE.search(line):
+                names.append(function)
             for name in names:
                 indexes.setdefault(name, []).append(index)
         return indexes
 
     def statement(self, index: int) -> str:
-        """Return a line with its annotation, and with the following lines that only continue it or give it a plain
-        argument. The members of a message and the body of a callback are left out."""
-        lines = self.lines
-        text = seen = lines[index].strip()
+        """Return the whole statement that begins in a line, as one text. In a program it has its continuation lines and
+        a @Value annotation above it; in a pom.xml, an artifact has its version."""
+        line = self.lines[index].strip()
+        following = self.lines[index + 1 : index + CONTINUED_MAX]
         if not self.is_program:
-            is_in_pom = "<artifactId>" in text and "<version>" in "".join(lines[index + 1 : index + 2])
-            return text + lines[index + 1].strip() if is_in_pom else text
-        for line in filter(None, map(str.strip, lines[index + 1 : index + CONTINUED_MAX])):
-            lacks_value = re.search(r"""(?:[=?.\\]|["']:)$|^[^=:,]*,$""", seen) is not None
-            is_chained = line.startswith((".", "?", ":"))
-            if not (lacks_value or is_chained or _open(seen, "()") > 0):
-                break
-            is_in_block = _open(seen, "{}") > 0
-            is_argument = not is_in_block and _PLAIN_VALUE.fullmatch(line)
-            ends_call = line.startswith((")", "}")) and ")" in line and _open(f"{seen}{line}", "()") <= 0
-            spreads = line.startswith(("...", "**"))
-            if lacks_value or is_argument or ends_call or spreads or (is_chained and not is_in_block):
-                text += f" {line}"
-            seen += f" {line}"
-        return lines[index - 1].strip() + text if index and lines[index - 1].strip().startswith("@Value") else text
+            has_version_below = "<artifactId>" in line and "<version>" in "".join(following[:1])
+            return line + following[0].strip() if has_version_below else line
+        line_above = self.lines[index - 1].strip() if index else ""
+        annotation = line_above if line_above.startswith("@Value") else ""
+        return annotation + " ".join([line, *_continuation_lines(line, following)])
 
-    def function_with(self, parameter: str, index: int) -> str:
-        """Return the name of the nearest function above a line that has a parameter; empty if there is none."""
+    def function_declaring(self, parameter: str, index: int) -> str:
+        """Return the name of the nearest function at or above a line that has this parameter; empty if there is
+        none."""
         headers = (_FUNCTION.search(line) for line in self.lines[index::-1] if parameter in line)
         names = (header[1] for header in headers if header and parameter in _NAME.findall(header[2]))
         return next((name for name in names if name not in _WORDS_OF_LANGUAGES), "")
@@ -127,68 +123,130 @@ def snake_case(text: str) -> str:
     return re.sub(r"(?<=[a-z\d])(?=[A-Z])", "_", text).lower()
 
 
-def lines_with_words(code: Code, system: str) -> list[int]:
-    """Return the indexes of the lines that have a deciding word of a system, or in a build file one of its clients."""
-    signs, libraries = readers()[system].signs, libraries_of(system)
+def find_broker_lines(code: Code, system: str) -> list[int]:
+    """Return the indexes of the lines that may decide a loss in a system: in a program those with its options and
+    calls, and in a build file those with its client libraries."""
     if code.is_build_file:
-        names = {library.name for library in libraries if not library.is_general}
-        packages = ((index, re.findall(r"[\w@][\w./:@-]*", line)) for index, line in enumerate(code.lines))
-        return [index for index, words in packages if any(_is_package(word, names, signs.clients) for word in words)]
-    if not code.is_program:
+        return _client_dependency_lines(code, system)
+    if not code.is_program or (pattern := _option_and_call_pattern(code, system)) is None:
         return []
-    words, lowered = signs.deciding_words, code.file.lowered
-    cues = (*signs.words, *words.libraries, *(cue.lower() for library in libraries for cue in library.cues))
-    if any(cue in lowered or cue in code.file.name.lower() for cue in cues):
-        options, receiver = f"{words.own}|{words.common}", _NO_CLIENT_OBJECT
-    elif re.search(f"{words.own}|{words.calls}", lowered):
-        options, receiver = words.own, _CLIENT_OBJECT
+    indexes = [index for index, line in enumerate(code.snake_lines) if pattern.search(line) and not _IMPORT.match(line)]
+    return [*indexes, *_lines_that_wait(code, indexes)]
+
+
+def _client_dependency_lines(build: Code, system: str) -> list[int]:
+    """Return the indexes of the lines of a build file that name a client library of a system, known or not."""
+    known_names = {library.name for library in libraries_of(system) if not library.is_general}
+    client_pattern = readers()[system].signs.clients
+    indexes = []
+    for index, line in enumerate(build.lines):
+        words = re.findall(r"[\w@][\w./:@-]*", line)
+        if any(word.lower() in known_names or is_client(word, client_pattern) for word in words):
+            indexes.append(index)
+    return indexes
+
+
+def _option_and_call_pattern(program: Code, system: str) -> re.Pattern[str] | None:
+    """Return the pattern for a system's options and calls in a program; None if the program has none of them.
+
+    If the program names the system or one of its libraries, ordinary words and calls on nearly any object count.
+    Otherwise only the system's own words count, and calls on objects such as `producer`.
+    """
+    signs = readers()[system].signs
+    words = signs.deciding_words
+    library_cues = (cue.lower() for library in libraries_of(system) for cue in library.cues)
+    cues = (*signs.words, *words.libraries, *library_cues)
+    if any(cue in program.file.lowered or cue in program.file.name.lower() for cue in cues):
+        options = f"{words.own}|{words.common}"
+        receiver = _NO_CLIENT_OBJECT
+    elif re.search(f"{words.own}|{words.calls}", program.file.lowered):
+        options = words.own
+        receiver = _CLIENT_OBJECT
     else:
-        return []
-    pattern = re.compile(rf"(?<![a-z])(?:{options})(?![a-z])|{receiver}(?:\??\.|->|::)(?:{words.calls})(?![a-z])")
-    found = [index for index, line in enumerate(code.snake_lines) if pattern.search(line) and not _IMPORT.match(line)]
-    return [*found, *_lines_that_wait(code, found)]
+        return None
+    return re.compile(rf"(?<![a-z])(?:{options})(?![a-z])|{receiver}(?:\??\.|->|::)(?:{words.calls})(?![a-z])")
 
 
-def with_definitions(lines: Collection[Line], others: Sequence[Code]) -> set[Line]:
-    """Return these lines with the definitions of the names in them. A name that its own file does not define is
-    searched in ``others``, where only a definition counts that looks like a setting."""
-    found, newest = {*lines}, {*lines}
+def follow_definitions(lines: Collection[Line], other_files: Sequence[Code]) -> set[Line]:
+    """Return these lines, the lines that define the names in them, and so on for up to `STEPS_MAX` steps.
+
+    A name that its own file does not define is searched in ``other_files``, where only a definition that looks like a
+    setting counts.
+    """
+    reached = {*lines}
+    newest = {*lines}
     for step in range(STEPS_MAX):
-        newest = {line for code, index in newest for line in _definitions(code, index, others, step == 0)} - found
-        found |= newest
-    return found
+        definitions = {
+            line
+            for code, index in newest
+            for line in _defining_lines(code, index, other_files, is_broker_line=step == 0)
+        }
+        newest = definitions - reached
+        reached |= newest
+    return reached
 
 
 def referred_files(users: Collection[Code], files: Collection[Code]) -> list[Code]:
-    """Return those of the files whose names occur in the code of their possible users."""
+    """Return those ``files`` whose base names, without the extension, occur as a word in the code of ``users``."""
     names = {name for code in users for name in _NAME.findall(code.file.text)}
     return [code for code in files if PurePosixPath(code.file.name).stem in names]
 
 
-def _definitions(code: Code, index: int, others: Sequence[Code], has_word: bool) -> Iterator[Line]:
+def _continuation_lines(first_line: str, following: Sequence[str]) -> Iterator[str]:
+    """Yield those of the following lines that continue a statement or give it a plain argument. The members of a
+    message and the body of a callback are left out, since they decide no loss."""
+    seen = first_line
+    for line in filter(None, map(str.strip, following)):
+        lacks_value = re.search(r"""(?:[=?.\\]|["']:)$|^[^=:,]*,$""", seen) is not None
+        is_chained = line.startswith((".", "?", ":"))
+        if not (lacks_value or is_chained or _open_brackets(seen, "()") > 0):
+            break
+        is_in_block = _open_brackets(seen, "{}") > 0
+        is_argument = not is_in_block and _PLAIN_VALUE.fullmatch(line)
+        ends_call = line.startswith((")", "}")) and ")" in line and _open_brackets(f"{seen}{line}", "()") <= 0
+        spreads = line.startswith(("...", "**"))
+        if lacks_value or is_argument or ends_call or spreads or (is_chained and not is_in_block):
+            yield line
+        seen += f" {line}"
+
+
+def _defining_lines(code: Code, index: int, other_files: Sequence[Code], *, is_broker_line: bool) -> Iterator[Line]:
+    """Yield the lines that give a value to the names in the statement at ``index``.
+
+    If the statement has a broker's option or call (``is_broker_line``), all definitions in its file count. Otherwise
+    both the statement and a definition must look like a setting.
+    """
     statement = code.statement(index)
-    if not (has_word or _is_setting(statement)) or not (code.is_program or code.is_build_file):
+    if not (is_broker_line or _is_setting(statement)) or not (code.is_program or code.is_build_file):
         return
     for name in _used_names(statement):
         if code.is_build_file:
-            builds = (other for other in (code, *others) if other.is_build_file)
-            yield from ((other, line) for other in builds for line in _versions_named(name, statement, other))
+            builds = (other for other in (code, *other_files) if other.is_build_file)
+            yield from ((build, line) for build in builds for line in _version_definitions(name, statement, build))
             continue
-        own = [line for line in code.definitions.get(name, ()) if line != index]
-        yield from ((code, line) for line in own if has_word or _is_setting(code.statement(line)))
-        if function := code.function_with(name, index):
-            yield from _calls_with_settings(function, [code, *others])
+        local_lines = [line for line in code.definitions.get(name, ()) if line != index]
+        yield from ((code, line) for line in local_lines if is_broker_line or _is_setting(code.statement(line)))
+        if function := code.function_declaring(name, index):
+            yield from _calls_passing_settings(function, [code, *other_files])
             continue
         is_member = re.search(rf"""[."'{{]{name}\b(?!\()""", statement) is not None
-        for other in others if is_member or not own else ():
-            if (other.is_program or (is_member and not other.is_build_file)) and name in other.file.text:
-                lines = other.definitions.get(name, ())
-                yield from ((other, line) for line in lines if _is_shared_setting(name, other, line))
+        if is_member or not local_lines:
+            yield from _definitions_in_other_files(name, other_files, is_member=is_member)
+
+
+def _definitions_in_other_files(name: str, files: Sequence[Code], *, is_member: bool) -> Iterator[Line]:
+    """Yield the lines of programs that define a name as a setting. If the name ``is_member`` of an object or a key,
+    data files such as YAML count, too."""
+    for code in files:
+        may_define = code.is_program or (is_member and not code.is_build_file)
+        if may_define and name in code.file.text:
+            yield from ((code, line) for line in code.definitions.get(name, ()) if _is_shared_setting(name, code, line))
 
 
 def _defined_names(line: str, line_above: str) -> Iterator[str]:
-    """Yield the names to which a line gives a value. Spring's annotation gives one to a field or a parameter."""
-    yield from (name for found in _DEFINED.findall(line) for name in found if name)
+    """Yield the names to which a line gives a value. Spring's @Value, in the line or in the ``line_above``, gives one
+    to a field or a parameter."""
+    yield from (name for groups in _DEFINED.findall(line) for name in groups if name)
     yield from _PROPERTY.findall(line)
     if several := _SEVERAL_DEFINED.match(line):
         yield from _NAME.findall(several[1])
@@ -203,52 +261,58 @@ def _used_names(statement: str) -> set[str]:
 
 
 def _is_setting(statement: str) -> bool:
-    """Return whether a definition has a value that an option might have, or takes one from a name or a variable."""
+    """Return whether a statement looks like the definition of a setting: it has a literal such as true or 0, reads the
+    environment, or copies another name."""
     return any(pattern.search(statement) for pattern in (_SETTING_VALUE, _FROM_ENVIRONMENT, _ALIAS))
 
 
 def _is_shared_setting(name: str, code: Code, index: int) -> bool:
-    """Return whether a definition in another file counts. Names such as `key` are everywhere, so that of a variable
-    needs a literal or the environment."""
+    """Return whether the definition of ``name`` at a line of another file is likely to be the setting that is meant.
+
+    Names such as `key` are everywhere, so a variable needs a literal or a value from the environment. A constant may
+    also copy another name.
+    """
     statement = code.statement(index)
     if code.is_program and name[0].isupper():
         return _is_setting(statement)
     return bool(_SETTING_VALUE.search(statement) or _FROM_ENVIRONMENT.search(statement))
 
 
-def _calls_with_settings(function: str, files: Sequence[Code]) -> Iterator[Line]:
-    """Yield the calls of a function that pass a literal such as true or 0, or a constant."""
+def _calls_passing_settings(function: str, files: Sequence[Code]) -> Iterator[Line]:
+    """Yield the lines that call a function with a literal such as true or 0, or with a constant."""
     call = re.compile(
         rf"""\b{function}\((?:.*[,=:]\s*)?(?:["']?(?i:true|false|all|-?\d)["']?|[\w.]*[A-Z_]{{3}})\s*[,)]"""
     )
-    for code in (code for code in files if code.is_program and function in code.file.text):
-        yield from ((code, index) for index, line in enumerate(code.lines) if call.search(line))
+    for code in files:
+        if code.is_program and function in code.file.text:
+            yield from ((code, index) for index, line in enumerate(code.lines) if call.search(line))
 
 
-def _versions_named(name: str, statement: str, build: Code) -> Iterator[int]:
-    """Yield the lines of a build file that give a version to a name in a placeholder of ``statement``."""
+def _version_definitions(name: str, statement: str, build: Code) -> Iterator[int]:
+    """Yield the indexes of the lines of a build file that give ``name`` a version, if ``statement`` uses that name in a
+    placeholder such as ${name}."""
     if name != "version" and re.search(rf"""(?:\$[{{(]?[\w.\['-]*|ref\s*=\s*"|[%+]\s*)\b{name}\b""", statement):
         definition = re.compile(rf"""\b{name}\b[\w.-]*["']?\s*[=:>]\s*["']?\d""")
         yield from (index for index, line in enumerate(build.lines) if definition.search(line))
 
 
 def _lines_that_wait(code: Code, indexes: Sequence[int]) -> Iterator[int]:
-    """Yield the lines that wait for, or examine, a result that one of these lines keeps in a variable."""
-    kept = (re.match(r"[^(=]*?(\w+)\s*:?=.*[.>]\w+\(", code.lines[index]) for index in indexes)
-    if names := "|".join({found[1] for found in kept if found} - _WORDS_OF_LANGUAGES):
+    """Yield the indexes of the lines that await or examine a result, such as the future of a send, which one of the
+    lines ``indexes`` stores in a variable."""
+    assignments = (re.match(r"[^(=]*?(\w+)\s*:?=.*[.>]\w+\(", code.lines[index]) for index in indexes)
+    if names := "|".join({assignment[1] for assignment in assignments if assignment} - _WORDS_OF_LANGUAGES):
         waits = re.compile(
             rf"(?i)(?:await |<-)(?:{names})\b|\b(?:{names})\.(?:get|result|join|a?wait|when|add_?\w+back)"
         )
         yield from (index for index, line in enumerate(code.lines) if waits.search(line))
 
 
-def _open(text: str, brackets: str) -> int:
+def _open_brackets(text: str, brackets: str) -> int:
+    """Return how many brackets of one pair, such as "()", a text leaves open."""
     return text.count(brackets[0]) - text.count(brackets[1])
 
 
-def _is_package(word: str, names: Collection[str], clients: str) -> bool:
-    return word.lower() in names or is_client(word, clients)
-
-
-def _without_prose(string: re.Match[str]) -> str:
+def _blank_prose(string: re.Match[str]) -> str:
+    """Return a matched string literal, or an empty literal if it has prose or a network address, which decide no
+    loss."""
     return '""' if _PROSE_OR_ADDRESS.fullmatch(string[0]) else string[0]

@@ -14,7 +14,7 @@ _SKIPPED_FOLDER: Final = re.compile(
     r"|(?:[\w.]+[-_.])?tests?|__\w+__|test(?:data|ing|utils?|fixtures)|fixtures|mocks?|e2e"
     r"|src/(?:it|\w+test)|(?<!com/)(?<!org/)(?:_?examples?|samples?)|bench(?:marks?)?)(?:/|$)|^(?:docs?|specs?)/"
 )
-_OWN_FOLDERS: Final = {
+_TOOL_FOLDERS: Final = {
     **dict.fromkeys(("pom.xml", "build.sbt", "Cargo.toml"), ("target",)),
     **dict.fromkeys(("build.gradle", "build.gradle.kts"), ("build",)),
     **dict.fromkeys(("setup.py", "pyproject.toml"), ("build", "dist", "docs")),
@@ -26,13 +26,16 @@ _MAY_BE_OUTPUT: Final = re.compile(r"(?:^|/)(?:target|build|dist|out|coverage|ge
 
 
 def deployed_names(top: Path, names: Sequence[str]) -> list[str]:
-    """Return those of the files below a folder that may be deployed. Below src/main, folders are packages."""
+    """Return those of the files ``names`` below the folder ``top`` that may be deployed: no tests, examples, vendored
+    code or output of a build. Below src/main, folders are packages, so their names exclude nothing."""
     paths = (name.rpartition("/") for name in names)
-    of_tools = tuple(f"{above}{slash}{own}/" for above, slash, base in paths for own in _OWN_FOLDERS.get(base, ()))
+    tool_folders = tuple(
+        f"{parent}{slash}{folder}/" for parent, slash, base in paths for folder in _TOOL_FOLDERS.get(base, ())
+    )
 
     @functools.cache
     def is_skipped(folder: str) -> bool:
-        return folder.startswith(of_tools) or _SKIPPED_FOLDER.search(folder.partition("src/main/")[0]) is not None
+        return folder.startswith(tool_folders) or _SKIPPED_FOLDER.search(folder.partition("src/main/")[0]) is not None
 
     kept = [name for name in names if not is_skipped(name.rpartition("/")[0] + "/")]
     ignored = ignored_by_git(top, [*filter(_MAY_BE_OUTPUT.search, kept)])
@@ -45,13 +48,13 @@ def ignored_by_git(top: Path, names: Collection[str]) -> set[str]:
         return set()
     environment = {key: value for key, value in os.environ.items() if key not in ("GIT_DIR", "GIT_WORK_TREE")}
     command = ["git", "-C", str(top), "-c", "core.fsmonitor=false", "check-ignore", "-z", "--stdin"]
-    whole = str(top.resolve())
-    asked = b"\0".join(map(os.fsencode, (whole, *names)))
+    top_path = str(top.resolve())
+    request = b"\0".join(map(os.fsencode, (top_path, *names)))
     try:
-        done = subprocess.run(
-            command, input=asked, capture_output=True, timeout=GIT_TIMEOUT_S, check=False, env=environment
+        process = subprocess.run(
+            command, input=request, capture_output=True, timeout=GIT_TIMEOUT_S, check=False, env=environment
         )
     except (OSError, subprocess.TimeoutExpired):
         return set()
-    ignored = {*map(os.fsdecode, done.stdout.split(b"\0"))}
-    return set() if whole in ignored else ignored
+    ignored = {*map(os.fsdecode, process.stdout.split(b"\0"))}
+    return set() if top_path in ignored else ignored

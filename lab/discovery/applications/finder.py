@@ -9,12 +9,17 @@ from typing import Final
 
 from lab.discovery.applications.calls import PARSED_LANGUAGES, CallFinder, has_parser
 from lab.discovery.applications.deployed import deployed_names
-from lab.discovery.applications.modules import Application, Module, Unreadable, applications_in
-from lab.discovery.applications.source_files import SourceFile, is_in_other_language, source_with
-from lab.discovery.applications.unjudged import locked_libraries, unknown_defaults, unknown_imports, unknown_packages
+from lab.discovery.applications.modules import Application, Module, Unreadable, find_applications
+from lab.discovery.applications.source_files import SourceFile, is_in_other_language, load_source_file
+from lab.discovery.applications.unjudged import (
+    locked_client_omissions,
+    unknown_default_omissions,
+    unknown_import_omissions,
+    unknown_package_omissions,
+)
 from lab.discovery.applications.uses import ApplicationCode
-from lab.discovery.found import Found, clusters_concerned
-from lab.discovery.layout import environment_of_folder
+from lab.discovery.found import FoundCluster, clusters_concerned
+from lab.discovery.layout import folder_environment
 from lab.discovery.listing import Listing
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats import spring
@@ -35,52 +40,63 @@ class SystemUses:
 
 
 class Applications:
-    """The applications of one source, which are read once for all its clusters. Only with ``parses`` are their calls
-    judged."""
+    """The applications of one source, which are read once for all its clusters."""
 
     def __init__(self, listing: Listing, *, parses: bool) -> None:
+        """Prepare to search a source; nothing is read yet. Only with ``parses`` is source code parsed for unsafe
+        calls."""
         self._listing = listing
         self._calls = CallFinder() if parses and has_parser() else None
-        self._of_system: dict[str, SystemUses] = {}
+        self._uses_by_system: dict[str, SystemUses] = {}
         self._loaded: dict[Module, list[SourceFile]] = {}
 
-    def of_system(self, system: str) -> SystemUses:
-        """Return all uses of a system's libraries."""
-        if system not in self._of_system:
-            found = self._of_system[system] = SystemUses(omissions={None: [*self._unreadable_builds(system)]})
-            for use, files in self._uses(system):
-                found.uses.append(use)
-                found.omissions[use] = [*self._unjudged_code(use, files), *unknown_defaults(use)]
-            found.omissions[None] += dict.fromkeys(self._unknown_clients(system, found.uses))
-        return self._of_system[system]
+    def system_uses(self, system: str) -> SystemUses:
+        """Return how the source's applications use the libraries of a system, and what of their code is not judged. The
+        answer is cached."""
+        if system not in self._uses_by_system:
+            result = SystemUses(omissions={None: [*self._unreadable_build_omissions(system)]})
+            for use, files in self._find_uses(system):
+                result.uses.append(use)
+                result.omissions[use] = [*self._unjudged_code_omissions(use, files), *unknown_default_omissions(use)]
+            result.omissions[None] += dict.fromkeys(self._unknown_client_omissions(system, result.uses))
+            self._uses_by_system[system] = result
+        return self._uses_by_system[system]
 
-    def _uses(self, system: str) -> Iterator[tuple[LibraryUse, list[SourceFile]]]:
-        """Yield each use with its source files. An application that only inherits a library from a shared module, and
-        has neither code nor settings for it, counts only if no other one covers that module."""
-        own: list[tuple[LibraryUse, list[SourceFile]]] = []
+    def _find_uses(self, system: str) -> Iterator[tuple[LibraryUse, list[SourceFile]]]:
+        """Yield each use of a system's library by an application, with the source files that use it.
+
+        An application that only inherits a library from a shared module, and has neither code nor settings for it,
+        counts only if no other application covers that module.
+        """
+        direct: list[tuple[LibraryUse, list[SourceFile]]] = []
         inherited: dict[object, tuple[LibraryUse, list[SourceFile]]] = {}
-        for modules in self._applications[0]:
-            words = _words_of(system, modules[0].ecosystem)
-            files = [file for module in modules for file in self._sources(module) if _has_word(file, words)]
-            code, own_sources = ApplicationCode(modules, files, self._calls), {*self._sources(modules[0])}
+        applications, _ = self._applications
+        for modules in applications:
+            root = modules[0]
+            words = _system_words(system, root.ecosystem)
+            files = [file for module in modules for file in self._load_sources(module) if _has_word(file, words)]
+            code = ApplicationCode(modules, files, self._calls)
+            root_files = {*self._load_sources(root)}
             for use in code.uses(libraries_of(system), readers()[system].signs.declarations):
-                its_files = code.files_with(use.library)
-                is_declared = any(build.file.name == use.place.name for build in modules[0].builds)
-                if is_declared or not own_sources.isdisjoint(its_files) or self._has_settings(modules[0], words):
-                    own.append((use, its_files))
+                library_files = code.files_using(use.library)
+                is_declared = any(build.file.name == use.place.name for build in root.builds)
+                if is_declared or not root_files.isdisjoint(library_files) or self._has_spring_settings(root, words):
+                    direct.append((use, library_files))
                 else:
-                    inherited.setdefault((use.place, *its_files), (use, its_files))
-        yield from own
-        places, covered = {use.place for use, _ in own}, {file for _, files in own for file in files}
+                    inherited.setdefault((use.place, *library_files), (use, library_files))
+        yield from direct
+        covered_places = {use.place for use, _ in direct}
+        covered_files = {file for _, files in direct for file in files}
         for use, files in inherited.values():
-            if use.place not in places or not covered.issuperset(files):
+            if use.place not in covered_places or not covered_files.issuperset(files):
                 yield use, files
 
-    def _has_settings(self, module: Module, words: Sequence[str]) -> bool:
-        return any(word in text for text in self._settings.get(module.folder, ()) for word in words)
+    def _has_spring_settings(self, module: Module, words: Sequence[str]) -> bool:
+        """Return whether one of a module's Spring files has one of the words for a system."""
+        return any(word in text for text in self._spring_texts.get(module.folder, ()) for word in words)
 
     @cached_property
-    def _settings(self) -> dict[str, list[str]]:
+    def _spring_texts(self) -> dict[str, list[str]]:
         """The texts of Spring's files in lower case, by the folder of their module."""
         texts: dict[str, list[str]] = {}
         for file in self._listing.files:
@@ -88,88 +104,98 @@ class Applications:
                 texts.setdefault(file.name.partition("src/main/")[0].rstrip("/"), []).append(file.text.lower())
         return texts
 
-    def of_cluster(self, cluster: Found, clusters: Sequence[Found]) -> SystemUses:
-        """Return the uses that belong to one of the clusters of the source."""
-        found = self.of_system(cluster.system)
-        rivals = [other for other in clusters if other.is_of(cluster.system)]
-        uses = [use for use in found.uses if _belongs(use, cluster, rivals)]
-        return SystemUses(uses, {use: found.omissions[use] for use in (None, *uses)})
+    def cluster_uses(self, cluster: FoundCluster, clusters: Sequence[FoundCluster]) -> SystemUses:
+        """Return the uses of libraries that belong to one ``cluster`` among all ``clusters`` of the source."""
+        all_uses = self.system_uses(cluster.system)
+        same_system = [other for other in clusters if other.system == cluster.system]
+        uses = [use for use in all_uses.uses if _belongs_to_cluster(use, cluster, same_system)]
+        return SystemUses(uses, {use: all_uses.omissions[use] for use in (None, *uses)})
 
     @cached_property
-    def _names(self) -> list[str]:
+    def _deployed_names(self) -> list[str]:
+        """The names of the source's files that may be deployed; none if the source is no folder."""
         source = self._listing.source
         return deployed_names(source, self._listing.names) if source.is_dir() else []
 
     @cached_property
     def _applications(self) -> tuple[list[Application], Unreadable]:
-        return applications_in(self._listing.source, self._names)
+        """The applications of the source, and the build files that could not be parsed."""
+        return find_applications(self._listing.source, self._deployed_names)
 
-    def _sources(self, module: Module) -> list[SourceFile]:
-        """Return the programs of a module that have a word for any system."""
+    def _load_sources(self, module: Module) -> list[SourceFile]:
+        """Return the programs of a module that mention any system or its libraries. Each module is read only once."""
         if module not in self._loaded:
-            of_all = {word for system in readers() for word in _words_of(system, module.ecosystem)}
-            words = [word.encode() for word in _without_longer({*of_all, *_common_words()})]
+            all_words = {word for system in readers() for word in _system_words(system, module.ecosystem)}
+            words = [word.encode() for word in _minimal_words({*all_words, *_common_words()})]
             self._loaded[module] = []
             for name in module.sources:
                 with contextlib.suppress(OSError):  # the defaults of its library still count
-                    self._loaded[module] += filter(None, [source_with(words, self._listing.source, name)])
+                    self._loaded[module] += filter(None, [load_source_file(words, self._listing.source, name)])
         return self._loaded[module]
 
-    def _unreadable_builds(self, system: str) -> Iterator[Omission]:
-        words = {word for ecosystem in Ecosystem for word in _words_of(system, ecosystem)}
-        for file, reason in self._applications[1].items():
+    def _unreadable_build_omissions(self, system: str) -> Iterator[Omission]:
+        """Yield an omission for each build file that cannot be parsed and mentions the system or its libraries."""
+        words = {word for ecosystem in Ecosystem for word in _system_words(system, ecosystem)}
+        _, unreadable = self._applications
+        for file, reason in unreadable.items():
             if any(word in file.text.lower() for word in words):
-                what, digest = f"the libraries in this file are not read, since {reason}", digest_of(file.text)
+                what = f"the libraries in this file are not read, since {reason}"
+                digest = digest_of(file.text)
                 yield Omission(Omitted.FILE, file.place(), what, Weight.MINOR, "correct it", digest=digest)
 
-    def _unknown_clients(self, system: str, uses: Sequence[LibraryUse]) -> Iterator[Omission]:
-        """Yield the clients that none of the uses covers, each by the best evidence that its application has."""
-        clients, libraries = readers()[system].signs.clients, libraries_of(system)
-        words = ("amqp", *readers()[system].signs.words)
+    def _unknown_client_omissions(self, system: str, uses: Sequence[LibraryUse]) -> Iterator[Omission]:
+        """Yield omissions for the clients of a system that none of the known ``uses`` covers. For each application only
+        the best evidence is named: its build file, else an import, else a lock file."""
+        signs = readers()[system].signs
+        libraries = libraries_of(system)
+        words = ("amqp", *signs.words)
         covered = {(use.library.ecosystem, folder) for use in uses for folder in use.folders}
-        used = [library.packages for use in uses for library in use.library.with_bases]
-        for modules in self._applications[0]:
-            named = [*unknown_packages(modules, clients, libraries)]
-            if not named and all((module.ecosystem, module.folder) not in covered for module in modules):
-                files = (file for module in modules for file in self._sources(module))
-                named = [*unknown_imports(files, clients, words)] or [
-                    *locked_libraries(modules, clients, libraries, used)
-                ][:1]
-            yield from named
-        yield from unknown_imports(self._other_sources, clients, words)
+        used_packages = [library.packages for use in uses for library in use.library.with_bases]
+        applications, _ = self._applications
+        for modules in applications:
+            omissions = [*unknown_package_omissions(modules, signs.clients, libraries)]
+            if not omissions and all((module.ecosystem, module.folder) not in covered for module in modules):
+                files = (file for module in modules for file in self._load_sources(module))
+                omissions = [*unknown_import_omissions(files, signs.clients, words)]
+                if not omissions:
+                    omissions = [*locked_client_omissions(modules, signs.clients, libraries, used_packages)][:1]
+            yield from omissions
+        yield from unknown_import_omissions(self._other_language_sources, signs.clients, words)
 
     @cached_property
-    def _other_sources(self) -> list[SourceFile]:
-        """The programs in languages without known libraries that have a word for any system."""
+    def _other_language_sources(self) -> list[SourceFile]:
+        """The programs that mention any system, in languages whose libraries the lab does not know."""
         words = [word.encode() for word in _common_words()]
         files: list[SourceFile] = []
-        for name in filter(is_in_other_language, self._names):
+        for name in filter(is_in_other_language, self._deployed_names):
             with contextlib.suppress(OSError):
-                files += filter(None, [source_with(words, self._listing.source, name)])
+                files += filter(None, [load_source_file(words, self._listing.source, name)])
         return files
 
-    def _unjudged_code(self, use: LibraryUse, files: Sequence[SourceFile]) -> Iterator[Omission]:
-        """Yield one omission for each reason why the calls in some of these files are not judged."""
+    def _unjudged_code_omissions(self, use: LibraryUse, files: Sequence[SourceFile]) -> Iterator[Omission]:
+        """Yield an omission for each reason why the calls in some of a library's ``files`` are not judged, at the first
+        such file."""
         has_rules = any(member.rules for member in use.library.with_bases)
-        firsts: dict[tuple[str, str], SourceFile] = {}
+        first_files: dict[tuple[str, str], SourceFile] = {}
         for file in files:
             if file.language not in PARSED_LANGUAGES:
-                firsts.setdefault((f"the lab has no rules for {file.language.capitalize()}", ""), file)
+                first_files.setdefault((f"the lab has no rules for {file.language.capitalize()}", ""), file)
             elif has_rules and self._calls is None:
-                firsts.setdefault(("the parser is not installed", INSTALL), file)
+                first_files.setdefault(("the parser is not installed", INSTALL), file)
             elif self._calls is not None and file in self._calls.beyond_limit:
-                firsts.setdefault(("there is too much of it", "audit the folder of each application"), file)
-        for (reason, step), file in firsts.items():
+                first_files.setdefault(("there is too much of it", "audit the folder of each application"), file)
+        for (reason, step), file in first_files.items():
             what = f"the source code that uses {use.library.name} is not judged, since {reason}"
             yield Omission(Omitted.SOURCE, Place(file.name, file.path), what, Weight.MINOR, step)
 
 
 @cache
-def _words_of(system: str, ecosystem: Ecosystem) -> list[str]:
-    """Return the words, in lower case, one of which a program has if it may use or configure a system's libraries."""
+def _system_words(system: str, ecosystem: Ecosystem) -> list[str]:
+    """Return the words, in lower case, by which a program in an ecosystem may name a system or its libraries. Empty if
+    the system has no known library there."""
     libraries = [library for library in libraries_of(system) if library.ecosystem is ecosystem]
-    named = (text.lower() for library in libraries for text in (*library.cues, library.name))
-    return _without_longer({*readers()[system].signs.words, *named}) if libraries else []
+    library_words = (text.lower() for library in libraries for text in (*library.cues, library.name))
+    return _minimal_words({*readers()[system].signs.words, *library_words}) if libraries else []
 
 
 def _common_words() -> list[str]:
@@ -177,8 +203,8 @@ def _common_words() -> list[str]:
     return ["amqp", *(word for reader in readers().values() for word in reader.signs.words)]
 
 
-def _without_longer(words: Collection[str]) -> list[str]:
-    """Return the words that contain no other one, since a search for these finds the rest, too."""
+def _minimal_words(words: Collection[str]) -> list[str]:
+    """Return the words that contain none of the others. A search for these finds the rest, too."""
     return [word for word in words if not any(other != word and other in word for other in words)]
 
 
@@ -186,12 +212,13 @@ def _has_word(file: SourceFile, words: Sequence[str]) -> bool:
     return any(word in file.lowered for word in words)
 
 
-def _belongs(use: LibraryUse, cluster: Found, rivals: Sequence[Found]) -> bool:
-    """An application belongs to the nearest clusters, and to those whose files lie in a folder above it."""
-    if len(rivals) < 2:
+def _belongs_to_cluster(use: LibraryUse, cluster: FoundCluster, same_system: Sequence[FoundCluster]) -> bool:
+    """Return whether an application's use of a library is meant for a cluster. ``same_system`` has all clusters of that
+    system. An application belongs to the nearest ones, and to those whose files lie in a folder above it."""
+    if len(same_system) < 2:
         return True
     folder = use.folders[0]
     name = f"{folder}/application".lstrip("/")
-    nearest = clusters_concerned(cluster.system, name, environment_of_folder(folder), rivals)
-    is_below = any(name.startswith(re.sub(r"[^/]*$", "", own)) for own in cluster.names[:1])
+    nearest = clusters_concerned(cluster.system, name, folder_environment(folder), same_system)
+    is_below = any(name.startswith(re.sub(r"[^/]*$", "", cluster_file)) for cluster_file in cluster.names[:1])
     return is_below or not nearest or any(other.is_same(cluster) for other in nearest)

@@ -12,33 +12,38 @@ from lab.systems.config_parsing.libraries import Library, Option, OwnClient, Sid
 def places_with_default(
     library: Library, option: Option, files: Sequence[SourceFile], all_files: Sequence[SourceFile]
 ) -> tuple[Place, ...]:
-    """Return the lines at which ``files``, which use the library, make a client that keeps the default of an option.
-    ``all_files`` are those of the whole application."""
+    """Return the lines that create a client which keeps a library's default for an option, even if other code sets that
+    option. ``files`` are those that use the library, and ``all_files`` those of the whole application."""
     folders = grouped(files, lambda file: posixpath.dirname(file.name))
     places = (
         place
         for client in option.own_clients
         if not first_place(client.unless, all_files)
         for neighbours in folders.values()
-        for place in _places_in_folder(library, option, client, neighbours)
+        for place in _default_client_places(library, option, client, neighbours)
     )
     return tuple(dict.fromkeys(places))
 
 
-def _places_in_folder(
+def _default_client_places(
     library: Library, option: Option, client: OwnClient, files: Sequence[SourceFile]
 ) -> Iterator[Place]:
-    """A file that makes a client and uses it counts by itself. One that only makes it counts with its folder."""
+    """Yield the lines in the ``files`` of one folder that create such a ``client`` and leave it the option's default.
 
-    def shows(side: Side, among: Sequence[SourceFile]) -> bool:
-        return any(first_place(pattern, among) for pattern in library.patterns_of(side))
+    A file that both creates and uses a client is judged alone. One that only creates it is judged together with the
+    rest of its folder.
+    """
 
-    def keeps_default(among: Sequence[SourceFile]) -> bool:
-        may_set = any(first_place(pattern, among) for pattern in (*option.signs, client.unless_in_file))
-        return not may_set and shows(option.side, among)
+    def has_side(side: Side, searched: Sequence[SourceFile]) -> bool:
+        return any(first_place(pattern, searched) for pattern in library.patterns_of(side))
 
-    makers = {file: place for file in files if (place := first_place(client.pattern, [file]))}
-    holds_in_folder = bool(makers) and keeps_default(files)
-    for file, place in makers.items():
-        if keeps_default([file]) or (holds_in_folder and not any(shows(side, [file]) for side in Side)):
+    def keeps_default(searched: Sequence[SourceFile]) -> bool:
+        """Return whether the files use the side that has the option, and nothing in them may set it."""
+        may_set = any(first_place(pattern, searched) for pattern in (*option.signs, client.unless_in_file))
+        return not may_set and has_side(option.side, searched)
+
+    creations = {file: place for file in files if (place := first_place(client.pattern, [file]))}
+    folder_keeps_default = bool(creations) and keeps_default(files)
+    for file, place in creations.items():
+        if keeps_default([file]) or (folder_keeps_default and not any(has_side(side, [file]) for side in Side)):
             yield place

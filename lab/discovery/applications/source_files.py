@@ -54,7 +54,7 @@ class SourceFile:
 
     @property
     def path(self) -> Path:
-        """Where it is."""
+        """The path of the file on disk."""
         return self.top / self.name
 
     @property
@@ -79,7 +79,7 @@ def is_skipped_file(name: str) -> bool:
     return _SKIPPED_FILE.fullmatch(name.rpartition("/")[2]) is not None
 
 
-def ecosystem_of_source(base: str) -> Ecosystem | None:
+def program_ecosystem(base: str) -> Ecosystem | None:
     """Return the ecosystem of a program by the name of its file; None for tests, generated code and other files."""
     known = LANGUAGES.get(base.rpartition(".")[2])
     return known[0] if known and not _SKIPPED_FILE.fullmatch(base) else None
@@ -90,9 +90,9 @@ def is_in_other_language(name: str) -> bool:
     return name.rpartition(".")[2] in OTHER_LANGUAGES and not is_skipped_file(name)
 
 
-def source_with(words: Iterable[bytes], top: Path, name: str) -> SourceFile | None:
-    """Return the program with a name below a folder if it has one of these words in any case, and no tool has written
-    it. Raises OSError."""
+def load_source_file(words: Iterable[bytes], top: Path, name: str) -> SourceFile | None:
+    """Read the file ``name`` below ``top``, and return it if it has one of the ``words`` in any case. None if it has
+    none, is too large or is generated. Raises OSError."""
     status = os.stat(path := f"{top}/{name}")
     if not stat.S_ISREG(status.st_mode) or status.st_size > SOURCE_MAX:
         return None
@@ -111,21 +111,30 @@ def first_place(pattern: str, files: Iterable[SourceFile]) -> Place | None:
 
 
 def all_places(pattern: str, files: Iterable[SourceFile], *, at_end: bool = False) -> Iterator[Place]:
-    """Yield each line in which a pattern begins in the code of these files, or with ``at_end`` in which it ends."""
-    compiled, words = re.compile(pattern), required_words(pattern)
-    for file in () if pattern == NOTHING else files:
-        line, counted = 1, 0
-        for found in compiled.finditer(file.code) if any(word in file.lowered for word in words) else ():
-            position = found.end() if at_end else found.start()
-            line, counted = line + file.code.count("\n", counted, position), position
+    """Yield the line of each match of a pattern in the code of these files: the line in which the match begins, or with
+    ``at_end`` in which it ends."""
+    if pattern == NOTHING:
+        return
+    compiled = re.compile(pattern)
+    words = required_words(pattern)
+    for file in files:
+        if not any(word in file.lowered for word in words):
+            continue
+        line = 1
+        counted_to = 0
+        for match in compiled.finditer(file.code):
+            position = match.end() if at_end else match.start()
+            line += file.code.count("\n", counted_to, position)
+            counted_to = position
             yield Place(file.name, file.path, line)
 
 
 @functools.cache
 def required_words(pattern: str) -> list[str]:
-    """Return plain texts in lower case, one of which each match of a pattern has. They are found many times faster.
+    """Return words in lower case of which each match of a regular expression contains one. Searching for them first is
+    many times faster than running the pattern on every file.
 
-    Each is the longest run of letters in an alternative, outside of its groups and sets.
+    Each is the longest run of letters in one alternative, outside of its groups and sets.
     """
     plain = re.sub(r"\[(?:\\.|[^]\\])+]|\\.", " ", pattern)
     while (outer := re.sub(r"\([^()]*\)", " ", plain)) != plain:

@@ -29,84 +29,112 @@ _IMPORT: Final = re.compile(
 _COST: Final = "the lab's own, careful client is assumed in its place"
 
 
-def unknown_packages(modules: Application, clients: str, libraries: Sequence[Library]) -> Iterator[Omission]:
-    """Yield the packages in the build files whose names have the pattern ``clients``, and that are no known library."""
+def unknown_package_omissions(
+    modules: Application, client_pattern: str, libraries: Sequence[Library]
+) -> Iterator[Omission]:
+    """Yield an omission for each dependency in an application's build files that looks like a client, since its name
+    has ``client_pattern``, but is none of the known ``libraries``."""
     for build in (build for module in modules for build in module.builds):
         for package, _, place, *_ in build.dependencies:
-            if is_client(package, clients) and not _library_named(package, libraries):
-                yield _omission(place, f"the lab does not know the defaults of {_shown(package)}")
+            if is_client(package, client_pattern) and not _find_library(package, libraries):
+                yield _client_omission(place, f"the lab does not know the defaults of {_printable_package(package)}")
 
 
-def unknown_defaults(use: LibraryUse) -> Iterator[Omission]:
-    """Yield an omission if the code keeps deciding defaults that depend on a version which no file tells."""
+def unknown_default_omissions(use: LibraryUse) -> Iterator[Omission]:
+    """Yield an omission if a library's deciding defaults depend on its version, and no file tells that version."""
     if settings := use.unknown_defaults:
         what = f"the version of {use.library.name} is unknown, and so is its default of {listed(settings)}"
-        cost, step = "the forecast holds only for safe values", "state the version in the build file, or set the values"
+        cost = "the forecast holds only for safe values"
+        step = "state the version in the build file, or set the values"
         yield Omission(Omitted.SOURCE, use.place, what, Weight.MINOR, step, cost=cost)
 
 
-def locked_libraries(
-    modules: Application, clients: str, libraries: Sequence[Library], used: Sequence[str]
+def locked_client_omissions(
+    modules: Application, client_pattern: str, libraries: Sequence[Library], used_packages: Sequence[str]
 ) -> Iterator[Omission]:
-    """Yield the clients that an application gets through other packages. A lock file may be that of several
-    applications, so the packages that others have ``used``, which are patterns, are left out."""
+    """Yield an omission for each client that only a lock file shows, since the application gets it through another
+    package.
+
+    A lock file may serve several applications, so packages that match the patterns ``used_packages``, which others use,
+    are left out.
+    """
     declared = {
         dependency.package for module in modules for build in module.builds for dependency in build.dependencies
     }
     for package, _, place, *_ in modules[0].locked:
-        library = _library_named(package, libraries)
-        may_send = not (library.is_general or library.fits) if library else is_client(package, clients)
-        if may_send and package not in declared and not any(re.fullmatch(pattern, package) for pattern in used):
-            yield _omission(
-                place, f"the use of {_shown(package)} is not judged, since no build file or import shows it"
-            )
+        library = _find_library(package, libraries)
+        may_send = not (library.is_general or library.fits) if library else is_client(package, client_pattern)
+        if (
+            may_send
+            and package not in declared
+            and not any(re.fullmatch(pattern, package) for pattern in used_packages)
+        ):
+            what = f"the use of {_printable_package(package)} is not judged, since no build file or import shows it"
+            yield _client_omission(place, what)
 
 
-def unknown_imports(files: Iterable[SourceFile], clients: str, words: Sequence[str]) -> Iterator[Omission]:
-    """Yield for each language the first import of a client in these files. Only a file with one in a line that has one
-    of the system's ``words`` is searched in full, which takes much longer."""
-    languages = set()
-    for file in (file for file in files if file.language not in languages):
+def unknown_import_omissions(
+    files: Iterable[SourceFile], client_pattern: str, words: Sequence[str]
+) -> Iterator[Omission]:
+    """Yield for each language an omission at the first import of a client in these files.
+
+    Removing a file's comments is slow, so that is done only if one of its lines with the system's ``words`` looks like
+    such an import.
+    """
+    reported_languages = set()
+    for file in files:
+        if file.language in reported_languages:
+            continue
         head = file.lowered[:IMPORTS_WITHIN]
-        lines = "\n".join(line for word in words if word in head for line in head.split("\n") if word in line)
-        if _client_import(lines, file, clients) and (found := _client_import(file.code, file, clients)):
-            languages.add(file.language)
-            place = Place(file.name, file.path, file.code.count("\n", 0, found.start()) + 1)
-            yield _omission(place, "this code is not judged, since the lab does not know its client library")
+        candidate_lines = "\n".join(line for word in words if word in head for line in head.split("\n") if word in line)
+        if not _find_client_import(candidate_lines, file, client_pattern):
+            continue
+        if match := _find_client_import(file.code, file, client_pattern):
+            reported_languages.add(file.language)
+            place = Place(file.name, file.path, file.code.count("\n", 0, match.start()) + 1)
+            yield _client_omission(place, "this code is not judged, since the lab does not know its client library")
 
 
-def _client_import(text: str, file: SourceFile, clients: str) -> re.Match[str] | None:
+def _find_client_import(text: str, file: SourceFile, client_pattern: str) -> re.Match[str] | None:
+    """Return the first import in ``text``, which is from ``file``, of a package that looks like a broker's client."""
     imports = _IMPORT.finditer(text, 0, IMPORTS_WITHIN)
-    return next((found for found in imports if is_client(_package_of(found[1], file.language), clients)), None)
+    return next(
+        (match for match in imports if is_client(_imported_package(match[1], file.language), client_pattern)), None
+    )
 
 
 @functools.lru_cache(maxsize=4096)
-def _package_of(imported: str, language: str) -> str:
-    """Return the part of an import that names a package; the rest may be a module of the application itself."""
+def _imported_package(imported: str, language: str) -> str:
+    """Return the beginning of an imported path that names a package, such as org.apache.kafka. The rest is dropped,
+    since it may be a module of the application itself."""
     if language == "go":
         return "/".join(imported.split("/")[:3]) if "." in imported.partition("/")[0] else ""
     steps = re.split(r"[./\\]", imported)
-    length = (
-        3 if steps[0] in ("org", "io") else 2 if steps[0].lower() in ("com", "confluent") or imported[0] == "@" else 1
-    )
-    return ".".join(steps[:length])
+    if steps[0] in ("org", "io"):
+        return ".".join(steps[:3])
+    if steps[0].lower() in ("com", "confluent") or imported.startswith("@"):
+        return ".".join(steps[:2])
+    return steps[0]
 
 
 @functools.lru_cache(maxsize=4096)
-def is_client(package: str, clients: str) -> bool:
-    """Return whether the name of a package has the pattern ``clients``, and is not that of a companion."""
+def is_client(package: str, client_pattern: str) -> bool:
+    """Return whether a package looks like a broker's client: its name has ``client_pattern``, and is not that of a
+    companion such as a test kit or a serializer."""
     name = package.lower()
-    return re.search(clients, name) is not None and _NO_CLIENT.search(name) is None
+    return re.search(client_pattern, name) is not None and _NO_CLIENT.search(name) is None
 
 
-def _library_named(package: str, libraries: Sequence[Library]) -> Library | None:
+def _find_library(package: str, libraries: Sequence[Library]) -> Library | None:
+    """Return the known library to which a package belongs; None if there is none."""
     return next((library for library in libraries if re.fullmatch(library.packages, package)), None)
 
 
-def _shown(package: str) -> str:
-    """Return the name of a package up to its first placeholder."""
+def _printable_package(package: str) -> str:
+    """Return the name of a package for a message: up to its first placeholder, and at most 100 characters."""
     return re.split(r"[^\w@./:-]", package)[0][:100].rstrip("_-")
 
 
-def _omission(place: Place, what: str) -> Omission:
+def _client_omission(place: Place, what: str) -> Omission:
+    """Return a minor omission about a client whose library is not judged."""
     return Omission(Omitted.SOURCE, place, what, Weight.MINOR, cost=_COST)

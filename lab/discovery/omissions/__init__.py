@@ -20,56 +20,65 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Final
 
-from lab.discovery.choice import Offer, system_title
-from lab.discovery.found import Found, Survey, clusters_concerned, is_for_development
+from lab.discovery.choice import ClusterMenu, system_title
+from lab.discovery.found import FoundCluster, Survey, clusters_concerned, is_development_file
 from lab.discovery.listing import WRITTEN, YAML, Listing
 from lab.discovery.omissions.forms import files_digest, form_omission
 from lab.discovery.omissions.mentioned import mentioned_omissions
 from lab.discovery.omissions.spring_variables import variable_omissions
-from lab.discovery.omissions.unknown_brokers import UnknownBroker, unknown_brokers
+from lab.discovery.omissions.unknown_brokers import UnknownBroker, find_unknown_brokers
 from lab.discovery.unread import Unread
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats.text_files import TextFile
 from lab.systems.registry import readers
 
-_OF_SETTINGS: Final = (*WRITTEN, *YAML, ".json", ".txt")
+_SETTINGS_ENDINGS: Final = (*WRITTEN, *YAML, ".json", ".txt")
 
 
 class SourceOmissions:
-    """The omissions of the clusters of one source. They do not depend on which of these is chosen, but ``system``, the
-    value of --system, excludes the forms of other systems."""
+    """Finds what is not judged in the clusters of one source. That does not depend on which of them is chosen."""
 
     def __init__(self, listing: Listing, survey: Survey, system: str | None) -> None:
-        self.survey, self._listing, self._system = survey, listing, system
+        """Prepare to search a source. ``system`` is the value of --system, which excludes the files of other
+        systems."""
+        self.survey = survey
+        self._listing = listing
+        self._system = system
         self._files = {file.name: file for file in listing.files}
-        self._of_system: dict[str, dict[Found, list[Omission]]] = {}
+        self._by_system: dict[str, dict[FoundCluster, list[Omission]]] = {}
 
     @cached_property
     def unknown_brokers(self) -> list[UnknownBroker]:
         """The brokers of the source that the lab does not know."""
-        return [*unknown_brokers(self._listing.files)]
+        return [*find_unknown_brokers(self._listing.files)]
 
-    def of_cluster(self, found: Found, read: Collection[str]) -> list[Omission]:
-        """Return the omissions of a cluster whose reader has read these files."""
-        if found.system not in self._of_system:
-            self._of_system[found.system] = self._by_cluster(found.system)
-        by_cluster = self._of_system[found.system]
+    def cluster_omissions(self, cluster: FoundCluster, read: Collection[str]) -> list[Omission]:
+        """Return all that concerns a cluster in its source and is not judged. ``read`` has the names of the files that
+        the cluster's reader has read."""
+        if cluster.system not in self._by_system:
+            self._by_system[cluster.system] = self._assign_to_clusters(cluster.system)
+        by_cluster = self._by_system[cluster.system]
         # An assessment may take native files that the survey has found only as a part of something else.
-        same = next((cluster for cluster in by_cluster if cluster.is_same(found)), None)
-        omissions = [*(by_cluster[same] if same else ()), *self._of_unknown_brokers(found), *self._foreign(found)]
-        omissions += [*self._empty_files(read), *self._unlisted_manifests(read)]
-        weighted = [self._weighted(omission, found) for omission in omissions]
-        return [*weighted, *self._development_clusters(found)]
+        surveyed = next((other for other in by_cluster if other.is_same(cluster)), None)
+        omissions = [
+            *(by_cluster[surveyed] if surveyed else ()),
+            *self._unknown_broker_omissions(cluster),
+            *self._other_system_omissions(cluster),
+            *self._empty_file_omissions(read),
+            *self._unlisted_manifest_omissions(read),
+        ]
+        weighted = [self._downgrade_if_development(omission, cluster) for omission in omissions]
+        return [*weighted, *self._development_cluster_omissions(cluster)]
 
-    def _by_cluster(self, system: str) -> dict[Found, list[Omission]]:
-        """Return the omissions about one system, each with the clusters that it may concern."""
-        clusters = [cluster for cluster in self.survey.clusters if cluster.is_of(system)]
-        by_cluster: dict[Found, list[Omission]] = {cluster: [] for cluster in clusters}
+    def _assign_to_clusters(self, system: str) -> dict[FoundCluster, list[Omission]]:
+        """Find the omissions about one system, and return for each of its clusters those that may concern it."""
+        clusters = [cluster for cluster in self.survey.clusters if cluster.system == system]
+        by_cluster: dict[FoundCluster, list[Omission]] = {cluster: [] for cluster in clusters}
         mentioned = [*mentioned_omissions(system, self._listing, self.survey)]
-        named = {omission.place.name for omission in mentioned}
-        forms = [form for form in self._forms(system) if form.place.name not in named]
+        mentioning_files = {omission.place.name for omission in mentioned}
+        forms = [form for form in self._unread_form_omissions(system) if form.place.name not in mentioning_files]
         variables = dict.fromkeys(variable_omissions(self._deployed_files(), readers()[system].signs))
-        for omission in (*forms, *mentioned, *variables, *self._skipped_files(system)):
+        for omission in (*forms, *mentioned, *variables, *self._stray_file_omissions(system)):
             name = omission.place.name
             concerned = clusters_concerned(system, name, self.survey.environments[name], clusters)
             deployed = [cluster for cluster in clusters if not cluster.is_for_development]
@@ -81,85 +90,105 @@ class SourceOmissions:
         """Return the files without the settings of tests, which no variable of a deployment reaches."""
         return [file for file in self._listing.files if "src/test/" not in file.name]
 
-    def _unlisted_manifests(self, read: Collection[str]) -> Iterator[Omission]:
-        """Yield the manifests that are judged although their kustomization does not deploy them."""
+    def _unlisted_manifest_omissions(self, read: Collection[str]) -> Iterator[Omission]:
+        """Yield an omission for each manifest that was ``read`` although its kustomization does not deploy it."""
         for name in sorted(self.survey.unlisted.keys() & set(read)):
-            file, what = self._files[name], f"{self.survey.unlisted[name]} does not list this file"
-            digest = digest_of(what.rpartition("/")[2], *re.findall(r"\b(?:kind|name): *[\w.\"'-]+", file.text))
-            cost = "it is judged, but may not be deployed"
-            yield Omission(Omitted.FILE, file.place(), what, Weight.MINOR, "list or delete it", "", digest, cost)
+            file = self._files[name]
+            what = f"{self.survey.unlisted[name]} does not list this file"
+            resources = re.findall(r"\b(?:kind|name): *[\w.\"'-]+", file.text)
+            yield Omission(
+                Omitted.FILE,
+                file.place(),
+                what,
+                Weight.MINOR,
+                next_step="list or delete it",
+                digest=digest_of(what.rpartition("/")[2], *resources),
+                cost="it is judged, but may not be deployed",
+            )
 
-    def _forms(self, system: str) -> Iterator[Omission]:
+    def _unread_form_omissions(self, system: str) -> Iterator[Omission]:
+        """Yield an omission for each chart, template and other unread form of a system. It is minor if the form is
+        doubtful, or if its output or a dump is there."""
         signs = readers()[system].signs
         for form in (*self.survey.unread, *self.survey.superseded):
             if form.system == system and (form.is_certain or signs.is_named_in(self._files[form.names[0]].text)):
                 is_deciding = form.is_certain and form not in self.survey.superseded
-                yield self._form(form, Weight.DECIDING if is_deciding else Weight.MINOR)
+                yield self._form_omission(form, Weight.DECIDING if is_deciding else Weight.MINOR)
 
-    def _form(self, form: Unread, weight: Weight) -> Omission:
+    def _form_omission(self, form: Unread, weight: Weight) -> Omission:
+        """Return the omission for one unread form, with a checksum of all its files."""
         files = [self._files[name] for name in dict.fromkeys((*form.names, *form.parts))]
         return form_omission(form, files, self._listing.source, weight)
 
-    def _of_unknown_brokers(self, found: Found) -> Iterator[Omission]:
-        """Yield the brokers that the lab does not know. One decides only if it may be the cluster itself: no file
-        describes other servers for the topics and clients."""
+    def _unknown_broker_omissions(self, cluster: FoundCluster) -> Iterator[Omission]:
+        """Yield an omission for each broker that the lab does not know. It decides the result only if that broker may
+        be the cluster itself, since no file describes other servers for the topics and clients."""
         for broker in self.unknown_brokers:
-            may_be_cluster = not found.unwrapped.has_servers and broker.serves_clients_of(found.system)
+            may_be_cluster = not cluster.unwrapped.has_servers and broker.serves_clients_of(cluster.system)
             yield broker.omission(Weight.DECIDING if may_be_cluster else Weight.MINOR)
 
-    def _foreign(self, found: Found) -> Iterator[Omission]:
-        """Yield the servers of the source that have no cluster of their system, whose audit would name them."""
+    def _other_system_omissions(self, cluster: FoundCluster) -> Iterator[Omission]:
+        """Yield an omission for each unread form that deploys another system which has no audited cluster. No other
+        audit would name it."""
         decider = self.survey.sole_decider
-        weight = Weight.MINOR if decider and decider.is_same(found) else Weight.DECIDING
+        weight = Weight.MINOR if decider and decider.is_same(cluster) else Weight.DECIDING
         for form in self.survey.unread:
-            if form.is_certain and form.system != found.system and self._is_only_named(form.system):
-                yield self._form(form, weight)
+            if form.is_certain and form.system != cluster.system and self._is_unaudited(form.system):
+                yield self._form_omission(form, weight)
 
-    def _is_only_named(self, system: str) -> bool:
-        """Return whether a system is neither excluded by --system nor audited."""
-        clusters = self.survey.clusters
-        return not self._system and all(cluster.is_for_development for cluster in clusters if cluster.is_of(system))
+    def _is_unaudited(self, system: str) -> bool:
+        """Return whether a system has no deployed cluster to audit, although --system does not exclude it."""
+        clusters = [cluster for cluster in self.survey.clusters if cluster.system == system]
+        return not self._system and all(cluster.is_for_development for cluster in clusters)
 
-    def _skipped_files(self, system: str) -> Iterator[Omission]:
-        """Yield the native files that belong to no cluster, such as a topic in a folder of examples."""
+    def _stray_file_omissions(self, system: str) -> Iterator[Omission]:
+        """Yield an omission for each native file that belongs to no cluster, such as a topic in a folder of
+        examples."""
         taken = {name for cluster in self.survey.clusters for name in cluster.all_names}
         what = f"a file of {system_title(system)} belongs to no cluster that is judged"
         for name in self.survey.native.get(system, ()):
             if name not in taken:
-                file, step = self._files[name], "if it is deployed, move it beside the files of its servers"
+                file = self._files[name]
+                step = "if it is deployed, move it beside the files of its servers"
                 yield Omission(Omitted.FILE, file.place(), what, Weight.DECIDING, step, digest=digest_of(file.text))
 
-    def _empty_files(self, read: Collection[str]) -> Iterator[Omission]:
-        """Yield the empty files beside those of a cluster, as a command that failed leaves them."""
+    def _empty_file_omissions(self, read: Collection[str]) -> Iterator[Omission]:
+        """Yield an omission for each empty file beside the files that were ``read``. A command that failed may have
+        left it."""
         folders = {posixpath.dirname(name) for name in read}
         for name, file in self._files.items():
-            is_empty = not file.text and name.endswith(_OF_SETTINGS)
+            is_empty = not file.text and name.endswith(_SETTINGS_ENDINGS)
             if is_empty and name not in read and posixpath.dirname(name) in folders:
-                what, step = "the file is empty", "fill or delete it"
-                yield Omission(Omitted.FILE, file.place(), what, Weight.MINOR, step, digest=digest_of())
+                step = "fill or delete it"
+                yield Omission(Omitted.FILE, file.place(), "the file is empty", Weight.MINOR, step, digest=digest_of())
 
-    def _weighted(self, omission: Omission, found: Found) -> Omission:
-        """Return an omission that counts as one of development if its file does, and the cluster does not."""
+    def _downgrade_if_development(self, omission: Omission, cluster: FoundCluster) -> Omission:
+        """Return an omission, with the weight `DEVELOPMENT` if its file is for tests or development and the cluster is
+        not."""
         name = omission.place.name
-        is_skipped = is_for_development(found.system, name, self.survey.environments[name], found)
+        is_skipped = is_development_file(cluster.system, name, self.survey.environments[name], cluster)
         return replace(omission, weight=Weight.DEVELOPMENT) if is_skipped else omission
 
-    def _development_clusters(self, found: Found) -> Iterator[Omission]:
-        if found.is_for_development:
+    def _development_cluster_omissions(self, cluster: FoundCluster) -> Iterator[Omission]:
+        """Yield an omission for each cluster for development that is skipped beside a deployed ``cluster``, with the
+        command that audits it. It must be of the same system, or of one that is not audited."""
+        if cluster.is_for_development:
             return
-        skipped = [
-            cluster
-            for cluster in self.survey.clusters
-            if cluster.is_for_development and (cluster.is_of(found.system) or self._is_only_named(cluster.system))
-        ]
-        for cluster in skipped:
-            files = [self._files[name] for name in cluster.names if name in self._files]
-            what = f"a cluster of {system_title(cluster.system)} for tests or development is skipped"
-            step, command = "audit it by itself", self._offer.command(cluster)
-            kind, weight = Omitted.TOPIC_OR_CLUSTER, Weight.DEVELOPMENT
-            if files:
-                yield Omission(kind, files[0].place(), what, weight, step, command, files_digest(files))
+        for other in self.survey.clusters:
+            if not (other.is_for_development and (other.system == cluster.system or self._is_unaudited(other.system))):
+                continue
+            if files := [self._files[name] for name in other.names if name in self._files]:
+                yield Omission(
+                    Omitted.TOPIC_OR_CLUSTER,
+                    files[0].place(),
+                    f"a cluster of {system_title(other.system)} for tests or development is skipped",
+                    Weight.DEVELOPMENT,
+                    next_step="audit it by itself",
+                    command=self._menu.command(other),
+                    digest=files_digest(files),
+                )
 
     @cached_property
-    def _offer(self) -> Offer:
-        return Offer(self.survey, self._listing.source, "lab audit")
+    def _menu(self) -> ClusterMenu:
+        """The source's clusters with the commands that audit each of them."""
+        return ClusterMenu(self.survey, self._listing.source, "lab audit")

@@ -4,15 +4,16 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.discovery.choice import Choice, system_title
-from lab.discovery.unread import Unread, UnreadForm, quoted
+from lab.discovery.unread import Unread, UnreadForm, shell_argument
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats.text_files import TextFile
 from lab.systems.registry import product_named
 
 
 def form_omission(form: Unread, files: Sequence[TextFile], source: Path, weight: Weight) -> Omission:
-    """Return the omission of a form. ``files`` are all that it consists of, the main one first."""
-    step, command = next_step_for(form, source, "lab audit")
+    """Return the omission which says that a chart, a template or another form is not read, and how to get it judged.
+    ``files`` are all that it consists of, the main one first."""
+    step, command = form_next_step(form, source, "lab audit")
     what = f"{form_clause(form)} is not read"
     return Omission(Omitted.FILE, files[0].place(), what, weight, step, command, files_digest(files))
 
@@ -31,17 +32,21 @@ def form_clause(form: Unread) -> str:
     return f"{form.form} for {system_title(form.system)}"
 
 
-def next_step_for(form: Unread, source: Path, program: str) -> tuple[str, str]:
-    """Return how to get a form judged, and the command for that."""
+def form_next_step(form: Unread, source: Path, program: str) -> tuple[str, str]:
+    """Return what the user must do to get an unread form judged (render it, run it, or dump the cluster), and the
+    command for that."""
     if form.commands:
         pipe = f"{form.commands[0]} | {Choice(form.system).command(program, Path('-'))}"
         return "render it", " && ".join(filter(None, (form.preparation, pipe)))
     if form.form is UnreadForm.COMPOSE:
-        return "run its containers", f"lab assess {quoted(source / form.names[0] if source.is_dir() else source)}"
+        return (
+            "run its containers",
+            f"lab assess {shell_argument(source / form.names[0] if source.is_dir() else source)}",
+        )
     return dump_step(form.system, program)
 
 
 def dump_step(system: str, program: str = "lab audit") -> tuple[str, str]:
-    """Return the step of dumping a running cluster, and the commands for that in one line."""
+    """Return the advice to dump a running cluster, and in one line the commands that dump and then read it."""
     lines = map(str, product_named(system).dump_commands())
     return "dump the running cluster into an empty folder", "; ".join([*lines, f"{program} ."])

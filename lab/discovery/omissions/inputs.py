@@ -20,23 +20,31 @@ class ScriptInputs:
     """The files that scripts name, apart from the ``judged`` ones, whose changes the audit sees by itself."""
 
     def __init__(self, files: Sequence[TextFile], judged: Collection[str]) -> None:
-        self._files, self._judged = files, judged
+        """Keep the files of a source. ``judged`` are the names of those that a reader gets."""
+        self._files = files
+        self._judged = judged
         self._digests: dict[str, str] = {}
 
     def digest(self, script: TextFile) -> str:
-        """Return a checksum of the files that a script names, also through other scripts; empty if there are none."""
+        """Return a checksum of the files that a script names, also through other scripts, so that --baseline notices
+        when they change. Empty if it names none."""
         if script.name not in self._digests:
-            inputs, waiting = {script.name: script}, [script]
+            inputs = {script.name: script}
+            waiting = [script]
             while waiting:
-                added = {file.name: file for file in self._named_by(waiting.pop()) if file.name not in inputs}
+                added = {file.name: file for file in self._files_named_by(waiting.pop()) if file.name not in inputs}
                 inputs |= added
                 waiting += [file for name, file in added.items() if SCRIPT.search(name)]
             del inputs[script.name]
             self._digests[script.name] = files_digest([*inputs.values()]) if inputs else ""
         return self._digests[script.name]
 
-    def _named_by(self, script: TextFile) -> Iterator[TextFile]:
-        """A path often begins with a variable, so its last step decides, and of several such files the nearest."""
+    def _files_named_by(self, script: TextFile) -> Iterator[TextFile]:
+        """Yield the files that the paths and wildcards in a script may mean.
+
+        A path often begins with a variable, so only its base name is matched. Of several such files, those in a folder
+        with the path's last folder name count, or else the nearest ones.
+        """
         for path in set(_PATH.findall(plain_text(script).replace('"', ""))):
             folder, name = posixpath.split(path)
             parent = posixpath.basename(folder).strip(".")
@@ -56,6 +64,7 @@ class ScriptInputs:
 
     @cached_property
     def _by_name(self) -> dict[str, list[TextFile]]:
+        """The files that are not judged, by their base names in lower case."""
         by_name: dict[str, list[TextFile]] = {}
         for file in self._files:
             if file.name not in self._judged:

@@ -12,8 +12,8 @@ from lab.discovery.layout import is_document
 from lab.discovery.listing import YAML, Listing
 from lab.discovery.omissions.forms import dump_step, files_digest
 from lab.discovery.omissions.inputs import ScriptInputs
-from lab.discovery.omissions.passages import Passage, passages_in
-from lab.discovery.unread import quoted
+from lab.discovery.omissions.passages import Passage, find_passages
+from lab.discovery.unread import shell_argument
 from lab.discovery.unread_forms import TERRAFORM
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats import spring
@@ -24,43 +24,56 @@ from lab.systems.registry import readers
 
 
 def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterator[Omission]:
-    """Yield an omission for each of a system's `Signs.mentions` that the source has."""
-    signs, judged = readers()[system].signs, _judged_lines(system, listing, survey)
-    skipped = _named_otherwise(system, listing, survey)
+    """Yield an omission for each command, resource or variable in a source that concerns a system and that no reader
+    has taken, such as a script that creates a topic."""
+    digests_by_file = _value_source_digests(listing, survey)
+    judged_files = {*survey.native.get(system, ()), *(name for cluster in survey.clusters for name in cluster.names)}
+    inputs = ScriptInputs(listing.files, judged_files)
+    deployed = [cluster for cluster in survey.clusters if cluster.system == system and not cluster.is_for_development]
+    is_dumped = {cluster.unwrapped.form for cluster in deployed} == {Form.DUMP}
+    for file, passage in _unjudged_passages(system, listing, survey):
+        omission = _passage_omission(system, file, passage, is_dumped=is_dumped)
+        # The checksum also covers the files from which the passage may take its values.
+        if file.name in digests_by_file:
+            omission = replace(omission, digest=digest_of(omission.digest, digests_by_file[file.name]))
+        elif not file.name.endswith(YAML) and passage.mention.extent in (Extent.COMMAND, Extent.START):
+            omission = replace(omission, digest=digest_of(omission.digest, inputs.digest(file)))
+        chart = survey.charts.get(file.name)
+        yield _advise_rendering(omission, listing.source, chart[0]) if chart else omission
+
+
+def _unjudged_passages(system: str, listing: Listing, survey: Survey) -> Iterator[tuple[TextFile, Passage]]:
+    """Yield each file and passage that matches one of a system's `Signs.mentions`, and that no reader has taken.
+    Documents, native files and files that are reported in another way are skipped."""
+    signs = readers()[system].signs
+    judged_lines = _judged_lines(system, listing, survey)
+    covered_files = _files_covered_otherwise(system, listing, survey)
     native = set(survey.native.get(system, ()))
     unwrapped = {name for cluster in survey.clusters for name in cluster.unwrapped.sources}
-    digests_of_values = _digests_of_values(listing, survey)
-    inputs = ScriptInputs(listing.files, native | {name for cluster in survey.clusters for name in cluster.names})
-    deployed = [cluster for cluster in survey.clusters if cluster.is_of(system) and not cluster.is_for_development]
-    is_dumped = {cluster.unwrapped.form for cluster in deployed} == {Form.DUMP}
     for file in listing.files:
-        is_application = spring.FILE_NAME.fullmatch(file.path.name) is not None
-        if file.name in skipped or is_document(file.name) or (file.name in native and not is_application):
+        is_spring = spring.FILE_NAME.fullmatch(file.path.name) is not None
+        if file.name in covered_files or is_document(file.name) or (file.name in native and not is_spring):
             continue
         text = file.text.lower()
         if not any(word in text for word in (*signs.words, *signs.hints)):
             continue
         is_workload = file.name in unwrapped or file.name.endswith(YAML)
         mentions = [mention for mention in signs.mentions if not (is_workload and mention.extent is Extent.START)]
-        for passage in passages_in(file, mentions, sorted(judged.get(file.name, ()))):
-            if is_application and passage.text.startswith("spring."):  # its reader names what it leaves out
-                continue
-            omission = _omission(system, file, passage, is_dumped=is_dumped)
-            if file.name in digests_of_values:
-                omission = replace(omission, digest=digest_of(omission.digest, digests_of_values[file.name]))
-            elif not file.name.endswith(YAML) and passage.mention.extent in (Extent.COMMAND, Extent.START):
-                omission = replace(omission, digest=digest_of(omission.digest, inputs.digest(file)))
-            chart = survey.charts.get(file.name)
-            yield _with_rendering(omission, listing.source, chart[0]) if chart else omission
+        for passage in find_passages(file, mentions, sorted(judged_lines.get(file.name, ()))):
+            if not (is_spring and passage.text.startswith("spring.")):  # Spring's reader names what it leaves out
+                yield file, passage
 
 
 def _judged_lines(system: str, listing: Listing, survey: Survey) -> dict[str, list[int]]:
-    """Return by file the lines at which servers, topics and policies begin that a reader gets."""
-    clusters = [cluster.unwrapped for cluster in survey.clusters if cluster.is_of(system)]
-    made = [file for cluster in clusters for file in (*cluster.servers, *cluster.topics) if file.origin]
-    made += [file for cluster in survey.clusters for file in cluster.scripted]
-    made += readers()[system].signs.judged_commands(listing.files, [*_exports(system, listing, survey), *made])
-    places = [file.place() for file in dict.fromkeys(made)]
+    """Return, by file, the lines at which the servers, topics and policies begin that a reader gets. A command or a
+    resource at such a line is judged, and so is no omission."""
+    clusters = [cluster.unwrapped for cluster in survey.clusters if cluster.system == system]
+    derived_files = [file for cluster in clusters for file in (*cluster.servers, *cluster.topics) if file.origin]
+    derived_files += [file for cluster in survey.clusters for file in cluster.scripted]
+    derived_files += readers()[system].signs.judged_commands(
+        listing.files, [*_native_files(system, listing, survey), *derived_files]
+    )
+    places = [file.place() for file in dict.fromkeys(derived_files)]
     places += [nodes.count.place for cluster in clusters for nodes in cluster.deployment.nodes if nodes.count]
     lines: dict[str, list[int]] = {}
     for place in places:
@@ -68,18 +81,19 @@ def _judged_lines(system: str, listing: Listing, survey: Survey) -> dict[str, li
     return lines
 
 
-def _exports(system: str, listing: Listing, survey: Survey) -> list[TextFile]:
+def _native_files(system: str, listing: Listing, survey: Survey) -> list[TextFile]:
+    """Return the files of a source that the system's reader recognizes as its own."""
     names = set(survey.native.get(system, ()))
     return [file for file in listing.files if file.name in names]
 
 
-def _named_otherwise(system: str, listing: Listing, survey: Survey) -> set[str]:
-    """Return the files that are parts of an unread form or of a rendered chart, or for which a dump or a mistake
-    stands."""
+def _files_covered_otherwise(system: str, listing: Listing, survey: Survey) -> set[str]:
+    """Return the names of the files that need no search for unread commands: the parts of an unread form, which has its
+    own omission; the sources of a dump or of a refused cluster; and templates whose output is there."""
     forms = [form for form in (*survey.unread, *survey.superseded) if form.system == system and form.is_certain]
     names = {name for form in forms for name in (*form.names, *form.parts)}
     for cluster in survey.clusters:
-        if cluster.is_of(system) and (cluster.unwrapped.form is Form.DUMP or cluster.unwrapped.mistakes):
+        if cluster.system == system and (cluster.unwrapped.form is Form.DUMP or cluster.unwrapped.mistakes):
             names.update(cluster.unwrapped.sources)
     outputs = (file.text for file in listing.files if is_rendered(file))
     rendered = {template for text in outputs for template in re.findall(r"# Source: [^/\s]+/(\S+)", text)}
@@ -89,22 +103,33 @@ def _named_otherwise(system: str, listing: Listing, survey: Survey) -> set[str]:
     return names
 
 
-def _omission(system: str, file: TextFile, passage: Passage, *, is_dumped: bool) -> Omission:
-    """Return the omission of a passage. A dump shows what commands and resources have done, but no client."""
+def _passage_omission(system: str, file: TextFile, passage: Passage, *, is_dumped: bool) -> Omission:
+    """Return the omission for an unread passage of a file, with the next step. If the cluster ``is_dumped``, it is
+    minor, since a dump shows what commands and resources have done. A dump shows no client's value, though."""
     weight = Weight.DECIDING if passage.is_deciding else Weight.MINOR
     if passage.mention.extent is Extent.VALUE:
-        step, command = "put the clients' settings into a file of their own, such as application.yml", ""
+        step = "put the clients' settings into a file of their own, such as application.yml"
+        command = ""
     else:
         step, command = dump_step(system)
         weight = Weight.MINOR if is_dumped else weight
     if passage.mention.next_step:
-        step, command = passage.mention.next_step, ""
-    what = passage.mention.what
-    return Omission(Omitted.FILE, file.place(passage.line), what, weight, step, command, passage.digest)
+        step = passage.mention.next_step
+        command = ""
+    return Omission(
+        Omitted.FILE,
+        file.place(passage.line),
+        passage.mention.what,
+        weight,
+        next_step=step,
+        command=command,
+        digest=passage.digest,
+    )
 
 
-def _digests_of_values(listing: Listing, survey: Survey) -> dict[str, str]:
-    """Return for each file of a chart or a module of Terraform a checksum of the files that may fill in its values."""
+def _value_source_digests(listing: Listing, survey: Survey) -> dict[str, str]:
+    """Return, for each file of a Helm chart or a Terraform module, a checksum of the files that may fill in its values:
+    the whole module, or the chart without its templates."""
     groups: dict[tuple[str, bool], list[TextFile]] = {}
     for file in listing.files:
         if file.name in survey.charts:
@@ -120,8 +145,8 @@ def _digests_of_values(listing: Listing, survey: Survey) -> dict[str, str]:
     return digests
 
 
-def _with_rendering(omission: Omission, source: Path, chart: str) -> Omission:
-    """Return the omission of a template with the command that puts its chart's output among the files."""
+def _advise_rendering(omission: Omission, source: Path, chart: str) -> Omission:
+    """Return the omission of a chart's template, with the next step of rendering that ``chart`` into the source."""
     folder = source / posixpath.dirname(chart)
-    output = quoted(source / f"{folder.resolve().name}-rendered.yaml")
+    output = shell_argument(source / f"{folder.resolve().name}-rendered.yaml")
     return replace(omission, next_step="render its chart", command=f"{template_command(folder)} > {output}")

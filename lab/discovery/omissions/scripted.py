@@ -8,8 +8,9 @@ from lab.settings.formats.text_files import Place, TextFile
 from lab.systems.config_parsing.inventory import Inventory
 
 
-def refused_topics(scripted: Sequence[TextFile], inventory: Inventory) -> list[Omission]:
-    """Return an omission for the ``scripted`` topics if no topic at all can be judged, and else none."""
+def refused_topic_omissions(scripted: Sequence[TextFile], inventory: Inventory) -> list[Omission]:
+    """Return an omission for the topics that scripts create (``scripted``), if no topic of the cluster can work at all.
+    Otherwise return none."""
     if not scripted or not inventory.topics or inventory.read_topic is None:
         return []
     reasons: list[str] = []
@@ -17,13 +18,14 @@ def refused_topics(scripted: Sequence[TextFile], inventory: Inventory) -> list[O
         if not (mistakes := inventory.read_topic(topic, None).mistakes):
             return []
         reasons += mistakes
-    place, reason = _located(reasons[0], scripted)
+    place, reason = _split_off_place(reasons[0], scripted)
     what = f"the topics that scripts create do not fit this cluster: {reason}"
     return [Omission(Omitted.TOPIC_OR_CLUSTER, place, what, Weight.DECIDING, digest=files_digest(scripted))]
 
 
-def _located(mistake: str, scripted: Sequence[TextFile]) -> tuple[Place, str]:
-    """Return the command with whose place a mistake begins, and the rest of it; or else the first, and all of it."""
+def _split_off_place(mistake: str, scripted: Sequence[TextFile]) -> tuple[Place, str]:
+    """Split a message "PLACE: reason" into the place of the script's command and the reason. If it begins with no such
+    place, return the first command's place and the whole message."""
     for place in (file.place() for file in scripted):
         if mistake.startswith(f"{place}: "):
             return place, mistake.removeprefix(f"{place}: ")

@@ -20,7 +20,8 @@ _ASSIGNMENT: Final = (
 
 
 def variable_omissions(files: Sequence[TextFile], signs: Signs) -> Iterator[Omission]:
-    """Yield an omission for each variable that fills in a deciding value, or chooses among profiles that have one."""
+    """Yield an omission for each variable of a deployment that changes a Spring client's deciding settings, by filling
+    in a placeholder or by choosing other profiles."""
     applications: dict[str, list[TextFile]] = {}
     others = []
     for file in files:
@@ -33,8 +34,8 @@ def variable_omissions(files: Sequence[TextFile], signs: Signs) -> Iterator[Omis
         if any(signs.title.lower() in file.text.lower() for file in application):
             try:
                 documents = spring.documents_in(application)
-                yield from _filled_placeholders(documents, variables, signs)
-                yield from _chosen_profiles(documents, variables, signs)
+                yield from _placeholder_omissions(documents, variables, signs)
+                yield from _profile_omissions(documents, variables, signs)
             except FormatError:  # its reader names the file
                 continue
 
@@ -44,29 +45,35 @@ class _Variables:
 
     def __init__(self, files: Sequence[TextFile]) -> None:
         self._files = files
-        self._found: dict[str, list[tuple[Place, str]]] = {}
+        self._cache: dict[str, list[tuple[Place, str]]] = {}
 
     def assignments(self, name: str) -> list[tuple[Place, str]]:
         """Return the place and the value of each assignment to a property, also under its name as a variable."""
-        if name not in self._found:
-            self._found[name] = [*self._search(name)]
-        return self._found[name]
+        if name not in self._cache:
+            self._cache[name] = [*self._search(name)]
+        return self._cache[name]
 
     def _search(self, name: str) -> Iterator[tuple[Place, str]]:
+        """Yield the place and the value of each assignment to a property such as a.b-c, or to its variable A_B_C,
+        outside of comments."""
         spellings = {name, re.sub("[.-]", "_", name).upper()}
         pattern = re.compile(_ASSIGNMENT.format(name=f"(?-i:{'|'.join(map(re.escape, spellings))})"))
         for file in self._files:
             if any(spelling in file.text for spelling in spellings):
                 text = "\n".join("" if line.lstrip().startswith("#") else line for line in file.lines)
-                line, position = 1, 0
+                line = 1
+                counted_to = 0
                 for match in pattern.finditer(text):
-                    line, position = line + text.count("\n", position, match.start()), match.start()
+                    line += text.count("\n", counted_to, match.start())
+                    counted_to = match.start()
                     yield file.place(line), match["value"]
 
 
-def _filled_placeholders(
+def _placeholder_omissions(
     documents: Sequence[spring.Document], variables: _Variables, signs: Signs
 ) -> Iterator[Omission]:
+    """Yield an omission for each assignment that gives a placeholder in a deciding Spring setting another value than
+    its default. The audit has judged only the default."""
     values = (value for document in documents for value in _deciding_values(document, signs).values())
     for name, default in dict.fromkeys(pair for value in values for pair in spring.PLACEHOLDER.findall(value)):
         for place, value in variables.assignments(name):
@@ -76,15 +83,17 @@ def _filled_placeholders(
                 yield Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest_of(name, value))
 
 
-def _chosen_profiles(documents: Sequence[spring.Document], variables: _Variables, signs: Signs) -> Iterator[Omission]:
+def _profile_omissions(documents: Sequence[spring.Document], variables: _Variables, signs: Signs) -> Iterator[Omission]:
+    """Yield an omission for each assignment that activates other Spring profiles than those that were judged, if these
+    differ in deciding settings of the clients."""
     deciding = [document for document in documents if document.condition and _deciding_values(document, signs)]
     if not deciding:
         return
     judged = spring.active_documents(documents, spring.active_profiles(documents))
     if not any(f".{signs.title.lower()}." in key for key in spring.merged(judged)):
         judged = deciding  # the reader takes the only profile that has the broker, or else names them all
-    named = (document.properties[_ACTIVE].value for document in documents if _ACTIVE in document.properties)
-    names = [_ACTIVE, *(name for value in named for name, _ in spring.PLACEHOLDER.findall(value))]
+    active_values = (document.properties[_ACTIVE].value for document in documents if _ACTIVE in document.properties)
+    names = [_ACTIVE, *(name for value in active_values for name, _ in spring.PLACEHOLDER.findall(value))]
     for place, value in (pair for name in names for pair in variables.assignments(name)):
         active = spring.active_documents(documents, spring.active_profiles(documents, re.findall(r"\w[\w.-]*", value)))
         differing = [document for document in deciding if (document in active) != (document in judged)]
@@ -96,5 +105,6 @@ def _chosen_profiles(documents: Sequence[spring.Document], variables: _Variables
 
 
 def _deciding_values(document: spring.Document, signs: Signs) -> dict[str, str]:
+    """Return the properties of a Spring document that are deciding settings of one system's clients."""
     pattern = re.compile(rf"\.{re.escape(signs.title.lower())}\.(?:.*\.)?(?:{signs.client_keys})$")
     return {key: entry.value for key, entry in document.properties.items() if pattern.search(key)}

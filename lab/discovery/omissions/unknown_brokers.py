@@ -65,39 +65,41 @@ class UnknownBroker:
         return self.product in _COMPATIBLE.get(system, ())
 
     def omission(self, weight: Weight) -> Omission:
-        """Return the omission that names it."""
+        """Return the omission which says that this broker runs in the source and is not judged."""
         what = f"{self.product} runs here, a broker that the lab does not know"
         step = "describe it in a system file, which `lab assess` runs"
         return Omission(Omitted.BROKER, self.place, what, weight, step, digest=self.digest)
 
 
-def unknown_brokers(files: Sequence[TextFile]) -> Iterator[UnknownBroker]:
-    """Yield such a broker for each workload, resource, chart or command that runs it, and for its own file."""
+def find_unknown_brokers(files: Sequence[TextFile]) -> Iterator[UnknownBroker]:
+    """Yield the brokers that the lab does not know, such as Pulsar: one for each file that configures or runs one."""
     for file in files:
         if product := _product_configured(file):
             yield UnknownBroker(product, file.place(), digest_of(file.text))
-            continue
-        if is_document(file.name) or not _has_product(file):
-            continue
+        elif not is_document(file.name) and _mentions_product(file):
+            yield from _brokers_run_by(file)
+
+
+def _brokers_run_by(file: TextFile) -> Iterator[UnknownBroker]:
+    """Yield each unknown broker that a file runs as an image, a chart, a resource or with `docker run`. It has the
+    place of its first mention, and a checksum of all."""
+    lines = Lines(file)
+    names = [(line, _docker_run_image(command)) for line, command in lines.matches(_RUN)]
+    if file.name.lower().endswith(YAML):
         keys = "name" if file.path.name in (CHART, "requirements.yaml") else "image|repository|chart|kind"
-        lines = Lines(file)
-        is_manifest = "apiversion" in lines.text
-        digests: dict[str, list[str]] = {}
-        first_lines: dict[str, int] = {}
-        names = [(line, _image_of(command)) for line, command in lines.matches(_RUN)]
-        if file.name.lower().endswith(YAML):
-            names += [(line, text.partition(":")[2]) for line, text in lines.matches(_NAMED.format(keys=keys))]
-        for line, name in names:
-            if product := _product_named(name):
-                first_lines.setdefault(product, line + 1)
-                extent = lines.extent(Extent.RESOURCE if is_manifest else Extent.COMMAND, line)
-                digests.setdefault(product, []).append(lines.digest(extent))
-        for product, line in first_lines.items():
-            yield UnknownBroker(product, file.place(line), digest_of(*sorted(digests[product])))
+        names += [(line, text.partition(":")[2]) for line, text in lines.matches(_NAMED.format(keys=keys))]
+    lines_by_product: dict[str, list[int]] = {}
+    for line, name in names:
+        if product := _product_named(name):
+            lines_by_product.setdefault(product, []).append(line)
+    extent = Extent.RESOURCE if "apiversion" in lines.text else Extent.COMMAND
+    for product, indexes in lines_by_product.items():
+        digests = sorted(lines.digest(lines.extent(extent, index)) for index in indexes)
+        yield UnknownBroker(product, file.place(indexes[0] + 1), digest_of(*digests))
 
 
 def _product_configured(file: TextFile) -> str | None:
-    """Return the product whose server reads this file."""
+    """Return the unknown broker whose configuration file this is, by its name or its keys; None for any other file."""
     if named := _OWN_FILE.fullmatch(file.path.name):
         return _product_named(named[1])
     if not file.name.endswith(WRITTEN) and not (file.name.endswith(YAML) and "redpanda:" in file.text):
@@ -105,8 +107,8 @@ def _product_configured(file: TextFile) -> str | None:
     return next((product for product, keys in _OWN_SETTINGS.items() if re.search(keys, file.text, re.MULTILINE)), None)
 
 
-def _image_of(command: str) -> str:
-    """Return the first argument of `docker run` that is neither an option nor the value of one."""
+def _docker_run_image(command: str) -> str:
+    """Return the image of a `docker run` command: its first argument that is neither an option nor the value of one."""
     words = iter(re.findall(r"""(?:"[^"]*"|'[^']*'|[^\s\\])+""", command.partition(" run")[2]))
     for word in words:
         if not word.startswith("-"):
@@ -116,12 +118,14 @@ def _image_of(command: str) -> str:
     return ""
 
 
-def _has_product(file: TextFile) -> bool:
+def _mentions_product(file: TextFile) -> bool:
+    """Return whether a file has the name of an unknown broker. A CustomResourceDefinition does not count."""
     text = file.text.lower()
     return "kind: customresourcedefinition" not in text and any(word in text for word in _WORDS)
 
 
 def _product_named(value: str) -> str | None:
-    """Return the product of an image with its registry and tag, of a chart, or of a kind."""
+    """Return the unknown broker that an image (with registry and tag), a chart or a resource's kind names; None if it
+    names none."""
     name = re.split("[:@}]", re.sub(r"^.*/|^\$\{\w+:?-", "", value.strip(" \"'")))[0]
     return next((product for product, names in PRODUCTS.items() if re.fullmatch(names, name)), None)

@@ -58,9 +58,12 @@ def place_of(entry: Entry) -> Place:
     return entry.file.place(entry.line)
 
 
-def exact_files(reading: Reading, parts: Iterable[Part], options: str) -> set[TextFile]:
-    """Return the files of those parts whose servers start with just these lines. Beside native files, no script may
-    edit them or match the pattern ``options``."""
+def files_used_unchanged(reading: Reading, parts: Iterable[Part], options: str) -> set[TextFile]:
+    """Return the configuration files that no start script edits or overrides, of those that have these ``parts``.
+
+    ``options`` is a pattern for command lines and variables that override a file. For a file from a manifest or a
+    compose file, its container has already told that.
+    """
     scripts = (file for file in reading.files if not may_be_configuration(file) or file.name.endswith(".service"))
     is_overruled = any(nodes.start_scripts for nodes in reading.deployment.nodes) or any(
         re.search(options, file.text) for file in scripts if not file.name.lower().endswith((".md", ".rst"))

@@ -10,7 +10,7 @@ from lab.plans.node_values import ID
 from lab.settings.formats.entries import Part
 from lab.systems.config_parsing.file_reading import Reading
 from lab.systems.config_parsing.identities import (
-    exact_files,
+    files_used_unchanged,
     id_numbers,
     id_text,
     ids_of,
@@ -39,7 +39,7 @@ _NAMED_BY_OPTIONS: Final = (
 def note_missing_names(reading: Reading, servers: Sequence[Part]) -> None:
     """Note the servers that exit at once, since JetStream in a cluster needs their name and its own. Only the command
     line of a container is known; beside a native file, an option is assumed to give the name."""
-    named_by_file = exact_files(reading, servers, NAME_OPTIONS)
+    named_by_file = files_used_unchanged(reading, servers, NAME_OPTIONS)
     for server in servers:
         listener = server.entries.get("cluster.listen") or server.entries.get("cluster.port")
         if listener is None or server.file not in named_by_file:
@@ -56,7 +56,7 @@ def note_missing_names(reading: Reading, servers: Sequence[Part]) -> None:
 
 def admission_mistakes(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
     """Yield the mistakes among the servers, once the reading has their number."""
-    count, exact = reading.tables["cluster"]["replicas"], exact_files(reading, servers, OPTIONS)
+    count, exact = reading.tables["cluster"]["replicas"], files_used_unchanged(reading, servers, OPTIONS)
     if count == 1 or not servers:
         return
     nodes = of_each_node(servers)[:count]
@@ -68,7 +68,7 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part]) -> Iterator[Se
         yield SetupMistake(MistakeKind.SAME_IDENTITY, damage, problem, same.places, node_values={ID: id_numbers(names)})
     if len(exact) == len(servers) and (len(nodes) == count or len(servers) == 1):
         yield from _unreachable_servers([*nodes, *[nodes[-1]] * (count - len(nodes))])
-    if len(nodes) == count and len(exact_files(reading, servers, ROUTE_OPTIONS)) == len(servers):
+    if len(nodes) == count and len(files_used_unchanged(reading, servers, ROUTE_OPTIONS)) == len(servers):
         yield from route_mistakes(nodes)
 
 

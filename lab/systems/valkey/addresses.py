@@ -11,7 +11,7 @@ from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.settings.deployment import BROKER
 from lab.settings.formats.entries import Part
 from lab.systems.config_parsing.file_reading import Reading
-from lab.systems.config_parsing.identities import exact_files, ids_of, is_literal, is_loopback, of_each_node
+from lab.systems.config_parsing.identities import files_used_unchanged, ids_of, is_literal, is_loopback, of_each_node
 from lab.systems.valkey.settings import SENTINEL
 from lab.systems.valkey.stated_nodes import StatedNodes, damage_without_replicas, damage_without_sentinels, places_of
 
@@ -27,7 +27,7 @@ def address_mistakes(
     reading: Reading, nodes: StatedNodes, servers: Sequence[Part], sentinels: Sequence[Part]
 ) -> Iterator[SetupMistake]:
     """Yield the mistakes of a cluster. The addresses in one native file for all nodes of a role pass as samples."""
-    exact = exact_files(reading, [*servers, *sentinels], OPTIONS)
+    exact = files_used_unchanged(reading, [*servers, *sentinels], OPTIONS)
     master_first = [part if part and part.file in exact else None for part in nodes.scripted_servers]
     yield from _plain_replicas(nodes, master_first)
     if not nodes.sentinels:

@@ -15,7 +15,7 @@ from lab.settings.formats.entries import Entry, Part
 from lab.settings.formats.text_files import Place
 from lab.systems.config_parsing.file_reading import Reading
 from lab.systems.config_parsing.identities import (
-    exact_files,
+    files_used_unchanged,
     id_numbers,
     id_text,
     ids_of,
@@ -57,7 +57,7 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Seq
     if cluster["replicas"] == 1:
         return
     watchers = 0 if reading.mode == WITHOUT_SENTINELS else cluster.get("roles", {}).get(SENTINEL, cluster["replicas"])
-    exact, quorum = exact_files(reading, [*servers, *sentinels], OPTIONS), reading.value("quorum")
+    exact, quorum = files_used_unchanged(reading, [*servers, *sentinels], OPTIONS), reading.value("quorum")
 
     def filled(parts: Sequence[Part | None], count: int) -> list[Part | None]:
         return [*parts, *[parts[-1] if parts else None] * count][:count]

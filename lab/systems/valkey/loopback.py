@@ -14,7 +14,7 @@ from lab.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.settings.deployment import BROKER
 from lab.settings.formats.entries import Part
 from lab.systems.config_parsing.file_reading import Reading
-from lab.systems.config_parsing.identities import exact_files, is_literal, is_loopback, of_each_node
+from lab.systems.config_parsing.identities import files_used_unchanged, is_literal, is_loopback, of_each_node
 from lab.systems.valkey.modes import WITHOUT_SENTINELS
 from lab.systems.valkey.settings import SENTINEL
 from lab.systems.valkey.stated_nodes import StatedNodes, damage_without_sentinels, places_of
@@ -28,7 +28,7 @@ def loopback_mistakes(
     reading: Reading, nodes: StatedNodes, servers: Sequence[Part], sentinels: Sequence[Part]
 ) -> Iterator[SetupMistake]:
     """Yield the mistakes of replicas and of Sentinels. Nodes with ports of their own may share a host, and pass."""
-    exact = exact_files(reading, [*servers, *sentinels], OPTIONS)
+    exact = files_used_unchanged(reading, [*servers, *sentinels], OPTIONS)
     if replicas := [part for part in of_each_node(servers) if part.file in exact and _misses_master(part)]:
         damage = Damage.NO_CLUSTER if len(replicas) >= len(nodes.servers) - 1 else Damage.FEWER_NODES
         problem = f"{many(len(replicas), 'replica follows', 'replicas follow')} the loopback, where the master is not"
@@ -54,7 +54,7 @@ def unjudged_loopback(reading: Reading, servers: Sequence[Part], sentinels: Sequ
         return
     hosts = [server.value("replicaof").partition(" ")[0] for server in servers]
     hosts += [address.value.rpartition(":")[0] for address in reading.inventory.addresses.get(BROKER, ())[1:]]
-    is_exact = sentinels[0].file in exact_files(reading, sentinels, OPTIONS)
+    is_exact = sentinels[0].file in files_used_unchanged(reading, sentinels, OPTIONS)
     if not any(map(is_loopback, hosts)) and not (is_exact and _shows_several_hosts(reading, servers)):
         what = "the only file of the Sentinels monitors the loopback, so on several hosts they would not fail over"
         step, weight = f"{CHANGE}, or add the files of all nodes", Weight.DECIDING if is_exact else Weight.MINOR

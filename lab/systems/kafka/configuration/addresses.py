@@ -12,7 +12,7 @@ from lab.settings.formats.text_files import TextFile
 from lab.systems.config_parsing.file_reading import Reading
 from lab.systems.config_parsing.identities import (
     Address,
-    exact_files,
+    files_used_unchanged,
     ids_of,
     is_literal,
     is_loopback,
@@ -35,7 +35,7 @@ def address_mistakes(reading: Reading, servers: Sequence[Part]) -> Iterator[Setu
     """Yield the mistakes in the addresses of several nodes. A single file is a sample."""
     brokers = of_each_node([server for server in servers if BROKER in roles_of(server)])
     if len(brokers) > 1 and reading.replicas != 1:
-        exact = exact_files(reading, servers, OPTIONS)
+        exact = files_used_unchanged(reading, servers, OPTIONS)
         yield from _unreachable_brokers(reading, brokers, exact)
         known = [broker for broker in brokers if broker.file in exact]
         if _are_apart(known):
@@ -145,7 +145,7 @@ def _unreachable_voters(reading: Reading, servers: Sequence[Part]) -> Iterator[S
     """Yield a mistake for the containers that look for another voter on their own loopback. A node may call itself
     localhost."""
     apart = [server for server in servers if server.file.has_own_loopback and not uses_zookeeper(server)]
-    node_ids = ids_of(apart, exact_files(reading, servers, OPTIONS), *KEYS)
+    node_ids = ids_of(apart, files_used_unchanged(reading, servers, OPTIONS), *KEYS)
     lists: list[Entry] = []
     missed: set[str] = set()
     size = 0

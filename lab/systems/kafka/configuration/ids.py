@@ -9,7 +9,7 @@ from lab.findings.setup_mistakes import MistakeKind, SetupMistake, damage_of_mis
 from lab.plans.node_values import ID
 from lab.systems.config_parsing.file_reading import Part, Reading
 from lab.systems.config_parsing.identities import (
-    exact_files,
+    files_used_unchanged,
     id_numbers,
     id_text,
     ids_of,
@@ -30,7 +30,7 @@ OPTIONS: Final = r"(?i)(node|broker)[._]id"
 
 def note_ids_without_number(reading: Reading, servers: Sequence[Part]) -> None:
     """Note the ids that are no numbers, such as the name of a pod. A word in capitals may be a placeholder."""
-    exact = exact_files(reading, servers, OPTIONS)
+    exact = files_used_unchanged(reading, servers, OPTIONS)
     for server in (server for server in servers if server.file in exact and not _has_id_command(server)):
         for entry in (server.entries[key] for key in KEYS if server.value(key)):
             is_placeholder = not is_literal(entry.value) or re.fullmatch(r"\W*[A-Z][A-Z_-]*\W*", entry.value)
@@ -42,7 +42,7 @@ def repeated_node_ids(reading: Reading, servers: Sequence[Part]) -> Iterator[Set
     """Yield a mistake for each id of several nodes, once the reading has their numbers. The lab builds it only among
     brokers that do not vote, since it lists each voter under an id of its own."""
     nodes = of_each_node([server for server in servers if _has_fixed_id(server)])
-    ids = ids_of(nodes, exact_files(reading, servers, OPTIONS), *KEYS)
+    ids = ids_of(nodes, files_used_unchanged(reading, servers, OPTIONS), *KEYS)
     votes = [CONTROLLER in roles_of(node) and not uses_zookeeper(node) for node in nodes]
     of_voters = {entry.value for entry, is_voter in zip(ids, votes, strict=True) if entry and is_voter}
     of_brokers = id_numbers([entry for entry, is_voter in zip(ids, votes, strict=True) if not is_voter])
@@ -66,7 +66,7 @@ def repeated_node_ids(reading: Reading, servers: Sequence[Part]) -> Iterator[Set
 def controllers_without_vote(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
     """Yield a mistake for the controllers whose id is not in their own list of voters. They refuse to start."""
     controllers = [server for server in servers if CONTROLLER in roles_of(server) and not uses_zookeeper(server)]
-    ids = ids_of(controllers, exact_files(reading, servers, f"{OPTIONS}|quorum[._]voters"), *KEYS)
+    ids = ids_of(controllers, files_used_unchanged(reading, servers, f"{OPTIONS}|quorum[._]voters"), *KEYS)
     unlisted, size = [], 0
     for controller, entry in zip(controllers, ids, strict=True):
         voters = controller.value(VOTERS)

@@ -12,8 +12,8 @@ from lab.assessment.cluster_variant import Variant
 from lab.assessment.conclusions.advice import Remainder, effect_of_advice, remainders_of
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.result import AdviceStep, Goal
-from lab.audit.audit import audit_of
-from lab.discovery.reading import configuration_of
+from lab.audit.audit import audit_cluster
+from lab.discovery.reading import read_configuration
 from lab.events.catalogue import EVENTS
 from lab.events.claimed_advice import claimed_steps, stops_sends, with_service
 from lab.systems.system_files.product import UsersFile
@@ -47,15 +47,15 @@ STALLED = replace(SURVIVED, examined={"faults": {"leader": STALL}})
     ],
 )
 def test_the_first_step_keeps_serving_and_only_the_second_syncs(system, nodes, settings, first, second):
-    configuration = configuration_of(None, system=system, replicas=nodes, settings=settings, with_server=False)
-    users = audit_of(configuration).groups[0].judged.subject
+    configuration = read_configuration(None, system=system, replicas=nodes, settings=settings, with_server=False)
+    users = audit_cluster(configuration).groups[0].judged.subject
     assert claimed_steps(users, EVENTS) == {Goal.ONE_NODE: first, Goal.POWER_CUT: first | second}
     assert not stops_sends(users.changed(first).claims)
 
 
 def test_a_single_controller_gets_two_more(tmp_path):
     (tmp_path / "plan.toml").write_text('cluster = {system = "kafka", roles = {controller = 1}}')
-    users = audit_of(configuration_of(tmp_path / "plan.toml", with_server=False)).groups[0].judged.subject
+    users = audit_cluster(read_configuration(tmp_path / "plan.toml", with_server=False)).groups[0].judged.subject
     assert with_service(users, {}) == {"--role.controller": "3"}
 
 

@@ -21,7 +21,7 @@ from lab.assessment.trials.latency_cost import CALM_SENDS
 from lab.assessment.trials.shared_clusters import part_for, with_parts
 from lab.batch.machine_load import CpuBudget, MachineLoad
 from lab.batch.suite import Execution
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import SetupError
 from lab.events.catalogue import EVENTS
 from lab.events.claimed_advice import claimed_advice
@@ -303,7 +303,7 @@ def test_each_event_of_a_shared_run_has_its_own_downtime_unless_something_is_ami
 )
 def test_the_load_is_light_only_where_that_hides_nothing(tmp_path, lines, is_thorough, rate):
     (tmp_path / "plan.toml").write_text(f'[cluster]\nsystem = "nats"\n{lines}')
-    configuration = configuration_of(tmp_path / "plan.toml", with_server=False)
+    configuration = read_configuration(tmp_path / "plan.toml", with_server=False)
     assert common_load([configuration], is_thorough=is_thorough)["rate"] == rate
 
 

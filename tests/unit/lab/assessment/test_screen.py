@@ -15,7 +15,7 @@ from lab.assessment.rendering.live import LiveTable, progress_lines
 from lab.assessment.rendering.opening import opening_lines
 from lab.assessment.result import Timeline
 from lab.assessment.trials.timeline import timeline_of
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.events.row_evidence import Evidence, EvidenceKind
 from lab.finished_runs.outcome import Fault, Outcome
@@ -92,7 +92,9 @@ def test_the_diff_has_the_spelling_of_the_file_and_removes_only_a_line_that_exis
 
 
 def test_a_comparison_has_only_the_settings_that_differ():
-    configurations = [configuration_of(None, system="nats", settings=given) for given in (["sync_interval=always"], [])]
+    configurations = [
+        read_configuration(None, system="nats", settings=given) for given in (["sync_interval=always"], [])
+    ]
     candidates = [candidate(SAFE, configuration=each) for each in configurations]
     assert differing_settings(candidates) == [("sync_interval", "always", "2m")]
 
@@ -108,7 +110,7 @@ def test_only_a_users_own_system_file_is_named_with_the_class_of_its_exception(i
 
 
 def test_without_root_the_first_line_names_the_skipped_events():
-    nats = [configuration_of(None, system="nats")]
+    nats = [read_configuration(None, system="nats")]
     first = next(opening_lines(nats, ["kill-leader", "power-all"], has_root=False))
     assert first == "Skipped without --sudo: power-all"
     assert first not in opening_lines(nats, ["power-all"], has_root=True)

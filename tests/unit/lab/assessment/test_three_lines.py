@@ -23,7 +23,7 @@ from lab.assessment.rendering.privacy import forwardable
 from lab.assessment.rendering.risk_change_cost import three_lines
 from lab.assessment.result import Advice, AdviceStep, Goal, OtherRun
 from lab.assessment.trials.latency_cost import LatencyCost
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.events import Victim
 from lab.finished_runs.spread import Difference, Spread
 from lab.patches.patch import Patch
@@ -163,7 +163,7 @@ def test_each_form_has_the_three_lines_and_the_advice_before_the_table():
 
 
 def test_the_cause_names_the_setting_and_falls_back_to_the_verdict():
-    settings = configuration_of(None, system="nats").settings
+    settings = read_configuration(None, system="nats").settings
     unsynced = Cause("power-lost", "lost", 1630, settings={"sync_interval": "always"})
     assert cause_line(replace(UNSYNCED, causes=(unsynced,)), settings).endswith("because `sync_interval` is `2m`.")
     assert cause_line(replace(UNSYNCED, causes=(unsynced,))).endswith("`sync_interval` is not `always`.")

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from lab.audit.result import Audit
-from lab.audit.sources import Choices, audits_of
+from lab.audit.sources import AuditOptions, audit_source
 from lab.findings.finding import Basis, Finding
 from tests.unit.lab.audit.clusters import edited
 
@@ -26,7 +26,7 @@ def beside_cluster(folder: Path, system: str, files: dict[str, str]) -> Path:
 
 
 def audit_of(folder: Path, **choices) -> Audit:
-    return audits_of(folder, Choices(**choices)).worst
+    return audit_source(folder, AuditOptions(**choices)).worst
 
 
 def of_clients(audit: Audit) -> dict[str, Finding]:

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from lab.audit.baseline.clusters import cluster_differences
 from lab.audit.result import Audit
-from lab.audit.sources import Choices, audits_of, audits_of_unwrapped
+from lab.audit.sources import AuditOptions, audit_source, audit_unwrapped
 from lab.commands.cli import main
 from lab.findings.finding import Finding
 from lab.systems.rocketmq.deployment.cluster import Cluster
@@ -54,7 +54,7 @@ def queue(arguments: str) -> Edit:
 
 
 def audit_of_folder(folder: Path, version: str | None = None) -> Audit:
-    (audit,) = audits_of(folder, Choices(version=version)).clusters
+    (audit,) = audit_source(folder, AuditOptions(version=version)).clusters
     return audit
 
 
@@ -64,7 +64,7 @@ def nodes_in(folder: Path, release: tuple[int, ...] = ()) -> Cluster:
 
 
 def audit_of_running(cluster: Cluster) -> Audit:
-    return audits_of_unwrapped("rocketmq", unwrapped_cluster(cluster, None, None), None, Choices()).worst
+    return audit_unwrapped("rocketmq", unwrapped_cluster(cluster, None, None), None, AuditOptions()).worst
 
 
 def added_by(new: Path, old: Path) -> set[tuple[str, str]]:

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.audit.proof.failure_domains import failure_domains, plan_tables_of
+from lab.audit.proof.failure_domains import failure_domains, failure_plan_tables
 from lab.audit.proof.rendering import render_html, render_markdown_page
 from lab.commands.cli import main
 from lab.errors import PlanError
@@ -161,7 +161,7 @@ def test_each_thing_is_taken_away_by_a_plan_that_runs(name: str) -> None:
     plans, kinds_seen = {}, set()
     for domain in failure_domains(cluster, lab_cluster):
         kinds_seen.add(domain.kind)
-        plan = build_plan(plan_tables_of(domain, power=True), domain.title)
+        plan = build_plan(failure_plan_tables(domain, power=True), domain.title)
         refuse_mistakes(plan)
         plans[domain.title] = plan
     assert kinds_seen >= {"name server", "broker", "room", "disk"}

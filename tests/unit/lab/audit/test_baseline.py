@@ -266,7 +266,7 @@ def test_only_what_the_source_refers_to_is_copied(tmp_path):
     source = written(tmp_path / "top", Project(files))
     for words in (["init"], ["add", "."], ["write-tree"]):
         tree = subprocess.check_output(["git", "-C", source.parent, *words], text=True).strip()
-    copy = Revision(source, tree, tmp_path / "scratch").copy_of("conf")
+    copy = Revision(source, tree, tmp_path / "scratch").check_out("conf")
     assert {path.name for path in copy.parent.rglob("*") if path.is_file()} == {"compose.yaml", "a.conf", "b.conf"}
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.audit.sources import Choices, audits_of
+from lab.audit.sources import AuditOptions, audit_source
 from lab.findings.finding import Basis
 
 BROKER = "process.roles=broker,controller\nnode.id=1\ncontroller.quorum.voters=1@a:9093,2@b:9093,3@c:9093\n"
@@ -23,5 +23,5 @@ CONSUMER = "bootstrap.servers=a:9092\ngroup.id=billing\n"
 def test_a_finding_names_its_basis(tmp_path, files, kind, basis):
     for name, text in files.items():
         (tmp_path / name).write_text(text)
-    findings = audits_of(tmp_path, Choices()).findings
+    findings = audit_source(tmp_path, AuditOptions()).findings
     assert {finding.basis for finding in findings if finding.kind == kind} == {basis}

@@ -13,7 +13,7 @@ import lab.audit.rules
 from lab.audit.baseline.rules import RULES as BASELINE_RULES
 from lab.audit.catalogue import rules_by_id
 from lab.audit.judging import common_rules
-from lab.audit.sources import Choices, audits_of
+from lab.audit.sources import AuditOptions, audit_source
 from lab.commands.cli import main
 from lab.reference.pages import FOLDER, render_page
 from lab.systems.rocketmq.deployment.cluster import read_cluster
@@ -29,14 +29,14 @@ from tests.unit.lab.audit.test_screen import OPERATED_RABBIT, POOL
 from tests.unit.lab.audit.test_setup_mistakes import CASES as MISTAKES
 
 NEW_RULE = """
-from lab.audit.rule_input import at_setting
+from lab.audit.rule_input import match_at_setting
 from lab.findings.finding import Severity
 from lab.findings.rule import Rule
 
 @Rule(id="short-reserve", finds="a `max_msgs` of 13", severity=Severity.OUTAGE, cost="it is unlucky", change="take 14")
-def short_reserve(case):
-    if case.subject.given_value("topic.max_msgs") == "13":
-        yield at_setting(case.subject, "the stream keeps 13 messages", "topic.max_msgs")
+def short_reserve(rule_input):
+    if rule_input.subject.given_value("topic.max_msgs") == "13":
+        yield match_at_setting(rule_input.subject, "the stream keeps 13 messages", "topic.max_msgs")
 """
 
 
@@ -202,7 +202,7 @@ def audit_that_triggers(rule: str, folder: Path):
         written(folder, OF_FILES[rule])
     else:
         written_after(*((PAIR, OF_PAIR[rule]) if rule in OF_PAIR else (GROUP, OF_GROUP[rule])), folder)
-    return audits_of(folder, Choices()).worst
+    return audit_source(folder, AuditOptions()).worst
 
 
 @pytest.mark.parametrize("rule", sorted(rules_by_id().keys() - {rule.id for rule in BASELINE_RULES}))
@@ -230,3 +230,11 @@ assert calls == [1], calls
 assert not [name for name in sys.modules if name.startswith("lab.assessment")]
 """
     subprocess.run([sys.executable, "-c", program], check=True, capture_output=True)
+
+
+def test_rules_with_the_names_of_earlier_releases_still_import():
+    from lab.audit.case import Case, at_setting
+
+    from lab.audit.rule_input import RuleInput, match_at_setting
+
+    assert (Case, at_setting) == (RuleInput, match_at_setting)

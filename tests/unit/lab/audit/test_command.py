@@ -13,7 +13,7 @@ from lab.assessment.rendering.first_screen import cautions, split_cautions
 from lab.assessment.rendering.opening import opening_text
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.commands.cli import main
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.events import EVENTS
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.systems.config_parsing.configuration import Configuration
@@ -38,7 +38,7 @@ def test_all_topics_are_grouped_and_the_worst_come_first(tmp_path):
     assert audited(folder, "--accept", "single-copy:t7,unsynced")[0] == 1
     assert audited(folder, "--accept", "single-copy:t7,single-copy:t12*,unsynced")[0] == 0
     assert audited(folder, "--topic", "orders")[0] == 0
-    text = opening_text(configuration_of(folder, with_server=False))
+    text = opening_text(read_configuration(folder, with_server=False))
     assert "forecast: t7, t120" in " ".join(text.split())
     assert max(map(len, text.splitlines())) <= 80
 
@@ -98,15 +98,15 @@ def test_the_audit_needs_no_server_and_no_client_library(tmp_path):
     program = f"""
 import sys, pathlib
 sys.modules.update(dict.fromkeys(["confluent_kafka", "nats", "redis", "aio_pika", "grpc"]))
-from lab.audit.sources import Choices, audits_of
+from lab.audit.sources import AuditOptions, audit_source
 for system in {SYSTEMS}:
-    assert audits_of(pathlib.Path({str(EXAMPLES)!r}, system), Choices()).worst.groups
+    assert audit_source(pathlib.Path({str(EXAMPLES)!r}, system), AuditOptions()).worst.groups
 """
     subprocess.run([sys.executable, "-c", program], check=True, env={"HOME": str(tmp_path), "PATH": ""})
 
 
 def row_of(folder, name, **measured):
-    configuration = configuration_of(folder, with_server=False)
+    configuration = read_configuration(folder, with_server=False)
     rows = AuditedRows(configuration, plan_from_tables(configuration.tables)[0])
     event = next(event for event in EVENTS if event.name == name)
     return rows.row(Row(name, event.title, "valid", is_promised=True, **measured), event, {})

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from benches.simulated_cluster import SimulatedCluster
-from lab.audit.proof.failure_domains import all_failure_domains, one_of_each_kind, plan_tables_of
-from lab.audit.sources import Choices, audits_of
+from lab.audit.proof.failure_domains import all_failure_domains, failure_plan_tables, representative_domains
+from lab.audit.sources import AuditOptions, audit_source
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.plan import ROCKETMQ
 from lab.plans.planfile import build_plan
@@ -85,8 +85,8 @@ def test_only_a_release_can_prove_a_group_with_controllers(tmp_path: Path) -> No
     clusters, notes = lab_clusters(cluster, ROCKETMQ)
     assert not notes
     targets = {}
-    for domain in one_of_each_kind(all_failure_domains(cluster, clusters)):
-        tables = plan_tables_of(domain, power=True, system=ROCKETMQ, release="5.3.3")
+    for domain in representative_domains(all_failure_domains(cluster, clusters)):
+        tables = failure_plan_tables(domain, power=True, system=ROCKETMQ, release="5.3.3")
         plan = build_plan(tables, domain.title)
         refuse_mistakes(plan)
         targets[domain.kind] = plan.fault[0].target
@@ -176,7 +176,7 @@ def test_the_examples_of_a_release_are_clusters_of_their_own(tmp_path: Path) -> 
     for name in ("2m-2s-sync", "2m-2s-async", "dledger"):
         (tmp_path / name).mkdir()
         folder(tmp_path / name, a="brokerName=broker-a")
-    assert [len(audit.nodes.broker) for audit in audits_of(tmp_path, Choices()).clusters] == [1, 1, 1]
+    assert [len(audit.nodes.broker) for audit in audit_source(tmp_path, AuditOptions()).clusters] == [1, 1, 1]
     assert len(nodes_in(tmp_path / "dledger").broker) == 1
 
 

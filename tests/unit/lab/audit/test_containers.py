@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.discovery.user_files import UnappliedFiles
+from lab.discovery.users_cluster import UnappliedFiles
 from lab.systems.rocketmq.deployment.cluster import Cluster
 from lab.systems.rocketmq.rules import findings
 from tests.unit.lab.audit.clusters import audit_of_folder, nodes_in

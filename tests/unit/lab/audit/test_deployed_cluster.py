@@ -6,7 +6,7 @@ import re
 import pytest
 from click.testing import CliRunner
 
-from lab.audit.sources import Choices, audits_of
+from lab.audit.sources import AuditOptions, audit_source
 from lab.commands.cli import main
 from lab.discovery.choice import NoSingleCluster
 from tests.unit.lab.audit.clusters import edited
@@ -81,7 +81,7 @@ def test_each_server_of_jetstream_needs_routes(tmp_path):
     (folder / "nats.conf").write_text(text.replace("  routes", "  # routes"))
     for number in "23":
         (folder / f"nats-{number}.conf").write_text(text.replace("name: bus-1", f"name: bus-{number}"))
-    audit = audits_of(folder, Choices()).worst
+    audit = audit_source(folder, AuditOptions()).worst
     assert "not-admitted" in errors_in(audit)
     assert sorted(audit.configuration.tables["cluster"]["node_values"]["no-routes"]) == [0, 0, 1]
 
@@ -127,13 +127,13 @@ def test_the_address_of_a_client_is_an_error_only_with_proof(name, line, is_erro
 def test_a_single_node_beside_the_deployed_cluster_is_for_development(name, beside, exit_code, tmp_path):
     written(tmp_path, f"--- {name}\n{LONE_KAFKA}")
     (tmp_path / "kafka.yaml").write_text(beside)
-    assert audits_of(tmp_path, Choices()).worst.exit_code == exit_code
+    assert audit_source(tmp_path, AuditOptions()).worst.exit_code == exit_code
 
 
 def test_beside_a_chart_the_answer_is_the_command_that_renders_it(tmp_path):
     written(tmp_path, f"--- compose.yml\n{LONE_KAFKA}{CHART}")
     with pytest.raises(NoSingleCluster, match="helm template"):
-        audits_of(tmp_path, Choices())
+        audit_source(tmp_path, AuditOptions())
 
 
 def test_the_definition_of_a_kind_is_no_topic(tmp_path):
@@ -142,14 +142,14 @@ def test_the_definition_of_a_kind_is_no_topic(tmp_path):
     )
     (tmp_path / "kafka.yaml").write_text(POOL)
     (tmp_path / "operator.yaml").write_text(definition)
-    assert audits_of(tmp_path, Choices()).worst.exit_code == 0
+    assert audit_source(tmp_path, AuditOptions()).worst.exit_code == 0
 
 
 def test_evident_errors_share_one_line(tmp_path):
     written(tmp_path, lone(f"{ROCKETMQ}, command: 'sh mqbroker -n n:9876'", "/home/rocketmq/store", "rw"))
     (line,) = (line for line in screen(tmp_path).splitlines() if line.startswith(("error", "Folded error")))
     accepted = line.rpartition("--accept ")[2]
-    assert {*accepted.split(",")} == errors_in(audits_of(tmp_path, Choices()).worst)
+    assert {*accepted.split(",")} == errors_in(audit_source(tmp_path, AuditOptions()).worst)
 
 
 def test_sarif_has_paths_from_the_root_of_the_repository(tmp_path, monkeypatch):

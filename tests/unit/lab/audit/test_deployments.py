@@ -3,7 +3,7 @@
 import pytest
 
 from lab.audit.report import audits_text
-from lab.audit.sources import Choices, audits_of
+from lab.audit.sources import AuditOptions, audit_source
 from tests.unit.lab.audit.clusters import audit_of_folder
 from tests.unit.lab.audit.test_false_passes import kinds_in, written
 
@@ -102,8 +102,8 @@ def test_a_service_takes_the_file_that_is_named_after_it(tmp_path):
 
 def test_a_broker_is_shown_before_a_cache_and_a_refused_cluster_has_no_command(tmp_path):
     compose = "services:\n  cache: {image: 'redis:7.2'}\n  mq: {image: 'rabbitmq:4.1'}\n"
-    audits = audits_of(
-        written(tmp_path, {"compose.yml": compose, "nats/nats.conf": "include x.conf\njetstream {}\n"}), Choices()
+    audits = audit_source(
+        written(tmp_path, {"compose.yml": compose, "nats/nats.conf": "include x.conf\njetstream {}\n"}), AuditOptions()
     )
     assert audits.worst.system == "rabbitmq"
     assert [audit.system for audit in audits.clusters if not audit.command] == ["nats"]

@@ -4,10 +4,10 @@ import subprocess
 
 import pytest
 
-from lab.audit.audit import audit_of
+from lab.audit.audit import audit_cluster
 from lab.audit.result import Audit
-from lab.audit.sources import Choices, audits_of
-from lab.discovery.reading import configuration_of
+from lab.audit.sources import AuditOptions, audit_source
+from lab.discovery.reading import read_configuration
 from lab.findings.finding import Finding, Severity
 from tests.unit.lab.audit.clusters import audited, edited, regressions
 
@@ -15,7 +15,7 @@ from tests.unit.lab.audit.clusters import audited, edited, regressions
 def test_rocketmq_does_not_hide_another_system(tmp_path):
     (tmp_path / "broker.conf").write_text("brokerClusterName=c\nbrokerName=a\nbrokerId=0\n")
     (tmp_path / "valkey.conf").write_text("port 6379\nappendonly no\n")
-    audits = audits_of(tmp_path, Choices())
+    audits = audit_source(tmp_path, AuditOptions())
     assert {audit.system: audit.decides for audit in audits.clusters} == {"rocketmq": True, "valkey": False}
     assert "single-copy" in {finding.kind for finding in audits.findings}
 
@@ -34,7 +34,7 @@ def written(folder, files):
 
 
 def kinds_in(folder):
-    return {one.kind for one in audits_of(folder, Choices()).worst.findings}
+    return {one.kind for one in audit_source(folder, AuditOptions()).worst.findings}
 
 
 @pytest.mark.parametrize(("other_name", "clusters"), [("", 1), ("brokerClusterName=other", 2)])
@@ -73,7 +73,9 @@ def test_a_store_of_compose_is_durable_only_in_a_durable_volume(tmp_path, servic
 
 def test_a_second_temporary_store_is_a_regression(tmp_path):
     one, two = (
-        audits_of(edited(tmp_path / ids, "kafka", (f"broker-[{ids}].*", "", "log.dirs=/tmp/k")), Choices()).worst
+        audit_source(
+            edited(tmp_path / ids, "kafka", (f"broker-[{ids}].*", "", "log.dirs=/tmp/k")), AuditOptions()
+        ).worst
         for ids in ("1", "12")
     )
     assert [each.location.file.name for each in regressions(two, one)] == ["broker-2.properties"]
@@ -100,7 +102,7 @@ def test_topics_in_a_linked_folder_count_also_in_the_baseline(tmp_path):
 @pytest.mark.parametrize(("image", "topics"), [("wurstmeister/kafka", {"a", "b"}), ("apache/kafka", set())])
 def test_topics_that_an_image_creates_are_judged(tmp_path, image, topics):
     text = f"services:\n  k:\n    image: {image}\n    environment:\n      KAFKA_CREATE_TOPICS: a:1:1,b:3:1:compact\n"
-    audit = audits_of(written(tmp_path, {"compose.yaml": text}), Choices()).worst
+    audit = audit_source(written(tmp_path, {"compose.yaml": text}), AuditOptions()).worst
     assert {topic for one in audit.findings if one.kind == "single-copy" for topic in one.topics} == topics
 
 
@@ -129,6 +131,6 @@ def test_the_forecast_allows_for_a_known_defect_in_its_events_only(tmp_path, sys
     settings = "[broker]\nallAckInSyncStateSet = true\n" if mode == "controller" else ""
     plan = tmp_path / "plan.toml"
     plan.write_text(f'[cluster]\nsystem = "{system}"\nmode = "{mode}"\nreplicas = 3\n{version}{settings}')
-    (group,) = audit_of(configuration_of(plan, with_server=False)).groups
+    (group,) = audit_cluster(read_configuration(plan, with_server=False)).groups
     forecast = next(one.to_json() for one in group.judged.forecasts if one.event == event)
     assert (forecast["loss"], forecast["service"]) == (loss, service)

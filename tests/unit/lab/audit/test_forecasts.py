@@ -2,14 +2,14 @@
 
 import pytest
 
-from lab.audit.audit import audit_of
-from lab.discovery.reading import configuration_of
+from lab.audit.audit import audit_cluster
+from lab.discovery.reading import read_configuration
 from lab.discovery.shipped_examples import FOLDER
 from lab.findings.forecast import Loss, Service
 
 
 def forecasts_of(system, *settings):
-    audit = audit_of(configuration_of(FOLDER / system, settings=settings, with_server=False))
+    audit = audit_cluster(read_configuration(FOLDER / system, settings=settings, with_server=False))
     return {forecast.event: forecast for forecast in audit.groups[0].judged.forecasts}
 
 

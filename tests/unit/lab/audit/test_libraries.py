@@ -7,7 +7,7 @@ from click.testing import CliRunner
 
 from lab.commands.cli import main
 from lab.discovery.applications.source_files import required_words
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import ExitCode
 from lab.findings.finding import Basis
 from lab.findings.omission import Omitted
@@ -221,7 +221,7 @@ def test_a_patch_edits_springs_file_and_no_build_file(tmp_path):
 
 
 def test_an_assessment_names_the_defaults_that_its_clients_lack(tmp_path):
-    configuration = configuration_of(beside_cluster(tmp_path, "kafka", SARAMA))
+    configuration = read_configuration(beside_cluster(tmp_path, "kafka", SARAMA))
     assert any("sarama 1.62.0" in sentence and "acks=1" in sentence for sentence in configuration.conditions)
 
 
@@ -286,7 +286,7 @@ def test_an_unclear_variable_is_named_and_hides_nothing(more, tmp_path):
 def test_rocketmq_springs_retries_reach_the_lab(tmp_path):
     text = "rocketmq:\n  producer:\n    retry-times-when-send-failed: 0\n    retry-next-server: true\n"
     folder = beside_cluster(tmp_path, "rocketmq", {"application.yml": text})
-    configuration, audit = configuration_of(folder), audit_of(folder)
+    configuration, audit = read_configuration(folder), audit_of(folder)
     assert configuration.tables["load"]["retries"] == 0
     assert configuration.tables["client"] == {"retryAnotherBrokerWhenNotStoreOK": "true"}
     assert "application.yml" in {*configuration.files} & {*audit.files}
@@ -323,7 +323,7 @@ def test_the_library_of_another_system_does_not_decide(tmp_path):
     )
     assert audited(folder, "--system", "kafka")[1]["system"] == "kafka"
     assert audited(folder, "--set", "sync_interval=always")[0] == 0
-    assert configuration_of(folder).tables["cluster"]["system"] == "nats"
+    assert read_configuration(folder).tables["cluster"]["system"] == "nats"
 
 
 def test_the_settings_of_an_application_reach_the_modules_that_it_needs(tmp_path):

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from lab.audit.proof import Row, outage_of, prove, remedy_for
-from lab.audit.proof.failure_domains import FailureDomain, failure_domains, one_of_each_kind, plan_tables_of
+from lab.audit.proof import Row, describe_outage, prove, suggest_remedy
+from lab.audit.proof.failure_domains import FailureDomain, failure_domains, failure_plan_tables, representative_domains
 from lab.batch.executors import LocalExecutor
 from lab.batch.suite import Execution
 from lab.commands.cli import main
@@ -19,7 +19,17 @@ from lab.systems.rocketmq.deployment.cluster import APPOINTED, Broker, Cluster, 
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
 AUDITED = Path(__file__).resolve().parents[4] / "docs" / "audited"
-ROW = Row("room a", ("x",), "valid", 0, 100, "not at all", 0.0, 0, 4, "5.2 s", "", "lab run x.toml")
+ROW = Row(
+    thing="room a",
+    nodes=("x",),
+    verdict="valid",
+    acknowledged=100,
+    outage_of="not at all",
+    away_s=0.0,
+    queues_all=4,
+    noticed="5.2 s",
+    command="lab run x.toml",
+)
 
 
 def test_the_worst_comes_first_and_nothing_undecided_looks_safe() -> None:
@@ -35,8 +45,8 @@ def test_the_worst_comes_first_and_nothing_undecided_looks_safe() -> None:
 
 def test_a_broker_that_returns_without_its_topics_is_not_back() -> None:
     """Its disk was lost: the broker answers again, and refuses every message."""
-    assert outage_of({"state": "after heal", "rto": [9.0, None]}) == ("until it is back", None)
-    assert outage_of({"state": "never", "rto": [65.8, None]}) == ("longer than it was gone", None)
+    assert describe_outage({"state": "after heal", "rto": [9.0, None]}) == ("until it is back", None)
+    assert describe_outage({"state": "never", "rto": [65.8, None]}) == ("longer than it was gone", None)
 
 
 def proven(domains, folder, *, power=True):
@@ -46,7 +56,7 @@ def proven(domains, folder, *, power=True):
 def test_what_could_not_run_says_so_and_is_tried_again(tmp_path: Path, monkeypatch) -> None:
     """The command in each row names its plan."""
     cluster = read_cluster(AUDITED / "one-room.toml")
-    domains = [*one_of_each_kind(failure_domains(cluster, lab_clusters(cluster)[0][0]))]
+    domains = [*representative_domains(failure_domains(cluster, lab_clusters(cluster)[0][0]))]
     tried: list[str] = []
 
     def refuse(_, plan):
@@ -83,7 +93,7 @@ def test_a_proof_says_if_it_did_not_run_on_apaches_servers(tmp_path: Path, monke
 def test_an_interrupted_proof_goes_on_where_it_was(tmp_path: Path, monkeypatch) -> None:
     """A row is kept as long as its plan stays the same, and its command names that plan."""
     cluster = read_cluster(AUDITED / "one-room.toml")
-    domains = [*one_of_each_kind(failure_domains(cluster, lab_clusters(cluster)[0][0]))]
+    domains = [*representative_domains(failure_domains(cluster, lab_clusters(cluster)[0][0]))]
     ran: list[str] = []
 
     def carry_out(_, plan):
@@ -116,7 +126,7 @@ def test_what_would_have_helped_fits_what_was_lost() -> None:
     cluster = with_release(read_cluster(AUDITED / "one-room.toml"), "4.9.7")
     (lab_cluster,), _ = lab_clusters(cluster)
     by_title = {domain.title: domain for domain in failure_domains(cluster, lab_cluster)}
-    remedies = {title: remedy_for(one, lost=False, stays=True) for title, one in by_title.items()}
+    remedies = {title: suggest_remedy(one, lost=False, stays=True) for title, one in by_title.items()}
     assert remedies["broker broker-a/1"] == "a second slave: the master waits for one of them"
     assert remedies["broker broker-a/0"].startswith("the mode dledger with 3 brokers")
     assert remedies["room a"] == "replicas that do not share a room"
@@ -153,21 +163,21 @@ def domains_of(version: str, role: str = "ASYNC_MASTER", size: int = 2, **more) 
     ],
 )
 def test_the_advice_after_a_loss_is_that_for_the_audited_release(domains, title, advice) -> None:
-    assert remedy_for(domains[title], lost=True, stays=True) == advice
-    assert remedy_for(domains[title], lost=False, stays=False) == ""
+    assert suggest_remedy(domains[title], lost=True, stays=True) == advice
+    assert suggest_remedy(domains[title], lost=False, stays=False) == ""
 
 
 def test_a_host_that_was_only_killed_gets_no_advice_against_a_power_cut() -> None:
-    assert remedy_for(domains_of("5.3.3")["host h0"], lost=True, stays=False, power=False) == ""
+    assert suggest_remedy(domains_of("5.3.3")["host h0"], lost=True, stays=False, power=False) == ""
 
 
 def test_a_release_with_controllers_is_advised_them_against_downtime() -> None:
-    assert remedy_for(domains_of("5.3.3")["broker g/0"], lost=False, stays=True).startswith("the mode controller")
+    assert suggest_remedy(domains_of("5.3.3")["broker g/0"], lost=False, stays=True).startswith("the mode controller")
 
 
 def test_of_several_slaves_the_one_with_the_longest_log_is_promoted() -> None:
     """Only then do two copies keep every message, as the advice says."""
-    _, promotion = plan_tables_of(domains_of("5.3.3", size=3)["disk of g/0"], power=False)["fault"]
+    _, promotion = failure_plan_tables(domains_of("5.3.3", size=3)["disk of g/0"], power=False)["fault"]
     assert promotion["target"] == "broker-a/longest-log"
 
 
@@ -177,7 +187,8 @@ def test_a_lost_slave_is_missed_for_long_enough_to_be_noticed() -> None:
     cluster = read_cluster(AUDITED / "one-room.toml")
     (lab_cluster,), _ = lab_clusters(cluster)
     plans = {
-        domain.title: plan_tables_of(domain, power=True)["cluster"] for domain in failure_domains(cluster, lab_cluster)
+        domain.title: failure_plan_tables(domain, power=True)["cluster"]
+        for domain in failure_domains(cluster, lab_cluster)
     }
     assert plans["disk of broker-a/1"]["replace_after"] == "9s"
     assert "replace_after" not in plans["disk of broker-a/0"]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from tests.unit.lab.audit.clusters import audit_of_folder, edited
 
@@ -69,13 +69,13 @@ def test_a_refused_line_promises_nothing_and_stops_an_assessment(tmp_path):
     folder = with_line(tmp_path, *REFUSED[0])
     assert "unsynced" in {finding.kind for finding in audit_of_folder(folder).findings}
     with pytest.raises(PlanError, match=r"nats\.conf:10"):
-        configuration_of(folder)
+        read_configuration(folder)
 
 
 @pytest.mark.parametrize(("written", "applied"), [("1m", "1000000s"), ("60", "60s"), ('"1m"', "1m")])
 def test_nats_takes_a_duration_without_quotes_for_seconds(tmp_path, written, applied):
     folder = with_line(tmp_path, "nats", STORE, f"sync_interval: {written}")
-    assert configuration_of(folder, with_server=False).tables["broker"]["sync_interval"] == applied
+    assert read_configuration(folder, with_server=False).tables["broker"]["sync_interval"] == applied
 
 
 @pytest.mark.parametrize(

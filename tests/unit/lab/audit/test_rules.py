@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from lab.audit.audit import audit_of
+from lab.audit.audit import audit_cluster
 from lab.audit.catalogue import rules_by_id
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.settings.deployment import Deployment, Fact, NodeSet, Spread, Storage
 from lab.settings.formats.text_files import Place
 from tests.unit.lab.audit.clusters import EXAMPLES, audited, consumer, edited, queue, regressions, stream
@@ -127,7 +127,7 @@ DEPLOYED = [
 
 
 def audit(folder, **options):
-    return audit_of(configuration_of(folder, with_server=False, **options))
+    return audit_cluster(read_configuration(folder, with_server=False, **options))
 
 
 def kinds(result):
@@ -166,9 +166,11 @@ def test_a_stronger_or_equal_setting_passes(case, recommended, tmp_path):
 
 @pytest.mark.parametrize(("kind", "fact", "good", "bad"), DEPLOYED)
 def test_the_deployment_is_judged(kind, fact, good, bad, tmp_path):
-    configuration, place = configuration_of(EXAMPLES / "rabbitmq", with_server=False), Place("pods.yaml", tmp_path, 7)
+    configuration, place = read_configuration(EXAMPLES / "rabbitmq", with_server=False), Place("pods.yaml", tmp_path, 7)
     sound, unsound = (
-        audit_of(replace(configuration, deployment=Deployment(nodes=(NodeSet("mq", **{fact: Fact(value, place)}),))))
+        audit_cluster(
+            replace(configuration, deployment=Deployment(nodes=(NodeSet("mq", **{fact: Fact(value, place)}),)))
+        )
         for value in (good, bad)
     )
     assert kinds(unsound) - kinds(sound) == {kind}

@@ -6,8 +6,8 @@ from itertools import pairwise
 import pytest
 from click.testing import CliRunner
 
-from lab.audit.screen.entries import Fold, cache_sign, selection_of
-from lab.audit.screen.quoting import fitted, quote_of
+from lab.audit.screen.entries import Fold, cache_evidence, select_findings
+from lab.audit.screen.quoting import fit_quote, quote_line
 from lab.commands.cli import main
 from tests.unit.lab.audit.clusters import EXAMPLES, SYSTEMS, audit_of_folder, audited, edited
 
@@ -117,7 +117,7 @@ def marked_in(text):
 
 
 def entries_in(folder):
-    return {entry.ids: entry for entry in selection_of(audit_of_folder(folder)).entries}
+    return {entry.ids: entry for entry in select_findings(audit_of_folder(folder)).entries}
 
 
 @pytest.mark.parametrize("system", SYSTEMS)
@@ -142,7 +142,7 @@ def test_defaults_assumed_clients_and_the_start_of_a_new_group_are_folded(tmp_pa
     assert all(f"warning[{kind}]" in screen(folder, "--all") for kind in general)
     assert general <= {finding["id"] for finding in audited(folder)[1]["findings"]}
     written(folder, {"consumer.properties": "bootstrap.servers=a:9092\ngroup.id=g\nauto.offset.reset=latest\n"})
-    assert "new-group-skips" in {finding.kind for finding in selection_of(audit_of_folder(folder)).folded}
+    assert "new-group-skips" in {finding.kind for finding in select_findings(audit_of_folder(folder)).folded}
 
 
 def test_a_default_that_only_harms_with_the_owners_choice_is_shown(tmp_path):
@@ -178,7 +178,7 @@ def test_an_assumed_error_keeps_its_assumption_and_the_option_that_excuses_it(tm
 def test_a_cache_is_named_and_its_errors_still_count(tmp_path, name, options, is_cache):
     folder = written(tmp_path, {"compose.yml": REDIS.replace("NAME", name).replace("OPTIONS", options)})
     audit, text = audit_of_folder(folder), flat(screen(folder))
-    assert (bool(cache_sign(audit)), "unbounded loss" not in text, audit.exit_code) == (is_cache, is_cache, 1)
+    assert (bool(cache_evidence(audit)), "unbounded loss" not in text, audit.exit_code) == (is_cache, is_cache, 1)
     assert all(finding.kind in text for finding in audit.findings if finding.is_error)
     assert "unbounded loss" in flat(screen(folder, "--set", "receive=brpop"))
 
@@ -292,24 +292,24 @@ def test_accepted_findings_are_not_in_sarif(tmp_path):
     ],
 )
 def test_a_quoted_line_has_no_secret(line, key, shown):
-    quote = quote_of([line], 0, [key], "a sentence")
+    quote = quote_line([line], 0, [key], "a sentence")
     assert (quote and quote.text) == shown
 
 
 def test_even_a_plain_value_of_a_secret_variable_is_masked():
     lines = ["- name: RABBITMQ_ERLANG_COOKIE", "  value: 123", "- name: KAFKA_MIN_INSYNC_REPLICAS", "  value: 1"]
-    assert [quote_of(lines, index, [], "").text for index in (1, 3)] == ["value: ***", "value: 1"]
+    assert [quote_line(lines, index, [], "").text for index in (1, 3)] == ["value: ***", "value: 1"]
 
 
 def test_source_code_is_quoted_without_its_strings_and_comments():
     line = 'channel.consume("hunter2", auto_ack=True)  # hunter2'
-    text, start, end = quote_of([line], 0, ["auto_ack"], "", is_code=True)
+    text, start, end = quote_line([line], 0, ["auto_ack"], "", is_code=True)
     assert (text, text[start:end]) == ('channel.consume("***", auto_ack=True)', "True")
 
 
 def test_a_long_line_is_cut_around_its_mark():
     line = "args: " + " ".join(["--port 6379"] * 12) + " --appendfsync no " + " ".join(["--port 6379"] * 12)
-    text, start, end = fitted(quote_of([line], 0, ["appendfsync"], ""), 70)
+    text, start, end = fit_quote(quote_line([line], 0, ["appendfsync"], ""), 70)
     assert (len(text) <= 70, text[start:end]) == (True, "no")
 
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from lab.audit.report import audit_markdown
-from lab.audit.screen.entries import Fold, selection_of
+from lab.audit.screen.entries import Fold, select_findings
 from lab.errors import ExitCode
 from lab.findings.omission import Omitted
 from tests.unit.lab.audit.applications import audit_of, written
@@ -102,7 +102,7 @@ def test_a_soft_rule_of_placement_is_folded_and_named(tmp_path):
         "  labelSelector", "  whenUnsatisfiable: ScheduleAnyway\n              labelSelector"
     )
     folder = written(tmp_path, {"mq.yaml": soft})
-    (finding,) = (one for one in selection_of(audit_of(folder)).folded if one.kind == "shared-zone")
+    (finding,) = (one for one in select_findings(audit_of(folder)).folded if one.kind == "shared-zone")
     assert "only preferred" in finding.problem
     assert "shared-zone" in screen(folder)
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from lab.audit.sources import Choices, audits_of
-from lab.discovery.reading import configuration_of
+from lab.audit.sources import AuditOptions, audit_source
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.findings.forecast import Loss, Service
 from lab.findings.setup_mistakes import MistakeKind
@@ -279,7 +279,7 @@ CASES = {  # the rule, files with the mistake, similar ones without it, and the 
 
 
 def audit_of_text(folder, files):
-    return audits_of(written(folder, files), Choices()).worst
+    return audit_source(written(folder, files), AuditOptions()).worst
 
 
 def mistakes_in(audit):
@@ -307,9 +307,9 @@ def test_an_assessment_builds_the_mistake_or_refuses_to_repair_it(name, tmp_path
     folder = written(tmp_path, mistaken.replace("compose.yaml", "compose-prod.yaml"))  # whose containers do not run
     if node_values is None:
         with pytest.raises(PlanError, match="would not have this mistake"):
-            configuration_of(folder)
+            read_configuration(folder)
     else:
-        tables = configuration_of(folder).tables
+        tables = read_configuration(folder).tables
         assert tables["cluster"].get("node_values", {}) == node_values
         assert "hunter22" not in str(tables)
 

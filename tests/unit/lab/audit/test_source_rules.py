@@ -3,7 +3,7 @@
 import pytest
 
 from lab.discovery.applications import calls, finder
-from lab.discovery.listing import listing_of
+from lab.discovery.listing import load_listing
 from lab.errors import ExitCode
 from lab.findings.finding import Basis
 from lab.findings.omission import Omitted
@@ -233,7 +233,7 @@ def test_a_method_of_the_application_is_not_taken_for_confirms(tmp_path):
 @pytest.mark.parametrize(("mode", "values"), [("NOT_PERSISTENT", ["1"]), ("PERSISTENT", [""])])
 def test_the_transient_mode_is_not_taken_for_the_persistent_one(mode, values, tmp_path):
     written(tmp_path, {"a.py": FRAMES["py"].format("aio_pika", f"e.publish(M(delivery_mode=DeliveryMode.{mode}))")})
-    (use,) = finder.Applications(listing_of(tmp_path), parses=False).of_system("rabbitmq").uses
+    (use,) = finder.Applications(load_listing(tmp_path), parses=False).system_uses("rabbitmq").uses
     assert [value.text for value in use.values[Side.PRODUCER] if value.setting == "client.delivery_mode"] == values
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.audit.sources import Choices, audits_of
+from lab.audit.sources import AuditOptions, audit_source
 from lab.commands.cli import main
 from lab.discovery.choice import NoSingleCluster
 from lab.systems.rocketmq.rules import findings
@@ -113,9 +113,9 @@ def test_what_is_not_read_is_named_and_never_passes(case: str, tmp_path: Path) -
     written(tmp_path, MASTER + SLAVE)
     if "Chart.yaml" in UNREAD[case]:  # all files below it are parts of the chart
         with pytest.raises(NoSingleCluster):
-            audits_of(tmp_path, Choices())
+            audit_source(tmp_path, AuditOptions())
         return
-    audits = audits_of(tmp_path, Choices())
+    audits = audit_source(tmp_path, AuditOptions())
     assert audits.worst.exit_code != 0
     assert any(finding.is_undecided for finding in audits.findings)
 
@@ -161,7 +161,7 @@ def test_a_document_is_no_broker_and_no_finding(name: str, text: str, tmp_path: 
     ],
 )
 def test_a_file_that_only_resembles_those_is_read(text: str, tmp_path: Path) -> None:
-    cluster = audits_of(written(tmp_path, text), Choices(system="rocketmq")).worst.nodes
+    cluster = audit_source(written(tmp_path, text), AuditOptions(system="rocketmq")).worst.nodes
     assert (len(cluster.broker), cluster.unread) == (1, ())
 
 

@@ -15,7 +15,7 @@ from lab.campaigns.brokers.clusters import CLUSTERS
 from lab.campaigns.brokers.column import column_of, read_columns, write_columns
 from lab.campaigns.brokers.page import NOT_ANNOUNCED, page
 from lab.campaigns.forecast_fit import Fit, fit_of
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import ExitCode, SetupError
 from lab.events import EVENTS
 from lab.findings.forecast import Forecast, Loss, Service
@@ -25,7 +25,7 @@ from tests.assessments import LOSING, LUCKY, SAFE, UNDECIDED, UNTRIED, advised, 
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_each_cluster_is_a_candidate_of_lab_assess(name, tmp_path):
     cluster = CLUSTERS[name]
-    tables = configuration_of(cluster.write_plan(tmp_path / f"{name}.toml")).tables
+    tables = read_configuration(cluster.write_plan(tmp_path / f"{name}.toml")).tables
     assert (tables["cluster"]["system"], tables["cluster"]["version"]) == (cluster.system, cluster.version)
     assert set(cluster.announcements) <= {event.name for event in EVENTS}
 

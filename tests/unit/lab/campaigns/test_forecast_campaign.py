@@ -14,7 +14,7 @@ from lab.campaigns.forecasts import draws
 from lab.campaigns.forecasts.deployments import Deployment, Edit, choices_of, drawn_deployment, edited, systems
 from lab.campaigns.forecasts.draws import Draw, draw_of, hits_leader, is_safe
 from lab.campaigns.forecasts.score import Agreement, Comparison, exit_code_of, report_lines
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.discovery.shipped_examples import example_files
 from lab.errors import ExitCode, PlanError
 from lab.findings.forecast import Failure, Forecast, Loss, Service
@@ -110,7 +110,7 @@ def test_the_lab_builds_the_brokers_that_look_for_controllers_on_the_loopback(tm
         files = edited(files, edit)
     for name, text in files.items():
         (tmp_path / name).write_text(text)
-    cluster = configuration_of(tmp_path).tables["cluster"]
+    cluster = read_configuration(tmp_path).tables["cluster"]
     assert cluster["node_values"] == {CONTROLLERS_ON_LOOPBACK: [1, 1, 1]}
 
 

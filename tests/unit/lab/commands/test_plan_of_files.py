@@ -14,7 +14,7 @@ from lab.assessment.cluster_variant import common_load, users_variant
 from lab.cluster_server.startup import with_spare_hosts
 from lab.commands.cli import main
 from lab.commands.run_and_judge import tables_of
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.discovery.shipped_examples import FOLDER as EXAMPLES
 from lab.events import EVENTS
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables, plan_to_show
@@ -70,7 +70,7 @@ def in_force(settings):
 
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_each_example_gives_a_plan_with_its_settings_that_run_and_up_accept(system):
-    configuration = configuration_of(example(system))
+    configuration = read_configuration(example(system))
     tables = written()
     slots = [*slots_in(configuration.tables)]
     assert slots
@@ -84,7 +84,7 @@ def test_each_example_gives_a_plan_with_its_settings_that_run_and_up_accept(syst
 
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_settings_topology_and_fault_are_those_of_the_assessment(system, as_if_fetched):
-    configuration = configuration_of(example(system))
+    configuration = read_configuration(example(system))
     tables = written()
     assessed, _ = users_variant(configuration, common_load([configuration]))
     of_event = assessed.plan_of(KILL_LEADER)
@@ -125,7 +125,7 @@ for system in {SYSTEMS}:
 
 
 def test_the_comments_have_the_sentences_of_the_assessment_and_the_origins():
-    configuration = configuration_of(example("kafka"))
+    configuration = read_configuration(example("kafka"))
     written()
     lines = PLAN.read_text().splitlines()
     comment = " ".join(" ".join(line[1:] for line in lines if line.startswith("#")).split())

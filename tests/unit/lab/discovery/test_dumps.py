@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from lab.discovery.choice import Choice, NoSingleCluster
-from lab.discovery.user_files import users_cluster
+from lab.discovery.user_files import find_users_cluster
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions
 from lab.systems.config_parsing.dump_commands import command_lines
@@ -59,7 +59,7 @@ def read(tmp_path_factory):
         for name, text in files.items():
             (folder / name).parent.mkdir(exist_ok=True)
             (folder / name).write_text(text)
-        return users_cluster(folder, Choice(None), builds=builds).configuration(RunOptions(), topic)
+        return find_users_cluster(folder, Choice(None), builds=builds).configuration(RunOptions(), topic)
 
     return configuration
 

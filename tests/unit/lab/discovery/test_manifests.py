@@ -7,10 +7,10 @@ import textwrap
 import pytest
 import yaml
 
-from lab.audit.audit import audit_of
+from lab.audit.audit import audit_cluster
 from lab.discovery.choice import NoSingleCluster
-from lab.discovery.reading import configuration_of
-from lab.discovery.user_files import UnappliedFiles
+from lab.discovery.reading import read_configuration
+from lab.discovery.users_cluster import UnappliedFiles
 from lab.errors import PlanError
 from lab.events.catalogue import EVENTS
 from lab.plans.planfile import build_plan
@@ -54,7 +54,7 @@ def read(tmp_path):
         for name, text in (manifest | (files or {})).items():
             (tmp_path / name).parent.mkdir(exist_ok=True)
             (tmp_path / name).write_text(textwrap.dedent(text), encoding="utf-8")
-        return configuration_of(tmp_path, with_server=with_server, **options)
+        return read_configuration(tmp_path, with_server=with_server, **options)
 
     return read
 
@@ -133,13 +133,13 @@ def test_only_the_volume_under_the_store_decides_what_a_restart_promises(read, v
 )
 def test_relative_stores_and_folders_of_the_host_are_audited(read, store, volume, kinds):
     server = container("nats:2.12.1", *ROUTED, "-sd", store, mounts={"/data": "data"})
-    findings = audit_of(read(workload(server, data=volume))).findings
+    findings = audit_cluster(read(workload(server, data=volume))).findings
     assert {one.kind for one in findings if one.kind.endswith("-store")} == kinds
 
 
 def test_an_ephemeral_store_in_the_baseline_excuses_no_further_one(read):
     empty = {"emptyDir": {}}
-    old, new = (audit_of(read(nats(name="a", data=empty), nats(name="b", data=data))) for data in (CLAIM, empty))
+    old, new = (audit_cluster(read(nats(name="a", data=empty), nats(name="b", data=data))) for data in (CLAIM, empty))
     assert [one.kind for one in regressions(new, old)] == ["ephemeral-store"]
     assert regressions(old, new) == regressions(new, new) == ()
 
@@ -238,7 +238,7 @@ def test_each_image_of_kafka_reads_its_own_variables(read, image, prefix, versio
 @pytest.mark.parametrize(("image", "copies"), [("wurstmeister/kafka:2.13-2.8.1", 1), ("apache/kafka:3.9.0", 3)])
 def test_an_image_that_edits_the_sample_file_has_one_copy_of_the_offsets(read, image, copies):
     server = container(image, env={"KAFKA_ZOOKEEPER_CONNECT": "a:2181,b:2181,c:2181"})
-    kinds = {one.kind for one in audit_of(read(workload(server))).findings}
+    kinds = {one.kind for one in audit_cluster(read(workload(server))).findings}
     assert ("fragile-offsets" in kinds) is (copies == 1)
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.discovery.reading import clusters_of, configuration_of
+from lab.discovery.reading import read_clusters, read_configuration
 from lab.errors import PlanError
 from lab.findings.omission import Omitted, Weight
 from lab.systems.config_parsing.configuration import Named
@@ -63,7 +63,7 @@ def inventory(files, system=None):
     for name, text in files.items():
         Path("repo", name).parent.mkdir(parents=True, exist_ok=True)
         Path("repo", name).write_text(text)
-    (cluster,) = clusters_of(Named(Path("repo")), None)
+    (cluster,) = read_clusters(Named(Path("repo")), None)
     assert cluster.error is None
     return cluster.inventory
 
@@ -188,7 +188,7 @@ def test_a_resource_with_a_misspelt_kind_or_cluster_is_named(text):
 
 def test_the_values_of_an_operator_are_no_second_cluster():
     assert omitted({"kafka/a.yaml": STRIMZI, "kafka/operator-values.yaml": "replicas: 1"}) == []
-    assert configuration_of(Path("repo")).files == ["kafka/a.yaml"]
+    assert read_configuration(Path("repo")).files == ["kafka/a.yaml"]
 
 
 def test_a_digest_follows_the_unjudged_text_and_not_its_place():
@@ -223,7 +223,7 @@ def test_a_profile_that_is_not_active_is_named(profile, text, weight):
 def test_a_client_file_that_cannot_be_judged_stops_only_an_assessment(files):
     assert (next(iter(files)), DECIDING) in omitted(files, "kafka")
     with pytest.raises(PlanError):
-        configuration_of(Path("repo"))
+        read_configuration(Path("repo"))
 
 
 def test_an_unknown_broker_is_named_also_where_it_is_alone():
@@ -246,7 +246,7 @@ def test_services_with_the_same_unset_image_are_the_same_program():
     inventory(
         {"compose.yaml": f"services:\n{text}", "join.sh": "rabbitmq-server &\nrabbitmqctl join_cluster rabbit@a\n"}
     )
-    assert configuration_of(Path("repo"), with_server=False).tables["cluster"]["replicas"] == 3
+    assert read_configuration(Path("repo"), with_server=False).tables["cluster"]["replicas"] == 3
 
 
 @pytest.mark.parametrize(("value", "expected"), [("all", []), ("0", [("app.yaml", DECIDING)])])
@@ -293,6 +293,6 @@ def test_what_a_refused_compose_file_mounts_is_no_second_cluster():
     Path("repo/config").mkdir(parents=True)
     Path("repo/config/nats.conf").write_text("jetstream {\n}\ninclude missing.conf\n")
     Path("repo/compose.yml").write_text(f"services:\n  a: {server}\n  b: {server}\n")
-    (cluster,) = clusters_of(Named(Path("repo")), None)
+    (cluster,) = read_clusters(Named(Path("repo")), None)
     assert len(cluster.error.mistakes) == 1
     assert "nats.conf" in [path.name for path in cluster.paths]

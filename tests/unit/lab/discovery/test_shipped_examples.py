@@ -4,7 +4,7 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 
 
 def exit_code_of_new(*words):
@@ -14,7 +14,7 @@ def exit_code_of_new(*words):
 @pytest.mark.parametrize("system", ["kafka", "nats", "rabbitmq", "rocketmq", "valkey"])
 def test_each_example_is_a_cluster_of_its_broker(system, tmp_path):
     assert exit_code_of_new(system, tmp_path / "conf") == 0
-    assert configuration_of(tmp_path / "conf").tables["cluster"]["system"] == system
+    assert read_configuration(tmp_path / "conf").tables["cluster"]["system"] == system
 
 
 @pytest.mark.parametrize("words", [["nats"], [".."], ["kafka", "--all-keys"]])

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from lab.discovery.choice import Choice, NoSingleCluster
-from lab.discovery.reading import clusters_of, configuration_of, edited_configuration
+from lab.discovery.reading import edited_configuration, read_clusters, read_configuration
 from lab.errors import PlanError
 from lab.findings.omission import Weight
 from lab.systems.config_parsing.configuration import Named
@@ -29,7 +29,7 @@ def written(files):
 
 
 def audited(files, zones=None, **options):
-    return clusters_of(Named(written(files), **options), zones)
+    return read_clusters(Named(written(files), **options), zones)
 
 
 def broker(group="a", number=0):
@@ -80,7 +80,7 @@ def test_layouts_side_by_side_are_clusters_and_the_folders_of_hosts_are_one():
     files = {f"{folder}{at}.conf": broker(number=at) for folder, size in layouts.items() for at in range(size)}
     assert sorted(len(cluster.configuration.files) for cluster in audited(files)) == sorted(layouts.values())
     hosts = {f"x/{host}/{group}.conf": broker(group, at) for at, host in enumerate(("ash", "oak")) for group in "bcd"}
-    assert len(clusters_of(Named(written(hosts) / "x"), None)) == 1
+    assert len(read_clusters(Named(written(hosts) / "x"), None)) == 1
 
 
 @pytest.mark.parametrize(
@@ -93,7 +93,7 @@ def test_layouts_side_by_side_are_clusters_and_the_folders_of_hosts_are_one():
     ],
 )
 def test_an_assessment_takes_the_native_files_and_names_what_lies_beside_them(beside):
-    configuration = configuration_of(written({"nats.conf": NATS} | beside))
+    configuration = read_configuration(written({"nats.conf": NATS} | beside))
     assert configuration.files == edited_configuration(configuration.named, {}).files == ["nats.conf"]
     assert next(iter(beside)) in configuration.conditions[0]
 
@@ -103,4 +103,4 @@ def test_rocketmqs_file_that_two_compose_files_start_is_two_clusters():
     service += "    volumes: [./b.conf:/b.conf]\n"
     assert len(audited({"b.conf": broker(), "compose.yaml": service, "compose-arm.yaml": service})) == 2
     with pytest.raises(NoSingleCluster):
-        configuration_of(Path("repo"))
+        read_configuration(Path("repo"))

@@ -10,9 +10,9 @@ import pytest
 from click.testing import CliRunner
 
 from lab.commands.cli import main
-from lab.discovery import listing, reading
+from lab.discovery import listing, releases
 from lab.discovery.choice import NoSingleCluster
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.discovery.unread import UnreadForm
 from lab.errors import PlanError
 from lab.systems.downloads.downloading import cache_root
@@ -53,7 +53,7 @@ def read(files, source="repo", **options):
     for name, text in files.items():
         Path("repo", name).parent.mkdir(parents=True, exist_ok=True)
         Path("repo", name).write_text(text)
-    return configuration_of(Path(source), **options)
+    return read_configuration(Path(source), **options)
 
 
 def refused(files, source="repo", **options):
@@ -192,7 +192,7 @@ def test_standard_input_is_a_source_and_a_pipe_can_be_read_twice():
     out, into = os.pipe()
     os.write(into, SYNCED.encode())
     os.close(into)
-    assert [listing.listing_of(Path(f"/dev/fd/{out}")).files[0].text for _ in range(2)] == [SYNCED, SYNCED]
+    assert [listing.load_listing(Path(f"/dev/fd/{out}")).files[0].text for _ in range(2)] == [SYNCED, SYNCED]
     os.close(out)
 
 
@@ -237,7 +237,7 @@ def test_the_version_is_that_of_the_files_or_a_current_one(files, version):
     [("4.8.0", {"4.9.8", "5.3.3"}, "4.9.8"), ("4.8.0", {"5.3.3"}, "4.8.0"), ("4.8.0", {"4.8.0", "4.9.8"}, "4.8.0")],
 )
 def test_a_missing_version_is_replaced_only_by_one_with_the_same_claims(monkeypatch, named, here, runs):
-    monkeypatch.setattr(reading, "obtain_server", lambda system, version: version in here)
+    monkeypatch.setattr(releases, "obtain_server", lambda system, version: version in here)
     files = {
         "a.conf": "brokerName=a\nbrokerRole=SYNC_MASTER\n",
         "b.conf": "brokerName=a\nbrokerId=1\nbrokerRole=SLAVE\n",
@@ -271,7 +271,7 @@ def test_the_release_of_lab_fetch_spares_a_download_unless_a_version_is_named(fe
     for version in fetched:
         (cache_root() / "rabbitmq" / version).mkdir(parents=True)
     Path("definitions.json").write_text(definitions(named))
-    configuration = configuration_of(**{"source": Path(), "system": "rabbitmq", **options})
+    configuration = read_configuration(**{"source": Path(), "system": "rabbitmq", **options})
     assert configuration.tables["cluster"]["version"] == runs
     assert configuration.named.version == (runs if runs == "3.10.8" else options.get("version"))
 

@@ -6,7 +6,7 @@ import pytest
 
 from lab.discovery.choice import Choice
 from lab.discovery.reading import configuration_text
-from lab.discovery.user_files import users_cluster
+from lab.discovery.user_files import find_users_cluster
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions
 
@@ -64,7 +64,7 @@ ORIGINS = {
 def read(folder, files, encoding="utf-8", newline="\n", settings=()):
     for name, text in files.items():
         (folder / name).write_bytes(text.replace("\n", newline).encode(encoding))
-    cluster = users_cluster(folder, Choice())
+    cluster = find_users_cluster(folder, Choice())
     return cluster and cluster.configuration(RunOptions(settings=settings), None)
 
 

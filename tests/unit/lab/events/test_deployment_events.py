@@ -7,8 +7,8 @@ import pytest
 from lab.assessment.result import Goal
 from lab.assessment.trials.candidate_runs import Gate
 from lab.assessment.trials.rows import untried_row
-from lab.audit.audit import audit_of
-from lab.discovery.reading import configuration_of
+from lab.audit.audit import audit_cluster
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.events import NotApplicableError, Target, events_of
 from lab.events.claimed_advice import claimed_steps
@@ -27,7 +27,7 @@ SCRIPT = {"exec": {"command": ["/ready.sh"]}}
 
 class Fitted:
     def __init__(self, name, source, changed=(), **options):
-        judged = audit_of(configuration_of(source, with_server=False, **options)).groups[0].judged
+        judged = audit_cluster(read_configuration(source, with_server=False, **options)).groups[0].judged
         self.subject = subject = judged.subject
         self.target = Target(subject.claims, topology_of(subject.plan), 1.0, changed=frozenset(changed))
         (self.event,) = (event for event in events_of(self.target, subject=subject) if event.name == name)
@@ -118,7 +118,7 @@ def test_a_placement_extends_to_any_number_of_replicas(domain, known, spreads, r
 @pytest.mark.parametrize("zones", ["", "0", "65", "a,,b", "a+b", "a,a,b,b", "a,proxy=b", "controller=a"])
 def test_wrong_zones_are_refused(zones):
     with pytest.raises(PlanError, match="--zones"):
-        configuration_of(EXAMPLES / "nats", zones=zones, with_server=False)
+        read_configuration(EXAMPLES / "nats", zones=zones, with_server=False)
 
 
 @pytest.mark.parametrize("name", ["lose-zone", "consumer-away"])

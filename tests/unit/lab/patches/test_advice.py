@@ -15,10 +15,10 @@ from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.rendering.differences import IN_APPLICATION
 from lab.assessment.result import AdviceStep, Assessment, Candidate, Change, Goal
 from lab.assessment.trials.native_lines import native_hunks
-from lab.audit.audit import audit_of
-from lab.audit.sources import Choices, audits_of
+from lab.audit.audit import audit_cluster
+from lab.audit.sources import AuditOptions, audit_source
 from lab.commands.cli import main
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.events.claimed_advice import without_mode_for_other_clients
 from lab.patches.hunks import Hunk
 from lab.systems.config_parsing.editing import StepKind
@@ -82,7 +82,7 @@ spec:
 
 
 def shown_hunks(source, settings):
-    configuration = configuration_of(source, with_server=False)
+    configuration = read_configuration(source, with_server=False)
     patched = with_patches(Candidate(configuration, "", "", "", "", "", (), steps=(step(settings),)), Path("runs"))
     return [hunk for change in patched.steps[0].changes for hunk in change.hunks]
 
@@ -114,8 +114,8 @@ def test_a_line_with_a_secret_is_not_shown():
     ],
 )
 def test_without_files_a_setting_has_the_syntax_of_the_broker(system, setting, line):
-    configuration = configuration_of(None, system=system, with_server=False)
-    users = audit_of(configuration).groups[0].judged.subject
+    configuration = read_configuration(None, system=system, with_server=False)
+    users = audit_cluster(configuration).groups[0].judged.subject
     (hunk,) = native_hunks(configuration, users.plan, users.values, *setting.split("="))
     assert hunk.added == line
 
@@ -162,7 +162,7 @@ def test_a_patch_names_the_other_topic_that_it_harms(version, replicas, topic, k
     Path("server.properties").write_text(KAFKA)
     line = "Topic: {}\tPartitionCount: 1\tReplicationFactor: {}\tConfigs:\n"
     Path("topics.txt").write_text(line.format("orders", 3) + line.format("traces", replicas))
-    patch = patch_of_audit(audits_of(Path(), Choices(version=version, topic=topic)).worst, Path("fix.patch"))
+    patch = patch_of_audit(audit_source(Path(), AuditOptions(version=version, topic=topic)).worst, Path("fix.patch"))
     assert "min.insync.replicas=2" in patch.settings
     assert [one for one in of_kind(patch, StepKind.PREREQUISITE) if f"`{kind}` for traces" in one.text]
     assert not [one for one in of_kind(patch, StepKind.PREREQUISITE) if "for orders" in one.text]

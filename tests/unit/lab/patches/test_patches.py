@@ -11,8 +11,8 @@ import pytest
 from checkers.remedy import ChangeKind
 from lab.assessment.patching import patch_of_audit, with_patches
 from lab.assessment.result import AdviceStep, Candidate, Change, Goal
-from lab.audit.sources import Choices, audits_of
-from lab.discovery.reading import configuration_of
+from lab.audit.sources import AuditOptions, audit_source
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.patches.diffs import text_diff
 from lab.patches.documents import Document, Revision
@@ -156,11 +156,11 @@ def apply(patch):
 
 
 def audit(source):
-    return audits_of(source, Choices()).worst
+    return audit_source(source, AuditOptions()).worst
 
 
 def advised(source, *steps, **options):
-    candidate = Candidate(configuration_of(source, with_server=False, **options), "", "", "", "", "", (), steps=steps)
+    candidate = Candidate(read_configuration(source, with_server=False, **options), "", "", "", "", "", (), steps=steps)
     return with_patches(candidate, Path("runs")).patches
 
 

@@ -19,7 +19,7 @@ from checkers.risk import RiskGap
 from checkers.verdict import Severity
 from lab.cluster_server import trial
 from lab.commands.cli import main
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.generator.faults import FaultPlan
 from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.remedied import with_changes
@@ -514,7 +514,7 @@ def test_a_folder_gives_the_cluster(monkeypatch):
 def test_a_stream_keeps_the_subjects_of_its_file_for_programs_and_the_labs_probe_does_not(tmp_path, subjects, given):
     (tmp_path / "nats.conf").write_text("jetstream { store_dir: /data }")
     (tmp_path / "orders.json").write_text(json.dumps({"name": "ORDERS", "subjects": subjects, "num_replicas": 1}))
-    configuration = configuration_of(tmp_path, topic="ORDERS")
+    configuration = read_configuration(tmp_path, topic="ORDERS")
     assert "subjects" not in configuration.tables["topic"]
     plan, _ = plan_from_tables(with_changes(configuration.tables, configuration.inventory.for_programs))
     assert json.loads(plan.broker.get("topic.subjects", "null")) == given

@@ -7,7 +7,7 @@ from the plans that `plans_with` yields. The claims and the result are checked h
 from copy import deepcopy
 
 from checkers.text.passwords import MASK
-from lab.discovery.reading import configuration_of, configuration_text
+from lab.discovery.reading import configuration_text, read_configuration
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plans.planfile import tables_text
 from lab.settings.assignments import Layer, slot_of
@@ -41,7 +41,7 @@ def plans_with(setting, value, other, folder, *, tables, claims, files=()):
 
 def _checked(way, source, options, setting, value, layer):
     """Read a source as `lab assess` does, and check what its result says about the setting."""
-    configuration = configuration_of(source, settings=options)
+    configuration = read_configuration(source, settings=options)
     shown = {one.name: one for one in configuration.settings}[setting.name]
     assert shown.origin.layer is layer, (way, shown)
     assert bool(shown.origin.line) == (layer is not Layer.OPTION), (way, shown)

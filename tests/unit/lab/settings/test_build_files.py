@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.discovery.applications.modules import applications_in
+from lab.discovery.applications.modules import find_applications
 from tests.unit.lab.audit.applications import pom, written
 
 PARENT = """<project><artifactId>top</artifactId><properties><v>2.8.2</v></properties><dependencyManagement>
@@ -49,7 +49,7 @@ CASES = {
 
 
 def builds_in(folder, files):
-    applications, unreadable = applications_in(written(folder, files), [*files])
+    applications, unreadable = find_applications(written(folder, files), [*files])
     return [build for modules in applications for build in modules[0].builds], unreadable
 
 

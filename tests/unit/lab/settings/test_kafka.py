@@ -8,7 +8,7 @@ import pytest
 
 from checkers.remedy import Remedy
 from lab.commands.run_and_judge import tables_to_run
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.settings.assignments import Layer
@@ -180,7 +180,7 @@ def test_an_option_also_replaces_an_alias_and_the_value_of_one_side(option, key)
     ],
 )
 def test_the_feature_decides_whose_min_insync_replicas_counts(version, options, copies, file, tmp_path):
-    configuration = configuration_of(SEPARATE, version=version, settings=options)
+    configuration = read_configuration(SEPARATE, version=version, settings=options)
     plan = plan_of(**configuration.tables)
     assert promise(plan).copies == copies
     written = [server_options(plan, tmp_path, name)[0].get(MIN_IN_SYNC) for name in ("broker-a-0", "controller-1")]
@@ -194,7 +194,7 @@ def test_the_feature_decides_whose_min_insync_replicas_counts(version, options, 
 def test_the_controllers_decide_the_replicas_and_these_cap_min_insync_replicas(tmp_path):
     (tmp_path / "b.properties").write_text(f"process.roles=broker\n{FACTOR}=3\n")
     (tmp_path / "c.properties").write_text(f"process.roles=controller\n{MIN_IN_SYNC}=2\n")
-    tables = configuration_of(tmp_path).tables
+    tables = read_configuration(tmp_path).tables
     before = promise(plan_of(**tables))
     after = promise(plan_of(*map("=".join, before.to_copy.items()), **tables))
     assert [(one.replicas, one.copies) for one in (before, after)] == [(1, 1), (3, 2)]
@@ -202,7 +202,7 @@ def test_the_controllers_decide_the_replicas_and_these_cap_min_insync_replicas(t
 
 def test_the_plan_of_an_assessment_blames_no_default_that_the_lab_has_put_there(tmp_path):
     (tmp_path / "orders.txt").write_text("Topic: orders\tPartitionCount: 1\tReplicationFactor: 3\n")
-    plan = plan_of(**configuration_of(tmp_path).tables)
+    plan = plan_of(**read_configuration(tmp_path).tables)
     assert (plan.broker[FACTOR], promise(plan).replicas) == ("1", 3)
     assert not list(system_file_of(plan).resolved(plan).shadowed())
 
@@ -212,11 +212,11 @@ def test_the_settings_of_a_run_have_the_number_of_replicas_that_the_lab_has_chos
 
 
 def test_without_a_file_of_the_controllers_their_value_is_assumed_and_advice_names_no_file():
-    configuration = configuration_of(SEPARATE / "broker.properties")
+    configuration = read_configuration(SEPARATE / "broker.properties")
     promised = promise(plan_of(**configuration.tables))
     assert (promised.replicas, promised.copies) == (3, 1)
     assert not configuration.origins.get(MIN_IN_SYNC)
-    (condition,) = set(configuration.conditions) - set(configuration_of(SEPARATE).conditions)
+    (condition,) = set(configuration.conditions) - set(read_configuration(SEPARATE).conditions)
     assert f"{MIN_IN_SYNC}=1" in condition
 
 
@@ -229,7 +229,7 @@ def test_without_a_file_of_the_controllers_their_value_is_assumed_and_advice_nam
     ],
 )
 def test_a_cluster_keeps_its_features_until_the_final_step(version, options, faults, copies):
-    tables = configuration_of(SEPARATE, version=version, settings=options).tables
+    tables = read_configuration(SEPARATE, version=version, settings=options).tables
     assert promise(plan_of(**tables, fault=[{"kind": kind, "at": "1s"} for kind in faults])).copies == copies
 
 

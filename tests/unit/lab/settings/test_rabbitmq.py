@@ -9,7 +9,7 @@ from urllib.parse import parse_qsl, urlsplit
 import pytest
 from msgspec.structs import replace
 
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.systems.rabbitmq.settings import DECLARED
 from lab.systems.system_files.programs import node_of
 from lab.systems.system_files.system_file import system_file_of
@@ -125,7 +125,7 @@ def test_a_setting_has_one_value_everywhere(name, tmp_path, monkeypatch):
 )
 def test_the_default_type_counts_for_files_while_a_plan_declares_its_type(name, text, options, queue_type, tmp_path):
     (tmp_path / name).write_text(text)
-    shown = {one.name: one.value for one in configuration_of(tmp_path / name, settings=options).settings}
+    shown = {one.name: one.value for one in read_configuration(tmp_path / name, settings=options).settings}
     assert shown["topic.x-queue-type"] == queue_type
 
 
@@ -134,5 +134,5 @@ def test_a_queue_of_files_gets_as_many_replicas_as_rabbitmq_gives_it(nodes, aske
     queue = {"name": "q", "arguments": {"x-queue-type": "quorum", "x-quorum-initial-group-size": asked}}
     (tmp_path / "rabbitmq.conf").write_text(THREE_NODES.replace("3", str(nodes)))
     (tmp_path / "d.json").write_text(json.dumps({"queues": [queue]}))
-    shown = {one.name: one.value for one in configuration_of(tmp_path).settings}
+    shown = {one.name: one.value for one in read_configuration(tmp_path).settings}
     assert shown["topic.x-quorum-initial-group-size"] == replicas

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from lab.assessment.assess import read_candidates
 from lab.commands.run_and_judge import tables_of
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from lab.plan_checks.options import RunOptions
@@ -87,7 +87,7 @@ def test_a_dry_run_prints_only_the_value_of_the_option(tmp_path, more):
     plan_with(tmp_path, f"[client]\nacks = 2\n{more}")
     path, options = tmp_path / "mine.toml", ("acks=1",)
     of_run = tomllib.loads(checked_preview(*tables_of(path, RunOptions(settings=options))))
-    for tables in (of_run, configuration_of(path, settings=options).tables):
+    for tables in (of_run, read_configuration(path, settings=options).tables):
         assert [(one.key, one.text) for one in assignments_in(tables)] == [("acks", "1")]
 
 
@@ -146,7 +146,7 @@ def test_a_value_of_a_roll_that_has_no_effect_is_named(tmp_path, table, remarks)
 
 def test_a_plan_is_assessed_whatever_the_case_of_its_extension(tmp_path):
     plan_with(tmp_path, "[client]\nacks = 2")
-    assert configuration_of((tmp_path / "mine.toml").rename(tmp_path / "MINE.TOML")).tables["client"] == {"acks": 2}
+    assert read_configuration((tmp_path / "mine.toml").rename(tmp_path / "MINE.TOML")).tables["client"] == {"acks": 2}
 
 
 def test_defaults_and_inherited_values_are_compared_with_the_report(tmp_path):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.settings.formats.spring_profiles import holds
 
@@ -19,7 +19,7 @@ def under(condition, text=FAST):
 def acks_of(folder, main, others):
     for name, text in {"application.yml": SAFE + main, **others}.items():
         (folder / name).write_text(text)
-    return configuration_of(folder).tables["client"]["acks"]
+    return read_configuration(folder).tables["client"]["acks"]
 
 
 @pytest.fixture(autouse=True)

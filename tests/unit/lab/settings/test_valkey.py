@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.plans.topology import topology_of
 from lab.settings.declared import Scope
@@ -123,13 +123,13 @@ def test_each_server_gets_the_priority_of_its_own_file(tmp_path, master, first):
     (source := tmp_path / "files").mkdir()
     for name, text in {"sentinel.conf": MONITOR, **master, **replicas}.items():
         (source / name).write_text(text)
-    plan = plan_of(configuration_of(source).tables)
+    plan = plan_of(read_configuration(source).tables)
     nodes = [configured_node(plan, tmp_path, f"broker-a-{number}") for number in range(3)]
     assert [option_of(node, "replica-priority") for node in nodes] == [first, "0", "100"]
 
 
 def test_an_assessment_without_files_names_the_labs_persistence_and_timers():
-    assumed = " ".join(configuration_of(None, system="valkey").assumed)
+    assumed = " ".join(read_configuration(None, system="valkey").assumed)
     for deviation in ("appendonly=yes", 'save=""', "down-after-milliseconds=2000", "failover-timeout=5000"):
         assert deviation in assumed
 

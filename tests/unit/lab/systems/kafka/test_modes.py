@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from lab.audit.audit import audit_of
-from lab.discovery.reading import configuration_of
+from lab.audit.audit import audit_cluster
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.findings.forecast import Loss
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
@@ -59,7 +59,7 @@ def node(roles, more=""):
 def read(folder, files, **options):
     for name, text in files.items():
         (folder / name).write_text(text)
-    return configuration_of(folder, with_server=False, **options)
+    return read_configuration(folder, with_server=False, **options)
 
 
 def values_of(tables):
@@ -138,7 +138,7 @@ def test_a_migration_keeps_the_settings_and_replaces_the_ensemble(tmp_path):
 
 
 def test_the_audit_judges_the_ensemble(tmp_path):
-    audit = audit_of(read(tmp_path, {"server.properties": f"{BROKER}zookeeper.connect=z", "zoo.cfg": STANDALONE}))
+    audit = audit_cluster(read(tmp_path, {"server.properties": f"{BROKER}zookeeper.connect=z", "zoo.cfg": STANDALONE}))
     assert {"fragile-failover", "temporary-store"} <= {one.kind for one in audit.findings}
     assert {"kill-zookeeper", "kill-controller"} <= {one.event for one in audit.groups[0].judged.forecasts}
 
@@ -153,7 +153,7 @@ def test_impossible_clusters_are_refused(tmp_path, beside, version, words):
 
 @pytest.mark.parametrize(("combined", "loss"), [(1, Loss.UNBOUNDED), (3, Loss.NONE)])
 def test_the_only_controller_takes_the_metadata_with_its_disk(combined, loss):
-    audit = audit_of(configuration_of(None, system="kafka", replicas=4, settings=[f"combined.nodes={combined}"]))
+    audit = audit_cluster(read_configuration(None, system="kafka", replicas=4, settings=[f"combined.nodes={combined}"]))
     assert {one.event: one.loss for one in audit.groups[0].judged.forecasts}["destroy-leader"] is loss
 
 
@@ -174,5 +174,5 @@ def test_the_disk_of_the_only_in_sync_replica_may_cost_replicated_messages_too(t
 def test_synced_brokers_survive_a_power_cut_only_with_a_synced_zookeeper(force_sync, losing, tmp_path):
     (tmp_path / "server.properties").write_text(f"{BROKER}zookeeper.connect=z0:2181\nlog.flush.interval.messages=1\n")
     (tmp_path / "zoo.cfg").write_text(f"{ENSEMBLE}forceSync={force_sync}\n")
-    forecasts = audit_of(configuration_of(tmp_path, with_server=False)).judge_topic(None).forecasts
+    forecasts = audit_cluster(read_configuration(tmp_path, with_server=False)).judge_topic(None).forecasts
     assert {one.event for one in forecasts if one.loss} & {"power-all", "power-leader", "restart-all"} == losing

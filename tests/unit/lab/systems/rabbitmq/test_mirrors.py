@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from lab.audit.audit import audit_of
-from lab.discovery.reading import configuration_of
+from lab.audit.audit import audit_cluster
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.findings.forecast import Service
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
@@ -75,7 +75,7 @@ def written(folder, files):
 
 
 def built(source=None, **options):
-    plan = plan_of_tables(configuration_of(source, system="rabbitmq", with_server=False, **options).tables, NOWHERE)
+    plan = plan_of_tables(read_configuration(source, system="rabbitmq", with_server=False, **options).tables, NOWHERE)
     return system_file_of(plan).resolved(plan), system_file_of(plan).promise(plan)
 
 
@@ -139,7 +139,7 @@ def test_a_queue_that_runs_without_its_mirrors_is_noticed(running, wrong):
 def test_the_advice_is_a_quorum_queue_on_three_nodes(tmp_path):
     source = written(tmp_path, CONF | definitions(ALL, arguments={"x-queue-mode": "lazy"}))
     assert built(source, replicas=2)[1].to_copy == {"topic.x-queue-type": "quorum", "--replicas": "3"}
-    tables = configuration_of(source).tables
+    tables = read_configuration(source).tables
     plan = plan_of_tables({**tables, "topic": tables["topic"] | {"x-queue-type": "quorum"}}, NOWHERE)
     file = system_file_of(plan)
     assert (plan.cluster.mode, file.promise(plan).copies, file.promise(plan).may_split) == ("quorum", 2, False)
@@ -189,7 +189,7 @@ def test_the_audit_gives_mirrors_only_to_the_queues_that_the_policy_matches(tmp_
 
 
 def test_a_frozen_mirror_may_need_an_operator(tmp_path):
-    audit = audit_of(configuration_of(written(tmp_path, CONF | definitions(ALL)), with_server=False))
+    audit = audit_cluster(read_configuration(written(tmp_path, CONF | definitions(ALL)), with_server=False))
     services = {one.event: one.service for one in audit.judge_topic(None).forecasts}
     assert (services["pause-follower"], services["kill-leader"]) == (Service.NEEDS_OPERATOR, Service.CONTINUES)
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.discovery.reading import configuration_of, configuration_text
+from lab.discovery.reading import configuration_text, read_configuration
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.settings.read_back import differences
@@ -22,7 +22,7 @@ def built(source=None, topic="", version="3.13.7"):
     """Return the settings and the promise. `topic` has settings of the topic, with spaces between them."""
     options = [f"topic.{setting}" for setting in topic.split()]
     plan = plan_of_tables(
-        configuration_of(source, system="rabbitmq", version=version, settings=options).tables, NOWHERE
+        read_configuration(source, system="rabbitmq", version=version, settings=options).tables, NOWHERE
     )
     return system_file_of(plan).resolved(plan), system_file_of(plan).promise(plan)
 
@@ -103,7 +103,7 @@ def test_other_hosts_are_left_out_and_their_policy_keeps_its_rank(tmp_path):
     values, promise = built(source)
     assert [limit.messages for limit in promise.limits] == [99]
     assert sent(values).keys() == {"far", "ha", "a-b", "a-b_", "cap"}
-    assert "elsewhere" not in json.dumps(sent(values)) + configuration_text(configuration_of(source))
+    assert "elsewhere" not in json.dumps(sent(values)) + configuration_text(read_configuration(source))
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.events import EVENTS
 from lab.plan_checks.remedied import with_changes
 from lab.plans.planfile import build_plan
@@ -75,7 +75,7 @@ def test_files_of_master_and_slave_move_to_another_mode(tmp_path, mode, brokers,
     for number, (role, flush) in enumerate([("ASYNC_MASTER", "SYNC_FLUSH"), ("SLAVE", "ASYNC_FLUSH")]):
         lines = f"brokerName=a\nbrokerId={number}\nbrokerRole={role}\nflushDiskType={flush}\nnamesrvAddr=ns:9876\n"
         (tmp_path / f"broker-{number}.conf").write_text(lines)
-    plan = build_plan(configuration_of(tmp_path, system=None, version="5.5.1", mode=mode).tables, "test")
+    plan = build_plan(read_configuration(tmp_path, system=None, version="5.5.1", mode=mode).tables, "test")
     assert (plan.cluster.mode, plan.cluster.replicas, plan.cluster.namesrvs) == (mode, brokers, name_servers)
     assert plan.broker["flushDiskType"] == "SYNC_FLUSH"
     assert not [*product_of(plan).mistakes(plan)]

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.systems.system_files.api import NeverComplete
 from lab.systems.system_files.system_file import system_file_of
@@ -92,7 +92,7 @@ def test_a_list_is_complete_until_any_client_takes_jobs_even_if_it_vanishes(monk
 @pytest.mark.parametrize("mode", ["sentinel", "no-sentinel"])
 def test_a_list_has_no_positions_in_either_mode(mode):
     for command, noun in (("BRPOP", "list"), ("xreadgroup", "stream")):
-        configuration = configuration_of(None, system="valkey", mode=mode, settings=[f"receive={command}"])
+        configuration = read_configuration(None, system="valkey", mode=mode, settings=[f"receive={command}"])
         file = system_file_of(plan_of(configuration.tables))
         assert (configuration.topic_kind.noun, file.words.topic, file.has_positions) == (noun, noun, noun == "stream")
         assert file.has("promote") == (mode == "no-sentinel")

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.discovery.reading import configuration_of
+from lab.discovery.reading import read_configuration
 from lab.systems.system_files.api import Node, Settings
 from lab.systems.valkey import manual_failover, servers
 from lab.systems.valkey import system as valkey
@@ -33,7 +33,7 @@ COMPOSE = 'services:\n  db: {image: "redis:7"}\n  copy: {image: "redis:7", scale
 def test_the_files_choose_the_mode_unless_an_option_does(tmp_path, files, options, mode, replicas):
     for name, text in files.items():
         (tmp_path / name).write_text(text)
-    cluster = configuration_of(tmp_path, with_server=False, **options).tables["cluster"]
+    cluster = read_configuration(tmp_path, with_server=False, **options).tables["cluster"]
     assert (cluster.get("mode", "sentinel"), cluster["replicas"]) == (mode, replicas)
     assert ("roles" in cluster) == (mode == "sentinel")
 
