@@ -59,7 +59,7 @@ def test_what_could_not_run_says_so_and_is_tried_again(tmp_path: Path, monkeypat
     domains = [*representative_domains(failure_domains(cluster, lab_clusters(cluster)[0][0]))]
     tried: list[str] = []
 
-    def refuse(_, plan):
+    def refuse(_, plan, name):
         tried.append(plan.text)
         return Outcome(why=("no namespaces here",))
 
@@ -96,7 +96,7 @@ def test_an_interrupted_proof_goes_on_where_it_was(tmp_path: Path, monkeypatch) 
     domains = [*representative_domains(failure_domains(cluster, lab_clusters(cluster)[0][0]))]
     ran: list[str] = []
 
-    def carry_out(_, plan):
+    def carry_out(_, plan, name):
         ran.append(plan.text)
         if len(ran) == 2:
             raise KeyboardInterrupt
