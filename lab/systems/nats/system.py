@@ -7,11 +7,13 @@ nats.connect and the settings of producers and consumers that `lab.systems.nats.
 
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import nats.errors
 
+from lab.interpreter import python_command
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.nats import programs
@@ -102,7 +104,8 @@ class System:
     def guide(self, nodes: Sequence[Node]) -> ProgramGuide:
         addresses = [f"{node.address}:{node.access.get('port', CLIENT_PORT)}" for node in nodes]
         changed = {name: value.text for name, value in nodes[0].settings.resolved(DECLARED).deviations().items()}
-        return programs.guide(addresses, nodes[0].access.get("login", {}), changed)
+        guide = programs.guide(addresses, nodes[0].access.get("login", {}), changed)
+        return replace(guide, tools={"nats-request": python_command("lab.systems.nats.request_tool")})
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
         return programs.habits(sent, received, settings.topic, has_subjects="topic.subjects" in settings)
