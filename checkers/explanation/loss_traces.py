@@ -14,6 +14,7 @@ from checkers.explanation.consumer_explanations import causes_of_unhandled
 from checkers.explanation.loss_evidence import node_of
 from checkers.explanation.loss_faults import explained_losses
 from checkers.facts.crash_outcomes import CrashOutcome
+from checkers.facts.crashes import recorded_crashes
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.history.columns import Int
@@ -27,6 +28,7 @@ from checkers.node_logs.traces import (
     LogBounds,
     LossTrace,
     StoredCopy,
+    TracedCrash,
     TracedFault,
 )
 from checkers.summary import CrashReport
@@ -79,6 +81,7 @@ def trace_of_crash(facts: Facts, outcome: CrashOutcome, report: CrashReport, log
         faults=tuple(
             _traced(fault) for fault in facts.cluster_windows if fault.injected.holds and fault.touches([node])
         ),
+        crashes=_crashes(facts, [node]),
         logs={node: log},
         nodes=(node,),
         begin=started,
@@ -106,6 +109,7 @@ def _trace_of_outage(facts: Facts, group: str, read_logs: Callable[[str], Sequen
         last_ack=last.heal_end,
         claims=facts.history.meta.claims,
         faults=tuple(map(_traced, faults)),
+        crashes=_crashes(facts, members),
         logs={node: read_logs(node) for node in members},
         nodes=tuple(node for node in members if last.touches([node])),
         begin=last.inject_begin - BEFORE_NS,
@@ -123,6 +127,11 @@ def _members_and_faults(facts: Facts, group: str) -> tuple[list[str], list[Windo
 
 def _traced(fault: Window) -> TracedFault:
     return TracedFault(fault.effects, fault.targets, fault.inject_begin, fault.heal_end)
+
+
+def _crashes(facts: Facts, nodes: Sequence[str]) -> tuple[TracedCrash, ...]:
+    of_nodes = (crash for crash in recorded_crashes(facts.history) if crash.node in nodes)
+    return tuple(TracedCrash(crash.node, crash.time, crash.operation, dict(crash.files)) for crash in of_nodes)
 
 
 def _lost(facts: Facts) -> Iterator[_Messages]:
@@ -168,6 +177,7 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         claims=meta.claims,
         is_topic_gone=loss.is_topic_gone,
         faults=tuple(map(_traced, of_group)),
+        crashes=_crashes(facts, members),
         copies=copies,
         logs={node: read_logs(node) for node in members},
         bounds=_bounds(facts, loss.group),

@@ -33,7 +33,7 @@ _TIME: Final = re.compile(rf"""(?x) .{{0,24}}?  # such as the id of the process
     [ T](?P<hour>\d\d):(?P<minute>\d\d):(?P<second>\d\d) (?:[.,](?P<fraction>\d+))?
     (?: Z | [+-]\d\d:?\d\d | \ UTC )? \]? \ *
 """)
-_JAVA_HEAD: Final = re.compile(r"^(?:\[[^\]]*\] )?([A-Z]{4,5}) +\S+ +- +")
+_JAVA_HEAD: Final = re.compile(r"^(?:\[[^\]]*\] )?(TRACE|DEBUG|INFO|WARN|ERROR|FATAL) +\S+ +- +")
 """The level between the names of a thread and a logger, which would make several kinds of one message."""
 _SETTING: Final = re.compile(r"INFO \w+=")
 """RocketMQ lists hundreds of settings at each start."""

@@ -43,6 +43,16 @@ class TracedFault:
 
 
 @dataclass(frozen=True, slots=True)
+class TracedCrash:
+    """What a node had left when it was started after a fault; `time` is that of the start."""
+
+    node: str
+    time: int
+    operation: str = ""  # the call at which it was held, with its file; empty if the fault waited for none
+    file_sizes: Mapping[str, int] = field(default_factory=dict)  # of a few files: near that one, or else the newest
+
+
+@dataclass(frozen=True, slots=True)
 class LogBounds:
     """Where a node said that its log begins and ends, and whether it led. `time` is when it was asked."""
 
@@ -66,6 +76,7 @@ class LossTrace:
     claims: Claims = field(default_factory=Claims)
     is_topic_gone: bool = False
     faults: tuple[TracedFault, ...] = ()  # of the whole run
+    crashes: tuple[TracedCrash, ...] = ()  # likewise, in the order of time
     copies: Mapping[str, Sequence[StoredCopy]] = field(default_factory=dict)  # by node; without nodes that have none
     logs: Mapping[str, Sequence[LogEntry]] = field(default_factory=dict)  # of each node of the group, for the whole run
     bounds: Mapping[str, Sequence[LogBounds]] = field(default_factory=dict)  # likewise, in the order of time

@@ -74,6 +74,8 @@ def _release_behaviour(configuration: Configuration) -> _ReleaseBehaviour:
         claims=msgspec.structs.replace(claims, return_procedure=None),  # how the lab tests a return is no promise
         deciding_values=[setting.assignment for setting in configuration.deciding_settings],
         has_known_losses=[
-            plan.cluster.version in loss.affects for loss in product.known_losses() if loss.loses_messages
+            plan.cluster.version in loss.affects
+            for loss in product.known_losses()
+            if loss.loses_messages and not loss.is_only_named
         ],
     )

@@ -93,6 +93,9 @@ class KnownLoss:
     """False if it loses nothing (a stall, a redelivery, a node that does not start), or if the messages stay on the
     disk and a repair brings them back. Audits and assessments only name such a defect, and their results ignore it."""
     needs_new_topic: bool = False  # only a topic that has just been created can have the loss
+    is_only_named: bool = False
+    """True if it loses messages, but only after steps that no configuration shows and no assessment takes. Audits and
+    assessments then treat it like a defect that loses nothing."""
     reports: tuple[str, ...] = ()
     """The numbers of the public reports of this very defect, such as "#3661" or "KAFKA-16814". A defect without any
     counts as found by the lab, and its `source` must say "no public report known"."""
@@ -149,7 +152,7 @@ class KnownLoss:
     @property
     def threatens_topics_in_use(self) -> bool:
         """Whether audits and assessments, which are about existing topics, warn of it."""
-        return self.loses_messages and not self.needs_new_topic
+        return self.loses_messages and not self.needs_new_topic and not self.is_only_named
 
     @property
     def finding_id(self) -> str:

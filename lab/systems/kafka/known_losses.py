@@ -9,6 +9,7 @@ from checkers.node_logs.traces import LossTrace
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss
 from lab.systems.interface.reproductions import Symptom
+from lab.systems.kafka.reported_defects import REPORTED_DEFECTS
 
 
 def _torn_by_late_request(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -81,4 +82,5 @@ KNOWN_LOSSES: Final = (
         symptom=Symptom(CheckCode.TRANSACTIONS_HOLD, figure="processed-twice"),
         tries=4,
     ),
+    *REPORTED_DEFECTS,
 )

@@ -13,6 +13,7 @@ from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
+from lab.systems.nats.reported_defects import REPORTED_DEFECTS
 
 _CHECKSUM_DIFFERS: Final = re.compile(r"Stream metafile .*checksums do not match")
 _ORPHANED: Final = re.compile(r"Detected orphaned stream '\S+ > (?!brokerlab-other-)")  # the lab deletes those itself
@@ -198,4 +199,5 @@ KNOWN_LOSSES: Final = (
         remedies=(Remedy({"client.ack_policy": "explicit"}),),
         source="NATS' manual, consumers",
     ),
+    *REPORTED_DEFECTS,
 )

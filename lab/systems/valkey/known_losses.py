@@ -4,9 +4,10 @@ from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import BY_DESIGN, KnownLoss, Versions
+from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Symptom
 from lab.systems.valkey.modes import WITH_SENTINELS
+from lab.systems.valkey.reported_defects import REPORTED_DEFECTS
 
 KNOWN_LOSSES: Final = (
     KnownLoss(
@@ -29,10 +30,13 @@ KNOWN_LOSSES: Final = (
         "what the old master acknowledges after `SENTINEL FAILOVER`",
         "valkey-sentinel-failover",
         seen_in=("9.1.0",),
-        affects=BY_DESIGN,
+        affects=UNBOUNDED,
         procedure="add `COORDINATED` to the command, where the release has it",
         mode=WITH_SENTINELS,
-        source="redis #6062, valkey #1291",
+        is_only_named=True,
+        reports=("redis #6062", "valkey #1291"),
+        symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, cause="after-command"),
+        control=Control(ControlKind.PROCEDURE, run="valkey-coordinated-failover"),
     ),
     KnownLoss(
         "the last second, when a single node loses power",
@@ -87,4 +91,5 @@ KNOWN_LOSSES: Final = (
         symptom=Symptom(CheckCode.PROCESSES_HEALTHY, logged="Error in user declaration"),
         control=Control(ControlKind.NONE, reason="The lab fetches Valkey from conda-forge, which lacks 9.1.1."),
     ),
+    *REPORTED_DEFECTS,
 )

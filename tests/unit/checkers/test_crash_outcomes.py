@@ -203,6 +203,8 @@ def test_the_verdict_has_the_operation_the_files_the_last_lines_and_the_known_de
 
     def recognize(trace):
         is_known = trace.outcome == AFTER_CRASH and trace.crash.operation.startswith("rename")
+        left = [(crash.node, crash.operation, crash.file_sizes) for crash in trace.crashes]
+        is_known = is_known and left == [(NODE, "rename db/meta", {"db/meta.tmp": 16})]
         return [Recognized("torn-meta", ("It is known.",))] if is_known else []
 
     verdict = judge(story.at(10).finish().events, tmp_path, recognize=recognize)

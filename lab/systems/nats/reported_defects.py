@@ -1,0 +1,123 @@
+"""Defects from the tracker of nats-server that need an uncommon setting or moment, with the evidence of each."""
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from checkers.facts.crashes import Missing
+from checkers.facts.fault_effects import Effect
+from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.traces import NEVER_HANDLED, UNREACHABLE, LossTrace
+from checkers.node_logs.unusual import RESOLUTION_NS
+from checkers.remedy import Remedy
+from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency
+
+_WITH_ALL_FIXES: Final = Control(ControlKind.RELEASE, "--version 2.15.4")
+
+_UNDECRYPTABLE: Final = re.compile(r"Error decrypting our stream metafile")
+_STOPPED_IN_ORDER: Final = re.compile(r"JetStream Shutdown$")
+_RESTORED: Final = re.compile(r"Restored ([\d,]+) messages for stream '\S+ > (?!brokerlab-other-)")
+_EMPTY_SNAPSHOT: Final = re.compile(r"RAFT \[\S+ - _meta_\] Snapshot corrupt, too short")
+_ORPHANED: Final = re.compile(r"Detected orphaned stream '\S+ > (?!brokerlab-other-)")
+
+_NEW_MESSAGE_FOLDER: Final = re.compile(r"create \S+/streams/[^/]+/msgs")
+_TEMPORARY_SNAPSHOT: Final = re.compile(r"/_meta_/snapshots/snap\.\d+\.\d+\.tmp$")
+
+
+def _key_replaced_after_crash(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """A node has restored the stream after a crash, has then stopped in order, and could not decrypt the stream at its
+    next start."""
+    if not _may_lack_stream(trace) or any(Effect.CORRUPTS_STORE in fault.effects for fault in trace.faults):
+        return None
+    for node in trace.logs:
+        stops = [time for time, _, _ in trace.logged(node, _STOPPED_IN_ORDER)]
+        restorations = [time for time, _, _ in trace.logged(node, _RESTORED)]
+        if not stops or not restorations or restorations[0] > stops[0]:
+            continue
+        if refusals := _logged_since(trace, node, _UNDECRYPTABLE, stops[0]):
+            return refusals
+    return None
+
+
+def _purge_reset_numbers(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Consumers have skipped messages that were sent after a server had crashed without a folder for the stream's
+    messages, and had started with none."""
+    if trace.outcome != NEVER_HANDLED:
+        return None
+    for crash in trace.crashes:
+        if _NEW_MESSAGE_FOLDER.fullmatch(crash.operation) and crash.time < trace.last_ack:
+            since = crash.time - RESOLUTION_NS
+            starts = [(found[1], entry) for time, found, entry in trace.logged(crash.node, _RESTORED) if time >= since]
+            if starts and starts[0][0] == "0":
+                return [starts[0][1]]
+    return None
+
+
+def _temporary_snapshot_chosen(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """A node has started with the empty temporary file of a snapshot, has failed to load it, and has then deleted the
+    stream as an orphan."""
+    if not _may_lack_stream(trace):
+        return None
+    for crash in trace.crashes:
+        if any(size == 0 and _TEMPORARY_SNAPSHOT.search(path) for path, size in crash.file_sizes.items()):
+            refusals = _logged_since(trace, crash.node, _EMPTY_SNAPSHOT, crash.time)
+            deletions = _logged_since(trace, crash.node, _ORPHANED, crash.time)
+            if refusals and deletions:
+                return [*refusals, *deletions]
+    return None
+
+
+def _may_lack_stream(trace: LossTrace) -> bool:
+    return trace.is_topic_gone or trace.cause == Missing.TOPIC or trace.outcome == UNREACHABLE
+
+
+def _logged_since(trace: LossTrace, node: str, pattern: re.Pattern[str], since: int) -> list[LogEntry]:
+    return [entry for time, _, entry in trace.logged(node, pattern) if time >= since - RESOLUTION_NS]
+
+
+REPORTED_DEFECTS: Final = (
+    KnownLoss(
+        "an encrypted stream, when its server is killed within two minutes of its creation and later restarted",
+        "nats-replaced-key",
+        seen_in=("2.12.1",),
+        affects=Versions(last="2.12.3"),
+        remedies=(Remedy(version="2.12.4"),),
+        reports=("#7678",),
+        mechanism="A start without `index.db` does not load the stream's key. The next write of that index replaces "
+        "`meta.key`, while `meta.inf` stays encrypted with the old key.",
+        breaks=Promise.WRITTEN,
+        evidence=_key_replaced_after_crash,
+        frequency=Frequency(1, 1),
+        control=_WITH_ALL_FIXES,
+        is_only_named=True,
+    ),
+    KnownLoss(
+        "new messages for a consumer, after a single server was killed during a purge",
+        "nats-interrupted-purge",
+        seen_in=("2.12.1",),
+        affects=Versions(last="2.12"),
+        remedies=(Remedy(version="2.14.0"),),
+        reports=("#7676",),
+        mechanism="A purge moves the stream's files away before it stores the last sequence number. The stream then "
+        "starts again at 1, below the consumer's position.",
+        breaks=Promise.STORED,
+        evidence=_purge_reset_numbers,
+        control=_WITH_ALL_FIXES,
+        is_only_named=True,
+    ),
+    KnownLoss(
+        "all replicas on a server that is killed while it writes a snapshot of the metadata",
+        "nats-unfinished-snapshot",
+        seen_in=("2.12.1",),
+        affects=Versions(last="2.14.0"),
+        remedies=(Remedy(version="2.14.1"),),
+        reports=("#8101",),
+        mechanism="Its start takes the temporary file for the newest snapshot, and deletes the complete one. 30 s "
+        "later it deletes its streams as orphans.",
+        evidence=_temporary_snapshot_chosen,
+        frequency=Frequency(1, 1),
+        control=_WITH_ALL_FIXES,
+        is_only_named=True,
+    ),
+)

@@ -1,0 +1,51 @@
+"""Defects from the tracker of Valkey, with the evidence of each."""
+
+import itertools
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.traces import LOST, LossTrace
+from checkers.node_logs.unusual import RESOLUTION_NS
+from lab.systems.interface.known_losses import UNBOUNDED, KnownLoss, Promise
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency
+
+_TRUNCATED: Final = re.compile(r"Truncating the AOF (\S+) at offset (\d+)")
+_REVERTED: Final = re.compile(r"Revert incomplete MULTI/EXEC transaction")
+
+
+def _transaction_left_open(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """A start before the sends has truncated a file. One after them has reverted a transaction in that file which had
+    begun before the first truncation's offset."""
+    if trace.outcome != LOST:
+        return None
+    for node in trace.logs:
+        truncations = list(trace.logged(node, _TRUNCATED))
+        reversals = [
+            entry for time, _, entry in trace.logged(node, _REVERTED) if time >= trace.last_ack - RESOLUTION_NS
+        ]
+        for (time, first, entry), (later, second, later_entry) in itertools.pairwise(truncations):
+            is_around_sends = time < trace.last_ack <= later + RESOLUTION_NS
+            if reversals and is_around_sends and first[1] == second[1] and int(second[2]) < int(first[2]):
+                return [entry, reversals[0], later_entry]
+    return None
+
+
+REPORTED_DEFECTS: Final = (
+    KnownLoss(
+        "all messages between two starts, when a power cut before the first has torn a transaction or a script",
+        "valkey-torn-transaction",
+        seen_in=("9.1.0",),
+        affects=UNBOUNDED,
+        procedure="run `BGREWRITEAOF` after a start that has truncated the append-only file",
+        reports=("valkey #4342",),
+        mechanism="The first start removes only the torn command from the append-only file, and leaves its `MULTI`. "
+        "The second takes all later writes for a part of that unfinished transaction.",
+        breaks=Promise.SYNCED,
+        evidence=_transaction_left_open,
+        control=Control(ControlKind.PROCEDURE, run="valkey-rewrite-after-truncation"),
+        frequency=Frequency(1, 1),
+        is_only_named=True,
+    ),
+)

@@ -1,0 +1,128 @@
+"""The evidence of the defects from the trackers of NATS, Valkey and Kafka, each beside its near misses."""
+
+from dataclasses import replace
+
+import pytest
+
+from checkers.facts.fault_effects import Effect
+from checkers.node_logs.reading import LogEntry, Start, node_entries
+from checkers.node_logs.traces import AFTER_CRASH, NEVER_HANDLED, TracedCrash
+from checkers.summary import CrashReport
+from tests.unit.lab.finished_runs.test_known_defects import S, fault, logs, loss, named
+
+STREAM = "jetstream/$G/streams/lab"
+RESTORED = "[INF]   Restored {} messages for stream '$G > lab' in 1ms"
+
+
+def after_crash(finding, **more):
+    return replace(loss(finding, **more), outcome=AFTER_CRASH, crash=CrashReport(finding, "a", "f1"))
+
+
+RECOVERED, STOPPED = f"24 {RESTORED.format(150)}", "26 [INF] JetStream Shutdown"
+UNDECRYPTABLE = "27 [WRN]   Error decrypting our stream metafile: unable to recover keys"
+NEW_KEY = loss(is_topic_gone=True, logs=logs(a=[RECOVERED, STOPPED, UNDECRYPTABLE]))
+
+
+@pytest.mark.parametrize(
+    ("trace", "is_named"),
+    [
+        (NEW_KEY, True),
+        (after_crash("vanished-topic", logs=NEW_KEY.logs), True),
+        (replace(NEW_KEY, is_topic_gone=False), False),
+        (replace(NEW_KEY, logs=logs(a=[STOPPED, UNDECRYPTABLE])), False),  # no crash: the operator has changed the key
+        (replace(NEW_KEY, logs=logs(a=["9 [INF] JetStream Shutdown", RECOVERED, STOPPED, UNDECRYPTABLE])), False),
+        (replace(NEW_KEY, logs=logs(a=[RECOVERED, UNDECRYPTABLE])), False),
+        (replace(NEW_KEY, faults=(fault({Effect.CORRUPTS_STORE}, "a", 25, 26),)), False),
+    ],
+)
+def test_a_replaced_key(trace, is_named):
+    assert named(trace, "nats 2.12.1", "") == ["nats-replaced-key"] * is_named
+
+
+IN_PURGE = TracedCrash("a", 19 * S, f"create {STREAM}/msgs")
+SKIPPED = replace(loss(crashes=(IN_PURGE,), logs=logs(a=[f"19 {RESTORED.format(0)}"])), outcome=NEVER_HANDLED)
+
+
+@pytest.mark.parametrize(
+    ("trace", "is_named"),
+    [
+        (SKIPPED, True),
+        (replace(SKIPPED, crashes=(replace(IN_PURGE, operation=f"create {STREAM}/msgs/2.blk"),)), False),
+        (replace(SKIPPED, logs=logs(a=[f"19 {RESTORED.format(150)}"])), False),
+        (replace(SKIPPED, first_sent=10 * S, last_ack=12 * S), False),
+        (loss(crashes=SKIPPED.crashes, logs=SKIPPED.logs), False),
+    ],
+)
+def test_an_interrupted_purge(trace, is_named):
+    assert named(trace, "nats 2.12.1", "") == ["nats-interrupted-purge"] * is_named
+
+
+def left_snapshot(name):
+    return (TracedCrash("a", 10 * S, "", {f"jetstream/$SYS/_js_/_meta_/snapshots/{name}": 0}),)
+
+
+TOO_SHORT = "10 [WRN] RAFT [Zx3a9Qp1 - _meta_] Snapshot corrupt, too short"
+ORPHAN = "40 [WRN] Detected orphaned stream '$G > lab', will cleanup"
+FORGOTTEN = after_crash("vanished-topic", crashes=left_snapshot("snap.2.7.tmp"), logs=logs(a=[TOO_SHORT, ORPHAN]))
+
+
+@pytest.mark.parametrize(
+    ("trace", "is_named"),
+    [
+        (FORGOTTEN, True),
+        (replace(FORGOTTEN, crashes=left_snapshot("snap.2.7")), False),  # a complete snapshot has been damaged
+        (replace(FORGOTTEN, logs=logs(a=[ORPHAN])), False),
+        (replace(FORGOTTEN, logs=logs(a=[TOO_SHORT])), False),
+    ],
+)
+def test_an_unfinished_snapshot(trace, is_named):
+    assert named(trace, "nats 2.12.1", "") == ["nats-unfinished-snapshot"] * is_named
+
+
+def truncated(second, offset):
+    return f"{second} # !!! Truncating the AOF appendonly.aof.1.incr.aof at offset {offset} !!!"
+
+
+def reverted(second):
+    return f"{second} # Revert incomplete MULTI/EXEC transaction in AOF file appendonly.aof.1.incr.aof"
+
+
+@pytest.mark.parametrize(
+    ("lines", "is_named"),
+    [
+        ([truncated(19, 5040), reverted(24), truncated(24, 5000)], True),
+        ([truncated(19, 5040), reverted(24), truncated(24, 9000)], False),  # a later transaction was torn
+        ([reverted(24), truncated(24, 5000)], False),
+        ([truncated(19, 5040), truncated(24, 5000)], False),
+        ([truncated(5, 5040), reverted(10), truncated(10, 5000)], False),  # both before the sends
+    ],
+)
+def test_a_transaction_that_a_start_has_left_open(lines, is_named):
+    assert named(loss(logs=logs(a=lines)), "valkey 9.1.0", "") == ["valkey-torn-transaction"] * is_named
+
+
+NO_TOPIC_ID = (
+    "ERROR The log dir Log(dir=x-0) does not have a topic ID, which is not allowed when running in KRaft mode."
+)
+
+
+@pytest.mark.parametrize(
+    ("version", "finding", "line", "is_named"),
+    [
+        ("3.7.0", "failed-start", NO_TOPIC_ID, True),
+        ("3.7.1", "failed-start", NO_TOPIC_ID, False),
+        ("3.7.0", "vanished-topic", NO_TOPIC_ID, False),
+        ("3.7.0", "failed-start", "ERROR Encountered fatal fault: Error starting LogManager", False),
+    ],
+)
+def test_a_log_without_the_id_of_its_topic(version, finding, line, is_named):
+    trace = after_crash(finding, logs={"a": [LogEntry("a", None, line)]})
+    assert named(trace, f"kafka {version}", "kraft") == ["kafka-missing-topic-id"] * is_named
+
+
+def test_a_line_of_raft_keeps_its_level_and_its_group(tmp_path):
+    """Such a line has the form of the head of Java's lines, which the reading shortens."""
+    warning, java = "[WRN] RAFT [Zx3a9Qp1 - _meta_] Snapshot corrupt, too short", "[main] ERROR kafka.Kafka - Exiting"
+    (tmp_path / "stderr").write_text(f"[17] 1970/01/01 00:00:05.000000 {warning}\n1970-01-01T00:00:06.000 {java}\n")
+    entries = node_entries("a", [tmp_path / "stderr"], tmp_path, Start(None, 0))
+    assert [entry.text for entry in entries] == [warning, "ERROR Exiting"]
