@@ -9,7 +9,9 @@ from lab.finished_runs.spread import Difference, Spread
 from lab.systems.config_parsing.configuration import Configuration, Location
 from lab.systems.registry import product_named
 
-ACKS = Change("acks", "all", "1", (Location(Path("conf/application.yml"), 14, "spring.kafka.producer.acks"),))
+ACKS = Change(
+    "acks", "all", current="1", places=(Location(Path("conf/application.yml"), 14, "spring.kafka.producer.acks"),)
+)
 FLUSH = Change(
     "log.flush.interval.messages",
     "1",
@@ -84,7 +86,17 @@ def candidate(*rows: Row, **more) -> Candidate:
         left_out=("metric.reporters in server.properties, line 31, since it loads a class.",),
     )
     return replace(
-        Candidate(configuration, "conf", "kafka", "Kafka", "4.1.0", "3 brokers", rows, replicas=3, roles={"broker": 3}),
+        Candidate(
+            configuration=configuration,
+            name="conf",
+            system="kafka",
+            title="Kafka",
+            version="4.1.0",
+            shape="3 brokers",
+            rows=rows,
+            replicas=3,
+            roles={"broker": 3},
+        ),
         **more,
     )
 

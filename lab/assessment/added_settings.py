@@ -23,24 +23,26 @@ class AddedSettings:
 
 
 def added_settings(plan: Plan, settings: Resolved, claims: Claims) -> AddedSettings:
-    """Return what a plan with these settings and claims needs so that a new consumer group skips nothing. This needs
-    no server."""
-    assumed, conditions = [], []
-    if changes := lacking_changes(plan, settings, claims.to_keep_progress.settings):
-        assignments = ", ".join(f"{key}={value}" for key, value in changes.items())
-        assumed.append(
-            "Your consumer group exists and has stored its progress. The lab's is new, so it runs with "
-            f"{assignments}; otherwise it would skip messages after a fault that precedes its first commit."
-        )
-        of_client = assignments.replace("client.", "")
-        conditions.append(
-            f"No event shows this loss: without `{of_client}`, a consumer group that has no stored progress skips the "
-            "messages that wait for it. The lab was not given that setting, so check your consumers."
-        )
-    return AddedSettings(changes=changes, assumed=assumed, conditions=conditions)
+    """Return the settings that the plan lacks so that a new consumer group skips no message, with sentences that tell
+    the user about them. This needs no server."""
+    changes = lacking_changes(plan, settings, claims.to_keep_progress.settings)
+    if not changes:
+        return AddedSettings(changes=changes, assumed=[], conditions=[])
+    assignments = ", ".join(f"{key}={value}" for key, value in changes.items())
+    assumption = (
+        "Your consumer group exists and has stored its progress. The lab's is new, so it runs with "
+        f"{assignments}; otherwise it would skip messages after a fault that precedes its first commit."
+    )
+    client_assignments = assignments.replace("client.", "")
+    condition = (
+        f"No event shows this loss: without `{client_assignments}`, a consumer group that has no stored progress "
+        "skips the messages that wait for it. The lab was not given that setting, so check your consumers."
+    )
+    return AddedSettings(changes=changes, assumed=[assumption], conditions=[condition])
 
 
 def origins_with_added(configuration: Configuration, tables: Mapping[str, Any]) -> Origins:
-    """Return the origins of the settings in `tables`: the lab for each that differs from those of the configuration."""
+    """Return where each setting in a plan's `tables` comes from. A value that differs from the user's configuration is
+    attributed to the lab."""
     changed = (slot for slot in slots_in(tables) if value_at(tables, slot) != value_at(configuration.tables, slot))
     return {**configuration.value_origins, **dict.fromkeys(changed, Origin(Layer.LAB))}

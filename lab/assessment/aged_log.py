@@ -23,12 +23,18 @@ class AgedLog:
 
 
 def aged_log(plan: Plan) -> AgedLog:
-    """Return small files, and messages that fill one in `FILL_S`. If the lab cannot see or hasten the roll of a file,
-    it only waits for the messages of that time."""
+    """Return the additions to a plan that make the brokers roll over to a second log file before the first fault.
+
+    They are small files, and messages that fill one in `FILL_S` seconds. If the lab cannot see or hasten the roll of a
+    file, the run only waits for as many messages as are sent in that time.
+    """
     product = product_of(plan)
-    sign = None if plan.simulated or product.survey is not None else product.aging_signs(plan).get(ROLLED_FILE)
-    if sign is None or not sign.file_bytes or not plan.load.rate:
-        return AgedLog({"messages": FILL_S * plan.load.rate})
-    filling_bytes = math.ceil(sign.file_bytes * len(plan.cluster.nodes) / (FILL_S * plan.load.rate))
-    message_bytes = min(max(plan.load.message_bytes, filling_bytes), sign.file_bytes // MESSAGES_PER_FILE)
-    return AgedLog({"until": ROLLED_FILE}, sign.sooner, {"message_bytes": message_bytes})
+    can_see_files = not plan.simulated and product.survey is None
+    roll_sign = product.aging_signs(plan).get(ROLLED_FILE) if can_see_files else None
+    messages = FILL_S * plan.load.rate
+    if roll_sign is None or not roll_sign.file_bytes or not plan.load.rate:
+        return AgedLog(aging={"messages": messages})
+    filling_bytes = math.ceil(roll_sign.file_bytes * len(plan.cluster.nodes) / messages)
+    largest_bytes = roll_sign.file_bytes // MESSAGES_PER_FILE
+    message_bytes = min(max(plan.load.message_bytes, filling_bytes), largest_bytes)
+    return AgedLog(aging={"until": ROLLED_FILE}, settings=roll_sign.sooner, load={"message_bytes": message_bytes})

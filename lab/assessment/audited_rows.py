@@ -21,58 +21,80 @@ from lab.systems.config_parsing.configuration import Configuration
 
 
 class AuditedRows:
-    """The audit of one candidate, whose checked plan has only the user's settings. Raises PlanError."""
+    """Adds the findings and forecasts of `lab audit` to the measured results of one cluster.
+
+    `plan` is the cluster's checked plan, with only the user's settings. Raises PlanError.
+    """
 
     def __init__(self, configuration: Configuration, plan: Plan) -> None:
-        self._audit = audit = audit_cluster(configuration, plan=plan)
-        self._tried = tried = configuration.inventory.tried
+        """Audit the cluster, and collect the findings that its runs cannot show: those about its compose file, and
+        about the consumers of the tried topic that the lab leaves out."""
+        audit = audit_cluster(configuration, plan=plan)
         assert audit.judge_topic is not None
-        others = [one for one in configuration.inventory.topics if tried and one != tried and one.name == tried.name]
-        groups = [group for group in map(audit.find_group, others) if group is not None]
-        of_containers = _of_compose_file(configuration, audit)
-        self._findings = merge_findings([*audit.findings, *of_containers])
-        self._further = [*of_containers, *(one for group in groups for one in _of_consumer(group.judged))]
-        self._judged = {frozenset[tuple[str, str]](): audit.judge_topic(tried)}
+        tried = configuration.inventory.tried
+        topics = configuration.inventory.topics
+        other_consumers = [topic for topic in topics if tried and topic != tried and topic.name == tried.name]
+        groups = [group for group in map(audit.find_group, other_consumers) if group is not None]
+        consumer_findings = [finding for group in groups for finding in _consumer_death_findings(group.judged)]
+        compose_findings = _compose_file_findings(configuration, audit)
+
+        self._audit = audit
+        self._tried_topic = tried
+        self._findings = merge_findings([*audit.findings, *compose_findings])
+        self._further_findings = [*compose_findings, *consumer_findings]
+        self._judged_by_changes = {frozenset[tuple[str, str]](): audit.judge_topic(tried)}
 
     @property
     def subject(self) -> Subject:
-        """The topic that the lab builds. Only the text of a compose file tells how it is deployed."""
-        subject = self._judged[frozenset()].subject
+        """The topic that the lab builds, with its cluster. The deployment of a compose file is taken from its text,
+        since the running containers do not tell it."""
+        subject = self._judged_by_changes[frozenset()].subject
         with contextlib.suppress(PlanError):
             deployment = auditable_configuration(subject.configuration).deployment
             return replace(subject, configuration=replace(subject.configuration, deployment=deployment))
         return subject
 
-    def row(self, row: Row, event: Event, changes: Mapping[str, str]) -> Row:
-        """Return the row of a run with these changed settings, with its forecast and without a contradicted promise."""
-        judged = self._with(changes)
-        forecast = next((one for one in judged.forecasts if one.event == event.name), None)
+    def add_forecast(self, row: Row, event: Event, changes: Mapping[str, str]) -> Row:
+        """Return the result of an event with the audit's forecast for it, given the `changes` of settings in its run.
+
+        If the audit expects a loss or has a finding against the event, the result no longer counts as promised, since
+        the user's cluster may do worse than the lab's copy.
+        """
+        judged = self._judge_changed_topic(changes)
+        forecast = next((forecast for forecast in judged.forecasts if forecast.event == event.name), None)
         forecast = forecast or with_findings(forecast_of(event, judged.subject.claims), judged.findings)
-        findings = (*judged.findings, *self._further)
-        against = tuple({one.kind: one for one in reversed(findings) if one.harms(forecast.failures)}.values())
-        row = replace(row, forecast=forecast, contradicted_by=against)
+        findings = (*judged.findings, *self._further_findings)
+        first_by_kind = {finding.kind: finding for finding in reversed(findings) if finding.harms(forecast.failures)}
+        contradicting = tuple(first_by_kind.values())
+        row = replace(row, forecast=forecast, contradicted_by=contradicting)
         row = replace(row, against_forecast=contradiction_text(row, forecast))
-        if not row.is_promised or not (against or forecast.loss):
+        if not row.is_promised or not (contradicting or forecast.loss):
             return row
-        reasons = " ".join(f"{one.where}: {one.sentence}" for one in against) or forecast.why
+        reasons = " ".join(f"{finding.where}: {finding.sentence}" for finding in contradicting) or forecast.why
         return replace(row, is_promised=False, promise=f"Your cluster may do worse than this run. {reasons}")
 
-    def candidate(self, candidate: Candidate) -> Candidate:
-        """Return the candidate with the findings of all topics."""
+    def add_findings(self, candidate: Candidate) -> Candidate:
+        """Return the result of the cluster with the audit's findings for all its topics, and with the sentence that
+        says which topic was tried."""
         configuration = replace(candidate.configuration, inventory=candidate.configuration.inventory.without_reader())
-        choice = topic_choice(self._audit, self._tried)
+        choice = topic_choice(self._audit, self._tried_topic)
         return replace(candidate, configuration=configuration, findings=self._findings, topic_choice=choice)
 
-    def _with(self, changes: Mapping[str, str]) -> JudgedTopic:
+    def _judge_changed_topic(self, changes: Mapping[str, str]) -> JudgedTopic:
+        """Return the audit's findings and forecasts for the tried topic with these changed settings. They are
+        cached."""
         key = frozenset(changes.items())
-        if key not in self._judged:
+        if key not in self._judged_by_changes:
             assert self._audit.judge is not None
-            self._judged[key] = self._audit.judge(self._judged[frozenset()].subject.changed(changes))
-        return self._judged[key]
+            self._judged_by_changes[key] = self._audit.judge(
+                self._judged_by_changes[frozenset()].subject.changed(changes)
+            )
+        return self._judged_by_changes[key]
 
 
-def _of_compose_file(configuration: Configuration, audit: Audit) -> list[Finding]:
-    """Return what the text of a compose file shows and its running containers do not, such as a missing volume."""
+def _compose_file_findings(configuration: Configuration, audit: Audit) -> list[Finding]:
+    """Return the harmful findings that only the text of a compose file shows, such as a missing volume. `audit` is that
+    of its running containers. Other kinds of source have none."""
     try:
         files = auditable_configuration(configuration)
         findings = () if files is configuration else audit_cluster(files).findings
@@ -82,8 +104,11 @@ def _of_compose_file(configuration: Configuration, audit: Audit) -> list[Finding
     return [finding for finding in findings if finding.harmed_by and finding.kind not in known]
 
 
-def _of_consumer(judged: JudgedTopic) -> Iterator[Finding]:
-    """Yield the findings by which the death of a consumer that the lab has left out may lose messages."""
+def _consumer_death_findings(judged: JudgedTopic) -> Iterator[Finding]:
+    """Yield the findings by which messages may be lost when a consumer dies, each marked with that failure alone.
+
+    `judged` is the audit for a consumer that the lab has left out, so no run can show such a loss.
+    """
     death = frozenset({Failure.CONSUMER_DOWN})
     for finding in judged.findings:
         if finding.kind == "early-acknowledgement" or finding.harms(death):

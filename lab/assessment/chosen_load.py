@@ -18,33 +18,44 @@ SIZES: Final = range(48, 4_000_001)
 UNITS: Final = {"": 1, "k": 1000, "ki": 1 << 10, "m": 1_000_000, "mi": 1 << 20}
 
 
-def with_load(configurations: Sequence[Configuration], rate: int | None, size: int | str | None) -> list[Configuration]:
-    """Return the candidates with this rate and size of messages; None leaves them their own. Raises PlanError."""
-    producers, chosen = {}, {}
+def apply_load_options(
+    configurations: Sequence[Configuration], rate: int | None, size: int | str | None
+) -> list[Configuration]:
+    """Return the configurations with the send rate of --rate and the message size of --size in their load.
+
+    None keeps the present value. A rate also sets the number of producers, unless the load has one. Raises PlanError.
+    """
+    defaults = {}
+    chosen = {}
     if rate is not None:
-        producers["clients"], chosen["rate"] = _within(PRODUCERS, rate / RATE_OF_PRODUCER), rate
+        defaults["clients"] = _round_up_within(PRODUCERS, rate / RATE_OF_PRODUCER)
+        chosen["rate"] = rate
     if size is not None:
-        chosen["message_bytes"] = _bytes(str(size))
+        chosen["message_bytes"] = _parse_message_size(str(size))
     if not chosen:
         return list(configurations)
-    return [
-        replace(each, tables={**each.tables, "load": {**producers, **each.tables.get("load", {}), **chosen}})
-        for each in configurations
-    ]
+    changed = []
+    for configuration in configurations:
+        load = {**defaults, **configuration.tables.get("load", {}), **chosen}
+        changed.append(replace(configuration, tables={**configuration.tables, "load": load}))
+    return changed
 
 
-def consumers_for(rate: int) -> int:
-    """Return how many consumers keep up with a rate."""
-    return _within(CONSUMERS, rate / RATE_OF_CONSUMER)
+def consumers_needed(rate: int) -> int:
+    """Return how many consumers keep up with `rate` sends a second."""
+    return _round_up_within(CONSUMERS, rate / RATE_OF_CONSUMER)
 
 
-def _within(allowed: range, wanted: float) -> int:
+def _round_up_within(allowed: range, wanted: float) -> int:
+    """Return `wanted` rounded up, or the nearest end of the `allowed` range if it lies outside."""
     return max(allowed[0], min(math.ceil(wanted), allowed[-1]))
 
 
-def _bytes(text: str) -> int:
-    found = re.fullmatch(r"(\d{1,9}(?:\.\d+)?) ?((?:[km]i?)?)b?", text.strip().lower())
-    size = round(float(found[1]) * UNITS[found[2]]) if found else 0
+def _parse_message_size(text: str) -> int:
+    """Return the bytes of a value of --size, such as "2048" or "2KiB". Raises PlanError for any other text, and for a
+    size outside `SIZES`."""
+    match = re.fullmatch(r"(\d{1,9}(?:\.\d+)?) ?((?:[km]i?)?)b?", text.strip().lower())
+    size = round(float(match[1]) * UNITS[match[2]]) if match else 0
     if size not in SIZES:
         raise PlanError(f"--size {text}: a message has {SIZES[0]} to {SIZES[-1]:,} bytes; write 2048 or 2KiB")
     return size

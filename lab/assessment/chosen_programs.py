@@ -7,7 +7,7 @@ from lab.errors import PlanError
 from lab.programs.program_command import words_of
 
 
-def application_of(
+def parse_application(
     producer: str | None,
     consumers: str | Iterable[str],
     *,
@@ -18,8 +18,10 @@ def application_of(
     restart: bool,
     resume_s: float | None,
 ) -> Application | None:
-    """Return the programs of these options; None without any. Commands are split as a shell would, and no shell runs
-    them. Raises PlanError."""
+    """Return the user's producer and consumer programs from the options that describe them; None if there are none.
+
+    Commands are split as a shell would, and no shell runs them. Raises PlanError if a needed option is missing.
+    """
     commands = [consumers] if isinstance(consumers, str) else list(consumers)
     if producer is None:
         if commands or acknowledged or handled or key or restart or resume_s:
@@ -33,14 +35,14 @@ def application_of(
         raise PlanError("--topic NAME is needed: it is the topic, stream or queue of your programs")
     if commands and not handled:
         raise PlanError("--handled PATTERN is needed: it finds the keys that a consumer has handled")
-    words = [words_of(command, "--consumer") for command in commands]
+    consumer_commands = [words_of(command, "--consumer") for command in commands]
     application = Application(
-        words_of(producer, "--producer"),
-        acknowledged,
-        topic,
-        key,
-        words,
-        handled,
+        command=words_of(producer, "--producer"),
+        acknowledged=acknowledged,
+        topic=topic,
+        key=key,
+        consumers=consumer_commands,
+        handled=handled,
         resume_s=resume_s,
         restarts=restart,
     )

@@ -11,7 +11,7 @@ from checkers.claims import Claims
 from checkers.remedy import MODE, ChangeKind, is_of_topology
 from lab.assessment.added_settings import added_settings, origins_with_added
 from lab.assessment.aged_log import aged_log
-from lab.assessment.chosen_load import RATE_OF_CONSUMER, consumers_for
+from lab.assessment.chosen_load import RATE_OF_CONSUMER, consumers_needed
 from lab.errors import PlanError
 from lab.events import Event, Step, Target
 from lab.events.claimed_advice import without_mode_for_other_clients
@@ -59,25 +59,34 @@ _KINDS: Final = {Scope.SERVER: ChangeKind.SERVER, Scope.TOPIC: ChangeKind.TOPIC,
 
 
 def common_load(configurations: Sequence[Configuration], *, is_thorough: bool = False) -> dict[str, Any]:
-    """Return the load for all candidates: the first one that sets a key decides it."""
+    """Return the table [load] that all clusters of an assessment run under, so that their results can be compared.
+
+    The first configuration that sets a key decides it. The defaults are lighter where that is exact enough.
+    """
     chosen: dict[str, Any] = {}
     for configuration in reversed(configurations):
-        chosen |= {key: value for key, value in configuration.tables.get("load", {}).items() if key in COMMON_LOAD}
-    is_light = (
-        not is_thorough and chosen.keys().isdisjoint(LIGHT_LOAD) and all(map(_light_load_suffices, configurations))
-    )
-    return {**COMMON_LOAD, **(LIGHT_LOAD if is_light else {}), **chosen}
+        load = configuration.tables.get("load", {})
+        chosen |= {key: value for key, value in load.items() if key in COMMON_LOAD}
+    may_be_light = not is_thorough and chosen.keys().isdisjoint(LIGHT_LOAD)
+    if may_be_light and all(map(_light_load_suffices, configurations)):
+        return {**COMMON_LOAD, **LIGHT_LOAD, **chosen}
+    return {**COMMON_LOAD, **chosen}
 
 
 def _light_load_suffices(configuration: Configuration) -> bool:
-    """A downtime is only as exact as the pauses between the sends to one partition."""
+    """Return whether `LIGHT_LOAD` measures the downtimes of a cluster exactly enough. That needs few partitions, since
+    a downtime is only as exact as the pauses between the sends to one partition."""
     plan, _ = plan_from_tables(configuration.tables)
     partitions = plan.load.queues * len(plan.cluster.nodes)
     return partitions <= MOST_LIGHT_PARTITIONS and product_of(plan).light_load_suffices(plan)
 
 
 class Variant:
-    """The cluster of `tables`, which are those of a plan without faults. Raises PlanError and SetupError."""
+    """A user's cluster with some changed settings, or with none. Raises PlanError and SetupError.
+
+    `tables` are those of a plan without faults, before the `changes`. `no_consumers` says why the lab cannot run
+    consumers on the cluster, if it cannot. `origins` says where each setting comes from.
+    """
 
     def __init__(
         self,
@@ -86,13 +95,14 @@ class Variant:
         no_consumers: str = "",
         origins: Origins | None = None,
     ) -> None:
+        """Apply the changes to the tables, check the resulting plan, and derive what its settings promise."""
         self.changes = dict(changes or {})
         self._tables = with_changes(tables, self.changes)
         self._no_consumers = no_consumers
-        self._changed: dict[tuple[tuple[str, str], ...], Variant] = {}
+        self._variants_by_changes: dict[tuple[tuple[str, str], ...], Variant] = {}
         self._source = Source("", tables, origins=origins or {})
         self.checked: CheckedPlan = check_tables({"seed": SEED, **self._tables}, self._source)
-        self.claims: Claims = _claims_with_outlook(self.checked)
+        self.claims: Claims = _derive_claims(self.checked)
 
     @property
     def plan(self) -> Plan:
@@ -100,18 +110,22 @@ class Variant:
         return self.checked.plan
 
     def changed(self, changes: Changes) -> "Variant":
-        """Return the user's cluster with just these changes. Raises PlanError if the system refuses them."""
+        """Return the user's original cluster with these changes, in place of those of this variant. It is cached.
+        Raises PlanError if the system refuses them."""
         key = tuple(changes.items())
-        if key not in self._changed:
-            self._changed[key] = Variant(self._source.tables, changes, self._no_consumers, self._source.origins)
-        return self._changed[key]
+        if key not in self._variants_by_changes:
+            self._variants_by_changes[key] = Variant(
+                self._source.tables, changes, self._no_consumers, self._source.origins
+            )
+        return self._variants_by_changes[key]
 
     @cached_property
     def target(self) -> Target:
-        """What the events need to know."""
-        plan, product = self.plan, product_of(self.plan)
-        file = product.system_file(plan)
-        has_leading_roles = file is not None and file.has("leads")
+        """The description of this cluster from which an event builds its faults."""
+        plan = self.plan
+        product = product_of(plan)
+        system_file = product.system_file(plan)
+        has_leading_roles = system_file is not None and system_file.has("leads")
         return Target(
             product.claims(without_consumers(plan)),
             self.checked.topology,
@@ -126,22 +140,29 @@ class Variant:
 
     @property
     def needs_backlog(self) -> bool:
-        """Whether the consumers have to be slowed down, so that an event finds messages in the queue."""
+        """Whether the consumers have to be slowed down, so that an event finds messages in the queue. That is so if
+        consuming removes a message, and the consumers would keep up with the producers."""
         load = self.plan.load
-        keep_up = load.consumers > CONSUMED_SHARE * load.rate * load.handling_s
-        return self.claims.consuming_removes and load.rate > 0 and keep_up
+        consumers_keep_up = load.consumers > CONSUMED_SHARE * load.rate * load.handling_s
+        return self.claims.consuming_removes and load.rate > 0 and consumers_keep_up
 
     @property
     def has_costly_start(self) -> bool:
-        """Whether its runs are bound by CPU time rather than by timers."""
+        """Whether its servers need so much CPU time to start that this, and not their timers, limits how fast runs
+        go."""
         return product_of(self.plan).has_costly_start
 
-    def plan_of(self, event: Event, *, holds_fsyncs: bool = True) -> Plan:
-        """Return the checked plan of an event. Raises NotApplicableError, and PlanError if the lab cannot build it."""
+    def event_plan(self, event: Event, *, holds_fsyncs: bool = True) -> Plan:
+        """Return the checked plan that runs an event on this cluster. `holds_fsyncs` is false on a machine that cannot
+        delay fsyncs before a power cut.
+
+        Raises NotApplicableError if the cluster cannot have the event, and PlanError if the lab cannot build it.
+        """
         steps = event.steps(replace(self.target, holds_fsyncs=holds_fsyncs))
-        raised = self._raised_load(event)
-        load, consume_within = {**event.load, **event.load_for(self.target), **raised}, Drain().consume_within.s
-        settings, tables = dict(event.settings(self.target)), dict[str, Any]()
+        raised_load = self._raised_load(event)
+        load = {**event.load, **event.load_for(self.target), **raised_load}
+        settings = dict(event.settings(self.target))
+        tables: dict[str, Any] = {}
         if event.ages_log:
             aged = aged_log(self.plan)
             load |= aged.load
@@ -149,37 +170,53 @@ class Variant:
             tables["aging"] = dict(aged.aging)
         elif event.awaits_checkpoint and self.checkpoint_period_s:
             tables["aging"] = {"until": CHECKPOINT}
-        rate = raised.get("rate", self.plan.load.rate)
+        load, drain = self._load_and_drain(event, load, rate=raised_load.get("rate", self.plan.load.rate))
+        variant = self.changed({**self.changes, **settings}) if settings else self
+        if cluster_keys := event.cluster(self.target):
+            tables["cluster"] = {**variant._tables.get("cluster", {}), **cluster_keys}
+        return variant._checked_plan(event.name, f"{event.title}.", steps, load, drain=drain, **tables)
+
+    def _load_and_drain(
+        self, event: Event, load: dict[str, Any], *, rate: int
+    ) -> tuple[dict[str, Any], dict[str, Any]]:
+        """Return the tables [load] and [drain] of an event's plan, from the keys of `load` that the event sets.
+
+        Consumers are slowed down where they would otherwise hold no message, or leave none in the queue. The drain then
+        gets the time that they need to catch up.
+        """
+        consume_within_s = Drain().consume_within.s
         if event.victim.is_consumer:  # it catches up with what was sent while the group waited for it
-            consume_within += self.claims.redelivery_s or 0.0
+            consume_within_s += self.claims.redelivery_s or 0.0
             rate = min(rate, RATE_OF_CONSUMER)
             load = {"rate": rate, "handling": f"{1000 * BUSY_SHARE / rate:.3f}ms", **load}
         elif self.needs_backlog:
-            size = load.get("message_bytes", self.plan.load.message_bytes)
-            load = backlog_load(self.claims, self.plan.load.consumers, rate, size) | load
-            consume_within += BACKLOG_S
-        drain = {"consume_within": f"{consume_within:.0f}s", **self._tables.get("drain", {})}
+            message_bytes = load.get("message_bytes", self.plan.load.message_bytes)
+            load = backlog_load(self.claims, self.plan.load.consumers, rate, message_bytes) | load
+            consume_within_s += BACKLOG_S
+        drain = {"consume_within": f"{consume_within_s:.0f}s", **self._tables.get("drain", {})}
         if event.may_hang_leader and rate <= BRIEF_DRAIN_RATE:
             drain = {"budget": BRIEF_DRAIN, **drain}
-        cluster = self.changed({**self.changes, **settings}) if settings else self
-        if own_keys := event.cluster(self.target):
-            tables["cluster"] = {**cluster._tables.get("cluster", {}), **own_keys}
-        return cluster._checked_plan(event.name, f"{event.title}.", steps, load, drain=drain, **tables)
+        return load, drain
 
     @cached_property
     def checkpoint_period_s(self) -> float:
-        """How long an event may have to wait for the brokers' next checkpoint; 0 if none waits for it."""
+        """The seconds between two checkpoints of the brokers, for events that wait for one. It is 0 if the brokers
+        write none, or too rarely to wait for it."""
         sign = product_of(self.plan).aging_signs(self.plan).get(CHECKPOINT)
         return sign.period_s if sign is not None and sign.period_s <= LONGEST_PERIOD_S else 0.0
 
-    def calm_plan(self, seed: int) -> Plan:
-        """Return a short plan without faults, which measures latencies. Its servers' timers fire on time."""
+    def latency_plan(self, seed: int) -> Plan:
+        """Return a short plan without faults, which measures latencies. It has no timer slack, so that the servers'
+        timers fire on time."""
         cluster = {key: value for key, value in self._tables.get("cluster", {}).items() if key != "timer_slack"}
         return self._checked_plan("latency", "Load without faults.", (), {}, seed=seed, cluster=cluster)
 
     def tables_for_programs(self, name: str, steps: Sequence[Step]) -> tuple[dict[str, Any], Source]:
-        """Return the unchecked tables of a plan with these faults, and their source. It has none of the lab's
-        consumers, whose timers would lengthen every wait for a user's programs."""
+        """Return the unchecked tables of a plan that runs a user's own programs through these faults, and the source
+        that error messages name.
+
+        The plan has none of the lab's consumers, whose timers would lengthen every wait for the programs.
+        """
         load = {key: value for key, value in self._tables["load"].items() if key not in CONSUMERS} | {"consumers": 0}
         plan = {"name": name, "time_limit": time_limit_for(steps), "load": load, "fault": list(steps)}
         return self._tables | plan, self._source
@@ -192,59 +229,56 @@ class Variant:
         return value.text if value is not None and value.is_given else None
 
     def lacking(self, settings: Changes) -> dict[str, str]:
-        """See `lacking_changes`."""
+        """Return those of these settings that the cluster does not have yet, by the names under which --set takes
+        them."""
         return lacking_changes(self.plan, self.checked.settings, settings)
 
-    def kind_of(self, key: str) -> ChangeKind:
-        """Return what the change with this key applies to."""
-        return ChangeKind.TOPOLOGY if is_of_topology(key) else _KINDS[self.checked.settings.declared.scope_of(key)]
+    def change_kind(self, key: str) -> ChangeKind:
+        """Return whether a change with this key applies to the topology, the servers, the topic or the application."""
+        if is_of_topology(key):
+            return ChangeKind.TOPOLOGY
+        return _KINDS[self.checked.settings.declared.scope_of(key)]
 
     def needs_of_clients(self, key: str, value: str) -> str:
-        """Return what the application must change with a change of the topology, as a clause."""
+        """Return what the application must change if the cluster moves to the mode `value`, as a clause. It is empty if
+        the change with this `key` is no change of the mode."""
         mode = mode_named(product_of(self.plan).modes(), value) if key == f"--{MODE}" else None
         return mode.needs_of_clients if mode else ""
 
-    def without_application(self, changes: Changes) -> dict[str, str]:
-        """Return those of these changes that an unchanged application works with."""
-        kept = {key: value for key, value in changes.items() if self.kind_of(key) is not ChangeKind.APPLICATION}
+    def drop_application_changes(self, changes: Changes) -> dict[str, str]:
+        """Return the changes without those that need a changed application: settings of the clients, and a move to a
+        mode that needs other clients."""
+        kept = {key: value for key, value in changes.items() if self.change_kind(key) is not ChangeKind.APPLICATION}
         return without_mode_for_other_clients(kept, product_of(self.plan).modes(), self.checked.settings.declared)
 
     def _raised_load(self, event: Event) -> dict[str, int]:
-        """Return the keys of the load of which the event needs more than the common load has."""
+        """Return the keys of [load] that an event has to raise, because it needs more than the common load has."""
         least = {"rate": event.least_group_rate * len(self.plan.cluster.nodes), **event.least_load}
         return {key: value for key, value in least.items() if 0 < getattr(self.plan.load, key) < value}
 
     def _checked_plan(self, name: str, text: str, steps: Sequence[Step], load: Mapping[str, Any], **keys: Any) -> Plan:
+        """Return a checked plan of this cluster with the faults `steps`. `load` is merged into its table [load], and
+        `keys` replace top-level keys. Raises PlanError."""
         tables = {**self._tables, "name": name, "text": text, "seed": SEED, "time_limit": time_limit_for(steps), **keys}
-        judge = tables.get("judge", {})  # a node that needs a repair fails its row, whatever the vendor documents
+        judge = tables.get("judge", {})
+        # a node that needs a repair fails the event, whatever the vendor documents
         tables["judge"] = {**judge, "bounds": {"repairs": 0, **judge.get("bounds", {})}}
-        return check_tables(tables | {"load": {**tables["load"], **load}, "fault": list(steps)}, self._source).plan
+        tables["load"] = {**tables["load"], **load}
+        tables["fault"] = list(steps)
+        return check_tables(tables, self._source).plan
 
 
-def users_variant(
+def baseline_variant(
     configuration: Configuration, load: Mapping[str, Any], *, is_upgraded: bool = False
 ) -> tuple[Variant, Configuration]:
-    """Return the user's cluster under the common load, and the configuration with what the lab has assumed for it.
+    """Return the user's cluster as the lab runs it under `load`, without any advice, and the configuration with a list
+    of what the lab has assumed for that.
 
     A cluster that `is_upgraded` keeps its idle features, since the other version has to read their files, too. A
     compose file is started once to learn its nodes. Raises PlanError and SetupError.
     """
-    tables, origins = dict(configuration.tables), configuration.value_origins
-    tables["load"] = {**OWN_LOAD, **tables.get("load", {}), **load}
-    if not tables.get("simulated"):
-        tables["cluster"] = {**OWN_CLUSTER, **tables["cluster"]}
-    variant, no_consumers = Variant(tables, origins=origins), ""
+    tables, variant, no_consumers = _add_lab_defaults(configuration, load)
     assumed = [*configuration.assumed]
-    tables["load"] = {**product_of(variant.plan).usual_load(variant.plan), **tables["load"]}
-    if variant.claims.successor == "by-hand":  # also without a follower, since the advice may add one
-        tables["cluster"] = {**BY_HAND, **tables["cluster"]}
-    consumers = CONSUMERS | {"consumers": consumers_for(variant.plan.load.rate)}
-    try:
-        variant = Variant(tables | {"load": {**consumers, **tables["load"]}}, origins=origins)
-        tables["load"] = {**consumers, **tables["load"]}
-        no_consumers = "" if variant.plan.load.consumes else "The load has no consumer group."
-    except PlanError as error:
-        no_consumers = f"The lab has no consumers for this cluster: {error}"
     if variant.needs_backlog:
         assumed.append(
             "The consumers stay behind the producers, within the limits of the queue, since an empty queue has nothing "
@@ -254,17 +288,47 @@ def users_variant(
     added = added_settings(variant.plan, variant.checked.settings, variant.claims)
     savings = cpu_savings(variant.plan, variant.checked.settings, is_upgraded=is_upgraded)
     tables = savings.apply(with_changes(tables, added.changes))
-    conditions = (*configuration.conditions, *added.conditions)
-    completed = replace(configuration, assumed=(*assumed, *added.assumed, *savings.assumed), conditions=conditions)
-    origins = origins_with_added(configuration, tables)
-    variant = Variant(tables, no_consumers=no_consumers, origins=origins)
-    return variant, completed.with_settings(variant.checked.settings)
+    baseline = Variant(tables, no_consumers=no_consumers, origins=origins_with_added(configuration, tables))
+    completed = replace(
+        configuration,
+        assumed=(*assumed, *added.assumed, *savings.assumed),
+        conditions=(*configuration.conditions, *added.conditions),
+    )
+    return baseline, completed.with_settings(baseline.checked.settings)
 
 
-def _claims_with_outlook(checked: CheckedPlan) -> Claims:
+def _add_lab_defaults(configuration: Configuration, load: Mapping[str, Any]) -> tuple[dict[str, Any], Variant, str]:
+    """Return the user's tables with the lab's load, consumers and operator, where the user has set none.
+
+    The further results are the cluster, from which to read its claims, and why it has no consumers; that is empty if it
+    has some.
+    """
+    origins = configuration.value_origins
+    tables = dict(configuration.tables)
+    tables["load"] = {**OWN_LOAD, **tables.get("load", {}), **load}
+    if not tables.get("simulated"):
+        tables["cluster"] = {**OWN_CLUSTER, **tables["cluster"]}
+    variant = Variant(tables, origins=origins)
+    tables["load"] = {**product_of(variant.plan).usual_load(variant.plan), **tables["load"]}
+    if variant.claims.successor == "by-hand":  # also without a follower, since the advice may add one
+        tables["cluster"] = {**BY_HAND, **tables["cluster"]}
+
+    consumers = CONSUMERS | {"consumers": consumers_needed(variant.plan.load.rate)}
+    consuming_tables = tables | {"load": {**consumers, **tables["load"]}}
+    try:
+        consuming = Variant(consuming_tables, origins=origins)
+    except PlanError as error:
+        return tables, variant, f"The lab has no consumers for this cluster: {error}"
+    return consuming_tables, consuming, "" if consuming.plan.load.consumes else "The load has no consumer group."
+
+
+def _derive_claims(checked: CheckedPlan) -> Claims:
+    """Return what the settings of a plan promise, including the `outlook`, which has the bounds of losses and the known
+    alternatives. Raises PlanError if a setting has a value from which they cannot be computed."""
     product = product_of(checked.plan)
     claims = product.claims(checked.plan)
     try:
-        return msgspec.structs.replace(claims, outlook=product.stated_claims(checked.plan, checked.settings).outlook)
+        outlook = product.stated_claims(checked.plan, checked.settings).outlook
+        return msgspec.structs.replace(claims, outlook=outlook)
     except (ValueError, ArithmeticError) as error:
         raise PlanError(str(error)) from None

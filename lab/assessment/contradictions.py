@@ -21,10 +21,11 @@ class Contradiction(Enum):
 
 
 def measured_service(row: Row) -> Service:
-    """Return how the clients fared while the fault lasted, in the terms of a forecast."""
+    """Return whether the service continued, was degraded, needed an operator or stopped while the fault of an event
+    lasted. A forecast uses the same terms, so the two can be compared."""
     if row.breakdown is Result.NO_FAILOVER:
         return Service.NEEDS_OPERATOR
-    if row.breakdown or row.stalls or _have_waited(row, PRODUCERS):
+    if row.breakdown or row.stalls or _waited_until_fault_ended(row, PRODUCERS):
         return Service.STOPS
     if row.never_recovered:  # sends may work again although a node never returns to its group
         has_resumed = row.producers_down_s is not None and row.producers_down_s[1] is not None
@@ -32,37 +33,43 @@ def measured_service(row: Row) -> Service:
     failures = row.forecast.failures if row.forecast is not None else frozenset()
     # as for the whole cluster, the time of a failover or of a quick restart does not count
     has_group_waited = Failure.QUICK_RESTART not in failures and any(outage.until_healed for outage in row.groups_down)
-    if has_group_waited or (_have_waited(row, CONSUMERS) and Failure.CONSUMER_DOWN not in failures):
+    have_consumers_waited = Failure.CONSUMER_DOWN not in failures and _waited_until_fault_ended(row, CONSUMERS)
+    if has_group_waited or have_consumers_waited:
         return Service.DEGRADED
     return Service.NEEDS_OPERATOR if row.needs_promotion else Service.CONTINUES
 
 
-def _have_waited(row: Row, who: str) -> bool:
-    """Return whether producers or consumers were not served again before the fault ended, or not even after that."""
+def _waited_until_fault_ended(row: Row, who: str) -> bool:
+    """Return whether `who`, the producers or the consumers, were served again only after the fault, or never."""
     down_s = row.down_s(who)
     is_endless = row.result is Result.ENDLESS_DOWNTIME and down_s is not None and down_s[1] is None
     return is_endless or who in row.waited_for_healing
 
 
-def contradiction_of(row: Row, forecast: Forecast) -> Contradiction | None:
-    """Return the worst that the row has against the forecast. What a limit of the topic has removed does not count."""
-    has_bound = forecast.bound_s is not None and Failure.LEADER_ALONE not in forecast.failures
+def find_contradiction(row: Row, forecast: Forecast) -> Contradiction | None:
+    """Return the worst way in which the measured result of an event is worse than its forecast; None if it fits.
+
+    Messages that a retention limit of the topic has removed do not count as a loss.
+    """
     if row.lost and row.lost > row.removed_by_limit and forecast.loss is Loss.NONE:
         return Contradiction.LOSS
-    if has_bound and _oldest_loss_s(row) > TIMER_SLACK * (forecast.bound_s or 0.0) + TIMER_SLACK_S:
-        return Contradiction.OLDER_LOSS
+    if forecast.bound_s is not None and Failure.LEADER_ALONE not in forecast.failures:
+        oldest_allowed_s = TIMER_SLACK * forecast.bound_s + TIMER_SLACK_S
+        if _oldest_loss_s(row) > oldest_allowed_s:
+            return Contradiction.OLDER_LOSS
     if forecast.service is not Service.CONTINUES or measured_service(row) is Service.CONTINUES:
         return None
     return Contradiction.NO_START if row.breakdown is Result.NO_START else Contradiction.NO_SERVICE
 
 
 def _oldest_loss_s(row: Row) -> float:
+    """Return how old the oldest lost message was at the fault, at least; 0 if none was lost or its age is unknown."""
     return row.lost_age_s[0] if row.lost and row.lost_age_s else 0.0
 
 
 def contradiction_text(row: Row, forecast: Forecast) -> str:
-    """Return the contradiction as sentences; empty if there is none."""
-    match contradiction_of(row, forecast):
+    """Return sentences that say how the measured result of an event contradicts its forecast; empty if it does not."""
+    match find_contradiction(row, forecast):
         case None:
             return ""
         case Contradiction.LOSS:

@@ -13,27 +13,35 @@ from lab.systems.registry import product_of
 
 
 def refuse_unknown_events(known: Sequence[str], only: Collection[str], accepted: Collection[str]) -> None:
-    """Raise PlanError with each name that is not among the known ones."""
-    named = [*(("--only", name) for name in only), *(("--accept", name) for name in accepted if name != CONSUMER_START)]
-    unknown = [
+    """Raise PlanError with a line for each event name in --only or --accept that is not among the `known` ones."""
+    named = [("--only", name) for name in only]
+    named += [("--accept", name) for name in accepted if name != CONSUMER_START]
+    mistakes = [
         f"{option}: no event is called {name!r}{nearest(name, known)}" for option, name in named if name not in known
     ]
-    if unknown:
-        raise PlanError("\n".join(unknown))
+    if mistakes:
+        raise PlanError("\n".join(mistakes))
 
 
 def refuse_impossible_events(
     configurations: Sequence[Configuration], only: Collection[str], accepted: Collection[str], *, is_upgraded: bool
 ) -> None:
-    """Do the same before any server is needed, for the names that none of these clusters can have."""
-    known = [*(event.name for event in EVENTS), *(("upgrade", "rollback") if is_upgraded else ())]
-    if others := [name for name in (*only, *accepted) if name not in known]:
-        known += (name for each in configurations for name in _events_of_roles(each, others))
+    """Raise PlanError if --only or --accept names an event that none of these clusters can have. This needs no server,
+    so a typing error is refused before any download."""
+    known = [event.name for event in EVENTS]
+    if is_upgraded:
+        known += ["upgrade", "rollback"]
+    if unknown := [name for name in (*only, *accepted) if name not in known]:
+        for configuration in configurations:
+            known += _role_kill_events(configuration, unknown)
         refuse_unknown_events(known, only, accepted)
 
 
-def _events_of_roles(configuration: Configuration, asked: Sequence[str]) -> Iterator[str]:
-    """Yield kill-ROLE for each further role. Where only a start tells the roles, any that is asked for may exist."""
+def _role_kill_events(configuration: Configuration, asked: Sequence[str]) -> Iterator[str]:
+    """Yield the event name kill-ROLE for each role that the cluster has beside its brokers.
+
+    If only a start of the cluster tells its roles, yield each such name that was `asked` for, since it may exist.
+    """
     plan = plan_to_show(configuration.tables, NOWHERE)
     if product_of(plan).knows_nodes(plan):
         topology = topology_of(plan)

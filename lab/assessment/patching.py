@@ -24,10 +24,10 @@ from lab.settings.declared import Scope
 from lab.systems.config_parsing.configuration import Configuration, Named
 from lab.systems.config_parsing.editing import ManualStep, StepKind
 
-FIRST: Final = "advice.patch"
-SECOND: Final = "advice-2.patch"
-OF_SERVERS: Final = "advice-servers.patch"
-_OF_AUDIT: Final = "To apply the fixes"
+FIRST_PATCH: Final = "advice.patch"
+SECOND_PATCH: Final = "advice-2.patch"
+SERVERS_PATCH: Final = "advice-servers.patch"
+_AUDIT_TITLE: Final = "To apply the fixes"
 _PURPOSES: Final = {
     Goal.ONE_NODE: "against the failure of one node",
     Goal.POWER_CUT: "against a power cut of all nodes",
@@ -35,145 +35,190 @@ _PURPOSES: Final = {
 }
 
 
-def with_patches(candidate: Candidate, folder: Path) -> Candidate:
-    """Write a patch for each step of the advice into a folder, and return the candidate with them and with
-    their lines in its changes. Raises SetupError."""
-    for name in (FIRST, SECOND, OF_SERVERS):
+def write_advice_patches(candidate: Candidate, folder: Path) -> Candidate:
+    """Write a patch of the user's files into `folder` for each step of the advice, in place of earlier ones.
+
+    Return the candidate with these patches, and with their lines in its changes. A cluster that was given as a plan or
+    without files gets none. Raises SetupError.
+    """
+    for name in (FIRST_PATCH, SECOND_PATCH, SERVERS_PATCH):
         remove_earlier(folder / name)
-    named, steps = candidate.configuration.named, [step for step in candidate.steps if step.changes]
+    named = candidate.configuration.named
     if named.source is None or named.source.suffix.lower() == ".toml":
         return candidate
-    chain = [step for step in steps if step.goal is not Goal.SERVERS_ALONE]
-    alone = [step for step in steps if step.goal is Goal.SERVERS_ALONE]
+    steps = [step for step in candidate.steps if step.changes]
+    main_steps = [step for step in steps if step.goal is not Goal.SERVERS_ALONE]
+    server_steps = [step for step in steps if step.goal is Goal.SERVERS_ALONE]
     try:
-        patched = [*_of_steps(named, chain, [folder / FIRST, folder / SECOND])]
+        patched = [*_write_step_patches(named, main_steps, [folder / FIRST_PATCH, folder / SECOND_PATCH])]
         has_first = any(patch.path for _, patch in patched)
-        patched += _of_steps(named, alone, [folder / (OF_SERVERS if has_first else FIRST)])
+        patched += _write_step_patches(named, server_steps, [folder / (SERVERS_PATCH if has_first else FIRST_PATCH)])
     except PlanError as error:
         note = f"There is no patch, since the files cannot be read without a run: {' '.join(str(error).split())}"
         return replace(candidate, notes=(*candidate.notes, note))
-    with_lines = {step.goal: step for step, _ in patched}
-    steps = [with_lines.get(step.goal, step) for step in candidate.steps]
+    patched_by_goal = {step.goal: step for step, _ in patched}
+    steps = [patched_by_goal.get(step.goal, step) for step in candidate.steps]
     return replace(candidate, steps=tuple(steps), patches=tuple(patch for _, patch in patched))
 
 
-def patch_of_audit(audit: Audit, path: Path, accepted: Sequence[str] = ()) -> Patch:
-    """Write the fixes of the errors and warnings that are not accepted, and of those that these fixes uncover, as more
-    replicas uncover that a leader acknowledges alone. Raises PlanError and SetupError."""
+def write_audit_patch(audit: Audit, path: Path, accepted: Sequence[str] = ()) -> Patch:
+    """Write a patch to `path` that fixes the errors and warnings of an audit which are not `accepted`, and return it.
+
+    A fix may uncover another finding, as more replicas uncover that a leader acknowledges alone. So the changed files
+    are audited again until nothing new is left to fix. Raises PlanError and SetupError.
+    """
     remove_earlier(path)
     if os.path.lexists(path) and not (path.is_file() and path.stat().st_size == 0):
         raise PlanError(f"--patch: {path} exists, and is no patch of the lab; name another file")
     configuration = audit.groups[0].judged.subject.configuration if audit.groups else None
     if configuration is None or configuration.form is None or configuration.named.source is None:
         text = "Make them yourself. A patch needs the files of one cluster, for which there is a forecast."
-        return Patch(_OF_AUDIT, steps=(ManualStep(StepKind.EDIT, text),))
-    wanted, in_code = [*_fixes(audit)], [*dict.fromkeys(_steps_in_code(audit))]
+        return Patch(_AUDIT_TITLE, steps=(ManualStep(StepKind.EDIT, text),))
+    fixes = [*_wanted_fixes(audit)]
+    code_steps = [*dict.fromkeys(_source_code_steps(audit))]
     if configuration.inventory.has_only_clients:
-        return _patch_of_clients(audit, configuration.named, in_code, path)
-    draft = _draft(configuration.named, (one.setting for one in wanted))
-    before, outcomes = draft.whole_cluster(), list[Outcome]()
-    while wanted:
-        outcomes += draft.change(wanted)
-        tried = {(one.wanted.setting, one.wanted.topic) for one in outcomes}
-        after = audit_cluster(draft.state.configuration)
-        fixes = _fixes(replace(after, findings=tuple(mark_accepted(after.findings, accepted))))
-        wanted = [one for one in fixes if (one.setting, one.topic) not in tried]
-    return _finished(patch_of(_OF_AUDIT, outcomes, in_code), draft, before, outcomes, path)
+        return _write_client_patch(audit, configuration.named, code_steps, path)
+
+    draft = _open_draft(configuration.named, (fix.setting for fix in fixes))
+    before = draft.whole_cluster()
+    outcomes: list[Outcome] = []
+    while fixes:
+        outcomes += draft.change(fixes)
+        tried = {(outcome.wanted.setting, outcome.wanted.topic) for outcome in outcomes}
+        next_audit = audit_cluster(draft.state.configuration)
+        next_audit = replace(next_audit, findings=tuple(mark_accepted(next_audit.findings, accepted)))
+        fixes = [fix for fix in _wanted_fixes(next_audit) if (fix.setting, fix.topic) not in tried]
+    return _write_draft(patch_of(_AUDIT_TITLE, outcomes, code_steps), draft, before, outcomes, path)
 
 
-def _patch_of_clients(audit: Audit, named: Named, in_code: Sequence[ManualStep], path: Path) -> Patch:
-    """Return the patch for clients whose cluster no file describes. Their fixes uncover no others."""
-    wanted = [*_fixes(audit)]
+def _write_client_patch(audit: Audit, named: Named, code_steps: Sequence[ManualStep], path: Path) -> Patch:
+    """Write and return the patch for an audit of clients whose cluster no file describes.
+
+    One round is enough, since their fixes uncover no other findings. `code_steps` are the changes that the user has to
+    make in source code.
+    """
+    fixes = [*_wanted_fixes(audit)]
     try:
         draft = Draft(named)
     except PlanError:  # only a build file shows the system
-        findings = filter(_is_to_fix, audit.findings)
-        steps = (ManualStep(StepKind.APPLICATION, f"For {one.where}: {one.change}.") for one in findings)
-        return Patch(_OF_AUDIT, steps=tuple(steps))
-    before, outcomes = draft.whole_cluster(), draft.change(wanted)
-    return _finished(patch_of(_OF_AUDIT, outcomes, in_code), draft, before, outcomes, path)
+        findings = filter(_needs_fix, audit.findings)
+        steps = (ManualStep(StepKind.APPLICATION, f"For {finding.where}: {finding.change}.") for finding in findings)
+        return Patch(_AUDIT_TITLE, steps=tuple(steps))
+    before = draft.whole_cluster()
+    outcomes = draft.change(fixes)
+    return _write_draft(patch_of(_AUDIT_TITLE, outcomes, code_steps), draft, before, outcomes, path)
 
 
-def _steps_in_code(audit: Audit) -> Iterator[ManualStep]:
-    for finding in filter(_is_to_fix, audit.findings):
-        for fix in (fix for fix in finding.fixes if fix.is_in_code):
-            yield ManualStep(StepKind.APPLICATION, f"For {finding.where}: {fix}.")
+def _source_code_steps(audit: Audit) -> Iterator[ManualStep]:
+    """Yield an instruction for each fix that the user has to make in source code, which no patch edits."""
+    for finding in filter(_needs_fix, audit.findings):
+        for fix in finding.fixes:
+            if fix.is_in_code:
+                yield ManualStep(StepKind.APPLICATION, f"For {finding.where}: {fix}.")
 
 
-def _fixes(audit: Audit) -> Iterator[Wanted]:
-    """Yield each setting that the findings want changed, once for each topic.
+def _wanted_fixes(audit: Audit) -> Iterator[Wanted]:
+    """Yield each setting in a configuration file that the findings of an audit want changed, once for each topic.
 
-    Where two findings want different values, the worse finding decides.
+    Where two findings want different values, the worse finding decides, since it comes first.
     """
-    topics = {str(topic): topic for group in audit.groups for topic in group.topics}
-    subject, seen = audit.groups[0].judged.subject, set()
-    for finding in filter(_is_to_fix, audit.findings):
-        own = [topics.get(name) for name in finding.topics] or [None]
-        for fix in (fix for fix in finding.fixes if not fix.is_in_code):
+    topics_by_name = {str(topic): topic for group in audit.groups for topic in group.topics}
+    subject = audit.groups[0].judged.subject
+    seen = set()
+    for finding in filter(_needs_fix, audit.findings):
+        topics = [topics_by_name.get(name) for name in finding.topics] or [None]
+        for fix in finding.fixes:
+            if fix.is_in_code:
+                continue
             name = subject.name_of(fix.setting)
-            is_shared = subject.values.declared.scope_of(name) is Scope.SERVER
-            for topic in own[:READ_SINGLY] if is_shared else own:
+            is_server_setting = subject.values.declared.scope_of(name) is Scope.SERVER
+            affected_topics = topics[:READ_SINGLY] if is_server_setting else topics
+            for topic in affected_topics:
                 if (name, topic) not in seen:
                     seen.add((name, topic))
                     yield Wanted(fix.setting, fix.value, topic)
 
 
-def _is_to_fix(finding: Finding) -> bool:
+def _needs_fix(finding: Finding) -> bool:
+    """Return whether a patch should fix a finding. Accepted findings and mere facts need no fix, and a known defect of
+    the version needs one only if it breaks what the settings promise."""
     if finding.is_accepted or finding.severity is Severity.FACT:
         return False
     return finding.rule != known_defect.id or is_broken_promise(finding)
 
 
-def _of_steps(named: Named, steps: Sequence[AdviceStep], paths: list[Path]) -> Iterator[tuple[AdviceStep, Patch]]:
-    """Yield each step with the lines of its patch, and that patch, which applies on top of the one before."""
+def _write_step_patches(
+    named: Named, steps: Sequence[AdviceStep], paths: list[Path]
+) -> Iterator[tuple[AdviceStep, Patch]]:
+    """Write a patch of the user's files for each step of the advice, each to the next unused one of `paths`.
+
+    Yield the step, with the patched lines in its changes, and its patch. Each patch applies on top of the one before.
+    """
     if not steps:
         return
-    draft = _draft(named, (change.setting for step in steps for change in step.changes))
+    draft = _open_draft(named, (change.setting for step in steps for change in step.changes))
     topic = draft.state.configuration.inventory.tried
-    earlier: list[ManualStep] = []
+    prerequisites: list[ManualStep] = []
     for step in steps:
-        wanted = [Wanted(key, value, topic) for key, value in step.remedy.settings.items()]
-        title = f"To apply the advice {_PURPOSES[step.goal]}"
+        purpose = _PURPOSES[step.goal]
         before = draft.whole_cluster()
-        outcomes = draft.change(wanted)
-        patch = _finished(patch_of(title, outcomes, [*earlier, *_of_topology(step)]), draft, before, outcomes, paths[0])
-        yield replace(step, changes=tuple(_with_lines(change, outcomes, before) for change in step.changes)), patch
-        paths = paths[1:] if patch.path else paths
-        earlier = [ManualStep(StepKind.PREREQUISITE, f"First apply the advice {_PURPOSES[step.goal]}.")]
+        outcomes = draft.change([Wanted(key, value, topic) for key, value in step.remedy.settings.items()])
+        patch = patch_of(f"To apply the advice {purpose}", outcomes, [*prerequisites, *_topology_steps(step)])
+        patch = _write_draft(patch, draft, before, outcomes, paths[0])
+        changes = tuple(_attach_patched_lines(change, outcomes, before) for change in step.changes)
+        yield replace(step, changes=changes), patch
+        if patch.path:
+            paths = paths[1:]
+        prerequisites = [ManualStep(StepKind.PREREQUISITE, f"First apply the advice {purpose}.")]
 
 
-def _with_lines(change: Change, outcomes: Sequence[Outcome], files: Configuration) -> Change:
-    """Return a change with the lines of the patch, if that makes it."""
+def _attach_patched_lines(change: Change, outcomes: Sequence[Outcome], files: Configuration) -> Change:
+    """Return an advised change with the lines that the patch edits for it in the user's `files`. If none of the patch's
+    `outcomes` edits its setting, it is returned as it is."""
     edits = [edit for outcome in outcomes if outcome.wanted.setting == change.setting for edit in outcome.edits]
     names = {path.resolve(): path for path in files.inventory.paths.values()}
     return replace(change, hunks=hunks_of_edits(edits, names)) if edits else change
 
 
-def _of_topology(step: AdviceStep) -> Iterator[ManualStep]:
-    if changes := [change for change in step.changes if change.kind is ChangeKind.TOPOLOGY]:
-        text = f"First change the cluster to {listed([*map(str, changes)])}, which no patch does."
-        if step.remedy.settings:
-            text += " The settings below need that, and may stop sends without it. New nodes need them, too."
-        yield ManualStep(StepKind.PREREQUISITE, text)
-    yield from (ManualStep(StepKind.APPLICATION, one.needs_of_clients) for one in changes if one.needs_of_clients)
+def _topology_steps(step: AdviceStep) -> Iterator[ManualStep]:
+    """Yield the instructions for the changes of the topology in a step of the advice, such as more replicas, and for
+    what the application must change with them. No patch can make those."""
+    changes = [change for change in step.changes if change.kind is ChangeKind.TOPOLOGY]
+    if not changes:
+        return
+    text = f"First change the cluster to {listed([*map(str, changes)])}, which no patch does."
+    if step.remedy.settings:
+        text += " The settings below need that, and may stop sends without it. New nodes need them, too."
+    yield ManualStep(StepKind.PREREQUISITE, text)
+    for change in changes:
+        if change.needs_of_clients:
+            yield ManualStep(StepKind.APPLICATION, change.needs_of_clients)
 
 
-def _draft(named: Named, advised: Iterable[str]) -> Draft:
-    """Return the files without each --set of an advised setting, which would hide what they say."""
+def _open_draft(named: Named, advised: Iterable[str]) -> Draft:
+    """Return an editable copy of the user's files. Each --set of an `advised` setting is dropped, since it would hide
+    what the files say about that setting."""
     draft = Draft(named)
     name_of = draft.state.subject(None).name_of
-    names = {*map(name_of, advised)}
-    kept = tuple(text for text in named.settings if name_of(text.partition("=")[0].strip()) not in names)
-    return draft if len(kept) == len(named.settings) else Draft(replace(named, settings=kept))
+    advised_names = {*map(name_of, advised)}
+    kept_options = tuple(
+        text for text in named.settings if name_of(text.partition("=")[0].strip()) not in advised_names
+    )
+    return draft if len(kept_options) == len(named.settings) else Draft(replace(named, settings=kept_options))
 
 
-def _finished(patch: Patch, draft: Draft, before: Configuration, outcomes: Sequence[Outcome], path: Path) -> Patch:
-    """Write the edits that a draft has got since it was the whole cluster ``before``, if any, and add what must be done
-    first."""
-    old, by_hand = audit_cluster(before), [one.wanted for one in outcomes if not one.is_patched]
-    patch = replace(patch, steps=(*patch.steps, *new_errors(old, draft, by_hand)))
-    if not (revisions := draft.take_revisions()):
+def _write_draft(patch: Patch, draft: Draft, before: Configuration, outcomes: Sequence[Outcome], path: Path) -> Patch:
+    """Write the pending edits of a draft to `path`, if it has any, and return `patch` with warnings for the user.
+
+    The warnings name errors that the edits add, options that the result relies on, and dangers of the restart. `before`
+    is the cluster without the edits, and `outcomes` says which changes the draft could make.
+    """
+    audit_before = audit_cluster(before)
+    manual_changes = [outcome.wanted for outcome in outcomes if not outcome.is_patched]
+    patch = replace(patch, steps=(*patch.steps, *new_errors(audit_before, draft, manual_changes)))
+    revisions = draft.take_revisions()
+    if not revisions:
         return patch
     named = draft.state.configuration.named
-    cautions = (*reliance_on_options(named), *dangers_of_restart(old))
+    cautions = (*reliance_on_options(named), *dangers_of_restart(audit_before))
     return written(replace(patch, steps=(*patch.steps, *cautions)), revisions, named.source or Path(), path)

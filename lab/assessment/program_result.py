@@ -1,6 +1,6 @@
 """What the events did to a user's own programs: the column that stands beside that of the lab's clients."""
 
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum, auto
 from pathlib import Path
 from typing import Any, Final
@@ -24,11 +24,12 @@ class ProgramResult(StrEnum):
 
     @property
     def gate(self) -> str:
-        """What it means for the exit code. A program that is stuck may only need longer, as for `lab try`."""
+        """What this result means for the exit code: valid, invalid or unknown. A program that is stuck is unknown, as
+        for `lab try`, since it may only need longer."""
         if self in (ProgramResult.LOSS, ProgramResult.LONG_DOWNTIME):
             return "invalid"
-        is_open = self in (ProgramResult.STUCK, ProgramResult.NOT_TRIED, ProgramResult.UNDECIDED)
-        return "unknown" if is_open else "valid"
+        is_undecided = self in (ProgramResult.STUCK, ProgramResult.NOT_TRIED, ProgramResult.UNDECIDED)
+        return "unknown" if is_undecided else "valid"
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +38,7 @@ class ProgramRow:
 
     result: ProgramResult
     reason: str = ""  # sentences; empty if nothing went wrong
+    _: KW_ONLY
     acknowledged: int | None = None
     lost: int | None = None  # keys that are gone or were never handled, without those skipped at the start
     never_handled: int = 0  # those of `lost` that the consumers missed, although no broker is known to lack them
@@ -90,7 +92,7 @@ class ProgramRow:
         }
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Programs:
     """What holds for all events with the programs."""
 
@@ -103,11 +105,12 @@ class Programs:
 
     @property
     def gate(self) -> str:
-        """What it means for the exit code."""
+        """What this means for the exit code: invalid if consumers skipped messages at their start, unless --accept
+        allows that."""
         return "invalid" if self.skipped_at_start and not self.is_start_accepted else "valid"
 
     def to_json(self) -> dict[str, Any]:
-        """Return it as plain JSON values."""
+        """Return these facts as plain JSON values."""
         return {
             "weak_acknowledgements": list(self.weak_acknowledgements),
             "skipped_at_start": self.skipped_at_start,

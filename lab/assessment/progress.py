@@ -1,7 +1,7 @@
 """How far an assessment has come, for a display that follows it."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from enum import Enum, auto
 
 from lab.assessment.result import Goal, Row
@@ -24,6 +24,7 @@ class RowProgress:
     title: str
     with_advice: bool
     stage: Stage
+    _: KW_ONLY
     row: Row | None = None  # of every row that is done; of one that is repeated, the result so far
     step: Goal | None = None  # of the advice
 

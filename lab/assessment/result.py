@@ -4,7 +4,7 @@ Texts are whole sentences unless a field says otherwise. They may contain text f
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass, field
 from enum import Enum, StrEnum, auto
 from pathlib import Path
 from typing import Any, Final, Literal
@@ -67,7 +67,7 @@ class Result(StrEnum):
 
     @property
     def gate(self) -> str:
-        """What it means for the exit code: valid, invalid or unknown."""
+        """What this result means for the exit code: valid, invalid or unknown."""
         broken = (Result.NO_START, Result.NO_FAILOVER, Result.NO_RECOVERY)
         if self in (Result.LOSS, *broken, Result.FAILED_CHECK, Result.LONG_DOWNTIME):
             return INVALID
@@ -83,6 +83,7 @@ class Change:
 
     setting: str
     value: str
+    _: KW_ONLY
     current: str | None = None  # None if the user's settings leave it at its default
     places: tuple[Location, ...] = ()
     edit: str = ""  # what to write into the user's files, if no option changes the setting
@@ -93,6 +94,7 @@ class Change:
     needs_of_clients: str = ""  # of another mode: what the application must change with it
 
     def __str__(self) -> str:
+        """Return "setting=value", or a phrase such as "3 replicas" for a change of the topology."""
         if self.kind is ChangeKind.TOPOLOGY:
             return topology_phrase(self.setting.removeprefix("--"), self.value, has_groups=self.has_groups)
         return f"{self.setting}={self.value}"
@@ -118,6 +120,7 @@ class Advice:
     none: no setting avoids the loss, or the change could not be tried."""
 
     changes: tuple[Change, ...] = ()
+    _: KW_ONLY
     text: str = ""
     is_confirmed: bool = False  # a run with these changes lost nothing
     is_unavoidable: bool = False  # no known setting avoids the loss
@@ -144,7 +147,7 @@ class Advice:
             "text": self.text,
             "confirmed": self.is_confirmed,
             "unavoidable": self.is_unavoidable,
-            "report": _text(self.report),
+            "report": _path_json(self.report),
             "command": self.command or None,
         }
 
@@ -159,7 +162,7 @@ class OtherRun:
 
     def to_json(self) -> dict[str, Any]:
         """Return the run as plain JSON values."""
-        return {"verdict": self.verdict, "reason": self.reason or None, "report": _text(self.report)}
+        return {"verdict": self.verdict, "reason": self.reason or None, "report": _path_json(self.report)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +184,7 @@ class WithoutProcedure:
             "verdict": self.verdict,
             "lost": self.lost,
             "known_losses": list(self.known_losses),
-            "report": _text(self.report),
+            "report": _path_json(self.report),
             "command": self.command or None,
         }
 
@@ -207,6 +210,7 @@ class Row:
     title: str  # the event in plain words, without a full stop: "The leader is killed"
     verdict: RowVerdict
     reason: str = ""  # the cause of the loss, or why the row is otherwise not valid; empty for a valid row
+    _: KW_ONLY
     acknowledged: int | None = None
     lost: int | None = None  # acknowledged messages that are gone, or that the consumer group never handled
     lost_age_s: Interval | None = None  # how old the oldest of them was at the fault, as a lower and an upper bound
@@ -265,7 +269,7 @@ class Row:
 
     @property
     def downtime_samples(self) -> int:
-        """How often the downtime was measured. The row has the longest."""
+        """How many times the downtime of the event was measured. The row shows the longest of them."""
         return len(self.sampled_down_s) or int(bool(self.producers_down_s or self.consumers_down_s))
 
     @property
@@ -275,17 +279,18 @@ class Row:
 
     @property
     def has_waited_in_window(self) -> bool:
-        """Whether no send of the window before the fault was acknowledged, so that a run without a loss is no luck."""
+        """Whether there were sends in the window before the fault, and the broker acknowledged none of them early. A
+        run without a loss is then no luck."""
         evidence = self.evidence
         return evidence is not None and bool(evidence.window_s and evidence.count) and not evidence.acknowledged
 
     def down_s(self, who: str) -> Interval | None:
-        """Return the longest stall of `PRODUCERS` or `CONSUMERS`."""
+        """Return the bounds of the longest stall of `who`, which is `PRODUCERS` or `CONSUMERS`."""
         return self.producers_down_s if who == PRODUCERS else self.consumers_down_s
 
     def own_wait_s(self, who: str) -> float | None:
-        """Return the upper bound of that stall without `until_healing_s`, the part in which it only waited for the lab
-        to end the fault. None if it has no upper bound."""
+        """Return how long the producers or the consumers stalled at most, without the part in which they only waited
+        for the lab to end the fault (`until_healing_s`). None if the stall has no upper bound."""
         _, upper = self.down_s(who) or (0.0, None)
         return None if upper is None else max(0.0, upper - self.until_healing_s.get(who, 0.0))
 
@@ -296,7 +301,7 @@ class Row:
 
     @property
     def result(self) -> Result:
-        """The worst that the row has shown."""
+        """The worst that the event has shown, from a loss down to a kept promise."""
         if self.lost:
             return Result.LOSS
         if self.breakdown is not None:
@@ -317,7 +322,7 @@ class Row:
 
     @property
     def is_excused(self) -> bool:
-        """Whether its result would change the exit code only if --only named the event."""
+        """Whether the result is not valid, but the exit code ignores it, because --only has not named the event."""
         is_ignored = self.gates_only_if_named or (self.gates_only_loss and not self.lost)
         return is_ignored and self.result.gate != VALID
 
@@ -336,11 +341,11 @@ class Row:
             "reason": self.reason or None,
             "acknowledged": self.acknowledged,
             "lost": self.lost,
-            "lost_age_s": _bounds(self.lost_age_s),
+            "lost_age_s": _interval_json(self.lost_age_s),
             "second_copies": self.second_copies,
             "redelivered": self.redelivered,
-            "producers_down_s": _bounds(self.producers_down_s),
-            "consumers_down_s": _bounds(self.consumers_down_s),
+            "producers_down_s": _interval_json(self.producers_down_s),
+            "consumers_down_s": _interval_json(self.consumers_down_s),
             "downtime_samples": self.downtime_samples,
             "sampled_down_s": list(self.sampled_down_s),
             "waited_for_healing": list(self.waited_for_healing),
@@ -373,7 +378,7 @@ class Row:
             "skipped": self.is_skipped,
             "shared_with": list(self.shared_with),
             "advice": None if self.advice is None else self.advice.to_json(),
-            "report": _text(self.report),
+            "report": _path_json(self.report),
             "command": self.command or None,
         }
 
@@ -411,6 +416,7 @@ class AdviceStep:
 
     goal: Goal
     changes: tuple[Change, ...]
+    _: KW_ONLY
     rows: tuple[Row, ...] = ()  # one for each event; those without a run are skipped. Empty if it cannot be tried
     worsenings: Mapping[str, Worsening] = field(default_factory=dict)  # by event
     latency_cost: Any = None  # as a candidate has it
@@ -443,7 +449,7 @@ class AdviceStep:
         }
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Candidate:
     """The assessment of one cluster: its rows, and the rows of the same events with all the advice."""
 
@@ -483,13 +489,13 @@ class Candidate:
     @property
     def worse(self) -> dict[str, str]:
         """By event: a sentence about what got worse with the advice."""
-        return {event: f"With the advice, {each.clause}." for event, each in self.worsenings.items()}
+        return {event: f"With the advice, {worsening.clause}." for event, worsening in self.worsenings.items()}
 
     @property
     def verdict(self) -> str:
-        """Valid, invalid or unknown, for the user's settings and never for the advised ones. Programs count, too."""
-        of_programs = (column.gate for column in (*(row.programs for row in self.rows), self.programs) if column)
-        return _worst([*(row.gate for row in self.rows if row.is_applicable), *of_programs])
+        """The worst verdict of the events with the user's settings and programs. Runs with the advice never count."""
+        program_gates = (column.gate for column in (*(row.programs for row in self.rows), self.programs) if column)
+        return _worst_verdict([*(row.gate for row in self.rows if row.is_applicable), *program_gates])
 
     def to_json(self) -> dict[str, Any]:
         """Return the candidate as plain JSON values."""
@@ -540,7 +546,7 @@ class Assessment:
     @property
     def verdict(self) -> str:
         """Invalid if a row is invalid or exceeds the downtime; else unknown if one is unknown or was not tried."""
-        return _worst(candidate.verdict for candidate in self.candidates)
+        return _worst_verdict(candidate.verdict for candidate in self.candidates)
 
     @property
     def exit_code(self) -> ExitCode:
@@ -548,31 +554,38 @@ class Assessment:
         return VERDICT_EXIT[self.verdict]
 
     def __bool__(self) -> bool:
+        """Return whether the verdict is valid, so that `assert assessment` is a gate."""
         return self.verdict == VALID
 
     def to_json(self) -> dict[str, Any]:
         """Return what `--json` prints."""
         return {
             "verdict": self.verdict,
-            "rows": [{"candidate": each.name, **row.to_json()} for each in self.candidates for row in each.rows],
+            "rows": [
+                {"candidate": candidate.name, **row.to_json()}
+                for candidate in self.candidates
+                for row in candidate.rows
+            ],
             "candidates": [candidate.to_json() for candidate in self.candidates],
             "load": self.load,
             "downtime_s": self.downtime_s,
             "omitted_events": list(self.omitted_events),
             "interrupted": self.is_interrupted,
-            "folder": _text(self.folder),
-            "page": _text(self.page),
+            "folder": _path_json(self.folder),
+            "page": _path_json(self.page),
         }
 
 
-def _worst(verdicts: Iterable[str]) -> str:
+def _worst_verdict(verdicts: Iterable[str]) -> str:
     """Return the worst of these verdicts. Without any, nothing was shown, which is unknown."""
     return min(verdicts, key=(INVALID, UNKNOWN, VALID).index, default=UNKNOWN)
 
 
-def _bounds(interval: Interval | None) -> list[float | None] | None:
+def _interval_json(interval: Interval | None) -> list[float | None] | None:
+    """Return the bounds of an interval as a JSON list; None if it was not measured."""
     return None if interval is None else list(interval)
 
 
-def _text(path: Path | None) -> str | None:
+def _path_json(path: Path | None) -> str | None:
+    """Return a path as a JSON string; None without one."""
     return None if path is None else str(path)

@@ -33,9 +33,10 @@ class _WithEvents(click.Command):
 
 def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run: bool) -> list["Configuration"]:
     """Return the clusters that the command names. Raises PlanError, also for an event that none of them has."""
-    from lab.assessment.assess import event_names, read_candidates
-    from lab.assessment.chosen_load import with_load
+    from lab.assessment.chosen_candidates import read_candidates
+    from lab.assessment.chosen_load import apply_load_options
     from lab.assessment.event_choice import refuse_impossible_events
+    from lab.assessment.request import event_names
 
     configurations = read_candidates(
         sources,
@@ -51,22 +52,23 @@ def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run:
     )
     only, accepted = event_names(asked["only"]), event_names(asked["accept"])
     refuse_impossible_events(configurations, only, accepted, is_upgraded=bool(asked["upgrade_to"]))
-    return with_load(configurations, asked["rate"], asked["size"])
+    return apply_load_options(configurations, asked["rate"], asked["size"])
 
 
 def _application(asked: Mapping[str, Any]) -> "Application | None":
     """Return the programs that the command names. Raises PlanError."""
-    from lab.assessment.chosen_programs import application_of
+    from lab.assessment.chosen_programs import parse_application
 
     resume_s = None if asked["resume_within"] is None else seconds_of(asked["resume_within"], "--resume-within")
     options = {name: asked[name] for name in ("acknowledged", "handled", "topic", "key", "restart")}
-    return application_of(asked["producer"], asked["consumers"], resume_s=resume_s, **options)
+    return parse_application(asked["producer"], asked["consumers"], resume_s=resume_s, **options)
 
 
 def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
     """Print what is known without a server, and download what is missing."""
-    from lab.assessment.assess import event_names, fetch_servers
+    from lab.assessment.chosen_candidates import fetch_servers
     from lab.assessment.rendering.opening import opening_lines
+    from lab.assessment.request import event_names
 
     _application(asked)  # a mistake is refused before any download
     configurations = _candidates(sources, asked, for_run=False)
@@ -145,15 +147,10 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
     import msgspec
 
     from checkers.text.passwords import masked_command
-    from lab.assessment.assess import (
-        Request,
-        carry_out_assessment,
-        event_names,
-        preview_json,
-        preview_text,
-    )
+    from lab.assessment.assess import carry_out_assessment
     from lab.assessment.rendering import render_markdown, render_text
     from lab.assessment.rendering.live import LiveTable
+    from lab.assessment.request import Request, event_names, preview_json, preview_text
     from lab.assessment.trials.candidate_runs import Gate
     from lab.batch.suite import Execution
     from lab.batch.termination import sigterm_as_interrupt
@@ -161,14 +158,14 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
     if as_json and as_markdown:
         raise PlanError("--json and --markdown exclude each other")
     request = Request(
-        event_names(asked["only"]),
-        Gate(_seconds(asked["downtime"]), event_names(asked["accept"])),
-        not asked["no_advice"],
-        not asked["no_latency"],
-        Execution(asked["jobs"], asked["scheduler"], asked["fresh"]),
-        out,
-        masked_command(lab_command(*sys.argv[1:])),
-        asked["upgrade_to"],
+        only=event_names(asked["only"]),
+        gate=Gate(_seconds(asked["downtime"]), event_names(asked["accept"])),
+        with_advice=not asked["no_advice"],
+        with_latency=not asked["no_latency"],
+        execution=Execution(asked["jobs"], asked["scheduler"], asked["fresh"]),
+        out=out,
+        command=masked_command(lab_command(*sys.argv[1:])),
+        upgrade_to=asked["upgrade_to"],
         is_thorough=asked["thorough"],
         application=_application(asked),
     )

@@ -169,12 +169,12 @@ def _write_patch(
     path: Path, result: "Audit", accepted: Sequence[str], *, as_markdown: bool
 ) -> tuple[dict[str, Any], str]:
     """Return how to apply the patch, as JSON and as text."""
-    from lab.assessment.patching import patch_of_audit
+    from lab.assessment.patching import write_audit_patch
     from lab.assessment.rendering.markdown import patch_markdown
     from lab.assessment.rendering.patches import patch_lines
     from lab.assessment.rendering.terminal_text import screen_width
 
-    patch = patch_of_audit(result, path, accepted)
+    patch = write_audit_patch(result, path, accepted)
     return patch.to_json(), patch_markdown(patch) if as_markdown else "\n".join(patch_lines(patch, screen_width()))
 
 

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from lab.assessment.patching import patch_of_audit
+from lab.assessment.patching import write_audit_patch
 from lab.audit.sources import AuditOptions, audit_source
 from lab.systems.registry import product_named
 from tests.live.patched_servers import STARTS, VERSIONS
@@ -47,7 +47,7 @@ def audit(folder):
 def patched(folder, system, edits):
     """Edit an example, apply the audit's patch to it, and return the lines that this has added outside of JSON."""
     edited(folder, system, *edits)
-    if (patch := patch_of_audit(audit(folder), folder.with_suffix(".patch"))).path is None:
+    if (patch := write_audit_patch(audit(folder), folder.with_suffix(".patch"))).path is None:
         return set()
     subprocess.run(shlex.split(patch.command), check=True)
     return set(re.findall(r'(?m)^\+([^+"\n]+)$', patch.path.read_text()))
@@ -107,7 +107,7 @@ def findings_of_new_dump(operator, system):
 
 
 def printed_commands(operator):
-    patch = patch_of_audit(audit(operator.dump), operator.folder / "fix.patch")
+    patch = write_audit_patch(audit(operator.dump), operator.folder / "fix.patch")
     return [step.command for step in patch.instructions(limit=None) if step.command and step.command != patch.command]
 
 
@@ -213,7 +213,7 @@ def test_rocketmq_needs_no_command_but_files_with_the_named_settings(tmp_path):
         with dumped(tables, tmp_path / name) as operator:
             kinds.append({finding.kind for finding in audit(operator.dump).findings})
         assert printed_commands(operator) == []
-        steps = patch_of_audit(audit(operator.dump), operator.folder / "fix.patch").steps
+        steps = write_audit_patch(audit(operator.dump), operator.folder / "fix.patch").steps
         for key, value, nodes in re.findall(r"Set `(\w+)=(\w+)` for the (\w+)", " ".join(step.text for step in steps)):
             tables[{"servers": "broker", "masters": "master"}[nodes]][key] = value
     assert kinds[0] - kinds[1] >= {"async-master", "async-flush", "slave-refuses-reads"}

@@ -6,7 +6,7 @@ with what the broker could lose, which follows from how the model is built.
 
 from dataclasses import replace
 
-from lab.assessment.conclusions.verdict import Ground, headline_of
+from lab.assessment.conclusions.verdict import VerdictReason, headline_facts
 from lab.assessment.result import Goal
 from nemesis.restarting import Handover
 from tests.model.comparison import wrong_losses, wrong_unhandled, wrong_verdict
@@ -216,5 +216,5 @@ def wrong_summary(assessment):
     stated = (assessment.verdict, assessment.to_json()["verdict"], assessment.exit_code)
     if stated != (right, right, EXIT_CODES[right]):
         yield "wrong summary", f"{stated}, and the rows make it {right}"
-    if ((ground := headline_of(assessment).ground) is Ground.LOSS) != has_loss:
+    if ((ground := headline_facts(assessment).reason) is VerdictReason.LOSS) != has_loss:
         yield "wrong headline", f"{ground.name} above rows that lose {[row.lost for row in rows]}"

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from lab.assessment.conclusions.risks import Level, level_of
-from lab.assessment.conclusions.verdict import Ground, headline_of
+from lab.assessment.conclusions.risks import RiskLevel, worst_risk_level
+from lab.assessment.conclusions.verdict import VerdictReason, headline_facts
 from lab.assessment.program_result import ProgramResult
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.rendering.folding import has_passed
@@ -86,9 +86,9 @@ def test_a_flaw_of_the_programs_loses_messages_only_in_their_column(tmp_path, ev
     assert (row.lost, row.gate, row.programs.result) == (0, "valid", ProgramResult.LOSS)
     assert (row.programs.lost, assessment.exit_code) == (missed[event], 1)
     assert assessment.to_json()["rows"][0]["programs"]["lost"] == missed[event]
-    assert (level_of(assessment), headline_of(assessment).ground, has_passed(row)) == (
-        Level.FAILS,
-        Ground.LOSS_BY_PROGRAMS,
+    assert (worst_risk_level(assessment), headline_facts(assessment).reason, has_passed(row)) == (
+        RiskLevel.FAILS,
+        VerdictReason.LOSS_BY_PROGRAMS,
         False,
     )
     assert three_lines(assessment, assessment.candidates[0])[0].answer.startswith("Your programs lose")
@@ -115,7 +115,7 @@ def test_a_program_that_never_resumes_is_named_and_does_not_pass(tmp_path, flaw,
     (row,) = assessment.rows
     assert (row.programs.stuck, row.programs.result is ProgramResult.STUCK) == (stuck, bool(stuck))
     assert assessment.verdict == verdict
-    assert not stuck or (level_of(assessment), has_passed(row)) == (Level.STOPS, False)
+    assert not stuck or (worst_risk_level(assessment), has_passed(row)) == (RiskLevel.STOPS, False)
     assert ("true-2 never resumed" in three_lines(assessment, assessment.candidates[0])[0].text) is bool(stuck)
 
 

@@ -10,7 +10,7 @@ from lab.assessment.conclusions.table import Table
 from lab.assessment.result import CONSUMERS, INVALID, NOT_TRIED, AdviceStep, Candidate, Goal, Row
 from lab.findings.forecast import Failure, Scope, scope_of
 
-_OF_DISK: Final = ("disk-full", "slow-disk")
+_DISK_EVENTS: Final = ("disk-full", "slow-disk")
 
 
 class AdviceState(Enum):
@@ -28,7 +28,7 @@ class AdviceState(Enum):
     NOT_NEEDED = auto()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AdviceEffect:
     """What a step of the advice has achieved."""
 
@@ -41,7 +41,7 @@ class AdviceEffect:
     resumed_within_s: float | None  # the longest downtime of producers, if it always ended while the one node was down
 
 
-class Remainder(Enum):
+class RemainingProblem(Enum):
     """What an event still costs after a step, and why."""
 
     UNAVOIDABLE_LOSS = auto()
@@ -53,22 +53,29 @@ class Remainder(Enum):
     UNEXPLAINED_STALL = auto()
 
 
-def steps_of(candidate: Candidate) -> tuple[AdviceStep, ...]:
-    """Return the steps of the advice. A candidate that a program has built from `changes` alone has one."""
+def advice_steps(candidate: Candidate) -> tuple[AdviceStep, ...]:
+    """Return the steps of the advice for a cluster. A `Candidate` that a program has built with `changes` but without
+    `steps` counts as having one step."""
     if candidate.steps or not candidate.changes:
         return candidate.steps
-    rows = candidate.advised_rows
-    return (AdviceStep(Goal.ONE_NODE, candidate.changes, rows, candidate.worsenings, candidate.latency_cost),)
+    only_step = AdviceStep(
+        Goal.ONE_NODE,
+        candidate.changes,
+        rows=candidate.advised_rows,
+        worsenings=candidate.worsenings,
+        latency_cost=candidate.latency_cost,
+    )
+    return (only_step,)
 
 
 def advice_state(candidate: Candidate, *, is_interrupted: bool = False) -> AdviceState:
-    """Return the state of a candidate in an assessment that may have been interrupted."""
+    """Return whether the assessment has found advice for a cluster, or else why it has none."""
     if candidate.changes or candidate.topology:
         return AdviceState.FOUND
     if candidate.steps:
         return AdviceState.NEEDS_EDIT
-    if needing := [row for row in candidate.rows if row.needs_advice]:
-        return _why_none_is_found(needing, is_interrupted)
+    if losing_rows := [row for row in candidate.rows if row.needs_advice]:
+        return _why_no_advice(losing_rows, is_interrupted)
     table = Table(candidate.rows)
     if table.failures or table.too_slow:
         return AdviceState.NO_LOSS_TO_AVOID
@@ -77,82 +84,114 @@ def advice_state(candidate: Candidate, *, is_interrupted: bool = False) -> Advic
     return AdviceState.NOT_NEEDED if table.has_survived else AdviceState.INCOMPLETE
 
 
-def remedy_of_rows(candidate: Candidate) -> Remedy:
-    """Return what the rows advise, whether it was tried or not."""
+def combined_remedy(candidate: Candidate) -> Remedy:
+    """Return the advice against the losses of all events as one remedy, whether or not a run has tried it."""
     return combined(row.advice.remedy for row in candidate.rows if row.advice)
 
 
-def effect_of_advice(candidate: Candidate, step: AdviceStep) -> AdviceEffect:
-    """Compare the table of a step with that of the user's settings."""
+def step_effect(candidate: Candidate, step: AdviceStep) -> AdviceEffect:
+    """Return what a step of the advice has achieved: the events that pass with it, still lose messages, got worse or
+    have no result, compared with the user's settings."""
     advised = Table(step.rows)
-    shown = {row.event for row in (*advised.valid, *advised.losing, *advised.skipped)}
-    tried = {row.event for row in (*candidate.rows, *step.rows) if row.verdict != NOT_TRIED}
-    unconfirmed = [row for row in candidate.rows if row.event in tried - shown]
-    worse = [row for row in candidate.rows if row.event in step.worsenings]
-    is_disputed = any(change.vendor for change in step.changes)
-    only = _only_unsafe_row(candidate) if is_disputed and not advised.losing and not unconfirmed else None
-    return AdviceEffect(advised.valid, advised.losing, unconfirmed, worse, only, advised.skipped, _resumed_s(step))
+    tried_events = {row.event for row in (*candidate.rows, *step.rows) if row.verdict != NOT_TRIED}
+    settled_events = {row.event for row in (*advised.valid, *advised.losing, *advised.skipped)}
+    unconfirmed = [row for row in candidate.rows if row.event in tried_events - settled_events]
+    is_against_vendor = any(change.vendor for change in step.changes)
+    is_confirmed = not advised.losing and not unconfirmed
+    return AdviceEffect(
+        valid=advised.valid,
+        still_losing=advised.losing,
+        unconfirmed=unconfirmed,
+        worse=[row for row in candidate.rows if row.event in step.worsenings],
+        only_needed_for=_only_unsafe_row(candidate) if is_against_vendor and is_confirmed else None,
+        skipped=advised.skipped,
+        resumed_within_s=_longest_failover_s(step),
+    )
 
 
-def remainders_of(candidate: Candidate, step: AdviceStep) -> Iterator[tuple[Row, Remainder]]:
-    """Yield each row of a step that is invalid, or in which clients stalled although brokers were running."""
+def remaining_problems(candidate: Candidate, step: AdviceStep) -> Iterator[tuple[Row, RemainingProblem]]:
+    """Yield each event that still goes wrong with a step of the advice, as its result and the kind of problem. It
+    either is invalid, or clients stalled although brokers were running."""
     unavoidable = {row.event for row in candidate.rows if row.advice and row.advice.is_unavoidable}
     for row in step.rows:
         if row.verdict == INVALID:
             is_unavoidable = row.needs_advice and row.event in unavoidable
-            yield row, Remainder.UNAVOIDABLE_LOSS if is_unavoidable else Remainder.FAILURE
+            yield row, RemainingProblem.UNAVOIDABLE_LOSS if is_unavoidable else RemainingProblem.FAILURE
         elif _stalled_with_running_brokers(row):
-            yield row, _cause_of_stall(row, step)
+            yield row, _diagnose_stall(row, step)
 
 
 def _stalled_with_running_brokers(row: Row) -> bool:
-    if row.stalls and Failure.QUICK_RESTART not in _failures(row):
+    """Return whether clients waited for the end of a fault that left brokers which could have served them.
+
+    A quick restart does not count, since it gives no time for a failover.
+    """
+    if row.stalls and Failure.QUICK_RESTART not in _event_failures(row):
         return True
     return bool(row.waited_for_healing) and _is_one_node_down(row)
 
 
-def _cause_of_stall(row: Row, step: AdviceStep) -> Remainder:
-    if row.waited_for_healing == (CONSUMERS,):
-        has_new_leader = Failure.LEADER_ALONE in _failures(row) and not row.needs_promotion
-        return Remainder.OLD_LEADER if has_new_leader else Remainder.UNEXPLAINED_STALL
-    if row.event in _OF_DISK:
-        return Remainder.NO_FAILOVER
+def _diagnose_stall(row: Row, step: AdviceStep) -> RemainingProblem:
+    """Return why clients stalled until the end of the fault in an event that was run with a step of the advice."""
+    failures = _event_failures(row)
+    if row.waited_for_healing == (CONSUMERS,):  # sends went on
+        has_new_leader = Failure.LEADER_ALONE in failures and not row.needs_promotion
+        return RemainingProblem.OLD_LEADER if has_new_leader else RemainingProblem.UNEXPLAINED_STALL
+    if row.event in _DISK_EVENTS:
+        return RemainingProblem.NO_FAILOVER
     if step.stops_sends:
-        return Remainder.NO_SPARE_REPLICA
-    return Remainder.TOO_FEW_REPLICAS if scope_of(_failures(row)) is Scope.TWO else Remainder.UNEXPLAINED_STALL
+        return RemainingProblem.NO_SPARE_REPLICA
+    if scope_of(failures) is Scope.TWO:
+        return RemainingProblem.TOO_FEW_REPLICAS
+    return RemainingProblem.UNEXPLAINED_STALL
 
 
-def _resumed_s(step: AdviceStep) -> float | None:
-    rows = [row for row in step.rows if _is_one_node_down(row) and row.verdict != NOT_TRIED]
-    by_themselves = [row for row in rows if not row.stalls and (row.groups_down or not row.needs_promotion)]
-    ends = [row.producers_down_s[1] for row in by_themselves if row.producers_down_s]
-    known = [seconds for seconds in ends if seconds is not None]
-    return max(known) if rows and len(known) == len(rows) else None
+def _longest_failover_s(step: AdviceStep) -> float | None:
+    """Return the longest downtime of producers in the events in which one node stays down, with a step of the advice.
+
+    Return None if there is no such event, or if in any of them sends did not resume by themselves.
+    """
+    downtimes_s = []
+    for row in step.rows:
+        if not _is_one_node_down(row) or row.verdict == NOT_TRIED:
+            continue
+        needed_operator = row.needs_promotion and not row.groups_down
+        _, upper_s = row.producers_down_s or (0.0, None)
+        if row.stalls or needed_operator or upper_s is None:
+            return None
+        downtimes_s.append(upper_s)
+    return max(downtimes_s, default=None)
 
 
 def _is_one_node_down(row: Row) -> bool:
-    failures = _failures(row)
+    """Return whether the row's event takes a single broker down and keeps it down. Quick restarts, replacements and
+    faults of the disk do not count."""
+    failures = _event_failures(row)
     is_down = not failures.isdisjoint((Failure.BROKER_DOWN, Failure.FOLLOWER_DOWN))
     is_lasting = failures.isdisjoint((Failure.QUICK_RESTART, Failure.REPLACEMENT))
-    return is_down and is_lasting and scope_of(failures) is Scope.ONE and row.event not in _OF_DISK
+    return is_down and is_lasting and scope_of(failures) is Scope.ONE and row.event not in _DISK_EVENTS
 
 
-def _failures(row: Row) -> frozenset[Failure]:
+def _event_failures(row: Row) -> frozenset[Failure]:
+    """Return the kinds of failure that the row's event consists of, as its forecast names them."""
     return row.forecast.failures if row.forecast else frozenset()
 
 
-def _why_none_is_found(needing: list[Row], is_interrupted: bool) -> AdviceState:
-    if all(row.advice and row.advice.is_unavoidable for row in needing):
+def _why_no_advice(losing_rows: list[Row], is_interrupted: bool) -> AdviceState:
+    """Return why there is no confirmed advice, although the events of `losing_rows` have cost messages."""
+    if all(row.advice and row.advice.is_unavoidable for row in losing_rows):
         return AdviceState.UNAVOIDABLE
     if is_interrupted:
         return AdviceState.INTERRUPTED
-    sought = [row.advice for row in needing if row.advice]
+    sought = [row.advice for row in losing_rows if row.advice]
     if any(change.edit for advice in sought for change in advice.changes):
         return AdviceState.NEEDS_EDIT
     return AdviceState.UNCONFIRMED if sought else AdviceState.NOT_SOUGHT
 
 
 def _only_unsafe_row(candidate: Candidate) -> Row | None:
-    helped = [row for row in candidate.rows if row.needs_advice]
+    """Return the result of the one event that has cost messages, if all other events were survived as the settings
+    promise; else None."""
+    losing = [row for row in candidate.rows if row.needs_advice]
     others = [row for row in candidate.rows if row.is_applicable and not row.needs_advice]
-    return helped[0] if len(helped) == 1 and others and all(row.is_promised for row in others) else None
+    return losing[0] if len(losing) == 1 and others and all(row.is_promised for row in others) else None

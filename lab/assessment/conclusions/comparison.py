@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.assessment.conclusions.programs import program_table
-from lab.assessment.conclusions.table import Result, Table, is_safe_and_serves, result_of
+from lab.assessment.conclusions.table import Result, Table, is_safe_and_serves, row_result
 from lab.assessment.result import Candidate, Row
 
 
@@ -38,35 +38,44 @@ class Differences:
 
 
 def recommendation(first: Candidate, others: Sequence[Candidate]) -> Recommendation | None:
-    """Return the recommendation; None unless the first is safe with its advice, and each other one is proven unsafe."""
+    """Return the recommendation to keep the `first` cluster and apply its advice, rather than move to another.
+
+    Return None unless the first is safe with its advice, and each other one is proven unsafe even with its own.
+    """
+    if program_table(first).loses:  # no run has shown that the advice helps the user's programs
+        return None
     advised = Table(first.advised_rows).unaccepted
-    if program_table(first).loses:  # no run has shown that the advice helps them
+    are_others_unsafe = all(Table(other.advised_rows or other.rows).unaccepted.is_unsafe for other in others)
+    if not advised.is_safe or not are_others_unsafe:
         return None
-    if not advised.is_safe or not all(Table(each.advised_rows or each.rows).unaccepted.is_unsafe for each in others):
-        return None
-    supported = [each for each in others if not each.is_deprecated] if advised.stalling else []
+    alternatives: list[Alternative] = []
+    if advised.stalling:
+        supported = [other for other in others if not other.is_deprecated]
+        alternatives += filter(None, (_serving_alternative(other, advised.stalling) for other in supported))
     return Recommendation(
         excepts_accepted=len(advised.rows) < len(first.advised_rows),
         stalling=advised.stalling,
-        alternatives=[found for each in supported if (found := _alternative(each, advised.stalling))],
-        with_two_replicas=[each.name for each in (first, *others) if each.replicas == 2],
-        deprecated=[each.name for each in others if each.is_deprecated],
+        alternatives=alternatives,
+        with_two_replicas=[candidate.name for candidate in (first, *others) if candidate.replicas == 2],
+        deprecated=[other.name for other in others if other.is_deprecated],
     )
 
 
 def differences(other: Candidate, first: Candidate) -> Differences:
-    """Compare two candidates with their own settings."""
-    firsts = {row.event: row for row in first.rows}
-    rows = [row for row in other.rows if row.event in firsts]
+    """Return the events in which the `other` cluster is safer or less safe than the `first`, both without advice."""
+    first_rows = {row.event: row for row in first.rows}
+    rows = [row for row in other.rows if row.event in first_rows]
     return Differences(
-        safer=[row for row in rows if _is_safer(row, firsts[row.event])],
-        less_safe=[row for row in rows if _is_safer(firsts[row.event], row)],
-        luckier=[row for row in Table(rows).lucky if firsts[row.event].lost],
-        needs_no_operator=any(firsts[row.event].needs_promotion and is_safe_and_serves(row) for row in rows),
+        safer=[row for row in rows if _is_safer(row, first_rows[row.event])],
+        less_safe=[row for row in rows if _is_safer(first_rows[row.event], row)],
+        luckier=[row for row in Table(rows).lucky if first_rows[row.event].lost],
+        needs_no_operator=any(first_rows[row.event].needs_promotion and is_safe_and_serves(row) for row in rows),
     )
 
 
-def _alternative(candidate: Candidate, stalling: Sequence[Row]) -> Alternative | None:
+def _serving_alternative(candidate: Candidate, stalling: Sequence[Row]) -> Alternative | None:
+    """Return a cluster as an alternative if it is safe and goes on sending in all events of `stalling`, in which the
+    recommended cluster stops. Its own settings are preferred to its advice. Else return None."""
     for needs_advice, rows in ((False, candidate.rows), (True, candidate.advised_rows)):
         serving = {row.event for row in rows if is_safe_and_serves(row)}
         if all(row.event in serving for row in stalling):
@@ -75,6 +84,6 @@ def _alternative(candidate: Candidate, stalling: Sequence[Row]) -> Alternative |
 
 
 def _is_safer(row: Row, other: Row) -> bool:
-    """Return whether `row` survived as promised, and `other` lost messages or did not recover. Further checks do not
-    count, since systems differ in them."""
-    return result_of(row, with_limit=False) is Result.PROMISED and other.needs_advice
+    """Return whether `row` survived as promised, and `other`, the same event on another cluster, lost messages or did
+    not recover. Further checks do not count, since systems differ in them."""
+    return row_result(row, with_limit=False) is Result.PROMISED and other.needs_advice

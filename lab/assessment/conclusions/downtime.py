@@ -41,8 +41,8 @@ class Wait:
     omits_fault: bool  # a row shows a longer downtime, which includes such a time
 
 
-def stop_of(row: Row) -> Stop | None:
-    """Return how the service stopped in a row; None if it resumed by itself.
+def service_stop(row: Row) -> Stop | None:
+    """Return how the service failed to resume by itself in an event; None if it did resume.
 
     No cluster serves while all its brokers or the only consumer are down, so that wait does not count.
     """
@@ -56,33 +56,42 @@ def stop_of(row: Row) -> Stop | None:
         return Stop.CONSUMERS
     if row.groups_down:
         return Stop.ONE_GROUP if row.needs_promotion or PRODUCERS in row.waited_for_healing else None
-    has_kept_serving = row.producers_down_s is not None and _is_short(row.producers_down_s[1])
+    _, longest_pause_s = row.producers_down_s or (0.0, None)
+    has_kept_serving = longest_pause_s is not None and longest_pause_s < SHORTEST_STOP_S
     return Stop.OPERATOR if row.needs_promotion and not has_kept_serving else None
 
 
-def _is_short(upper_s: float | None) -> bool:
-    return upper_s is not None and upper_s < SHORTEST_STOP_S
-
-
-def downtime_of(rows: Sequence[Row], who: str) -> Downtime:
-    """Return the downtime of `PRODUCERS` or `CONSUMERS`."""
-    ends = [(interval[1], row) for row in rows if (interval := row.down_s(who)) is not None]
-    endless, until_healed, recovered = [], [], []
-    for end, row in ends:
-        if end is None:
+def summarize_downtime(rows: Sequence[Row], who: str) -> Downtime:
+    """Return in which events the stall of `who`, the producers or the consumers, never ended or ended only with the
+    fault, and the longest stall of the other events."""
+    endless = []
+    until_healed = []
+    recovered = []
+    for row in rows:
+        if (interval := row.down_s(who)) is None:
+            continue
+        _, upper_s = interval
+        if upper_s is None:
             endless.append(row)
         elif who in row.waited_for_healing:
             until_healed.append(row)
         else:
-            recovered.append((float(end), row))
-    return Downtime(bool(ends), endless, until_healed, max(recovered, key=lambda pair: pair[0], default=None))
+            recovered.append((float(upper_s), row))
+    return Downtime(
+        is_measured=bool(endless or until_healed or recovered),
+        endless=endless,
+        until_healed=until_healed,
+        longest=max(recovered, key=lambda pair: pair[0], default=None),
+    )
 
 
 def longest_wait(rows: Sequence[Row]) -> Wait | None:
-    """Return the highest upper bound of a wait of producers or consumers; None if they never waited."""
+    """Return the longest wait of producers or consumers in these events, by its upper bound, and without the time until
+    the lab ended a fault. Return None if they never waited."""
     waits = [(seconds, row) for row in rows for who in (PRODUCERS, CONSUMERS) if (seconds := row.own_wait_s(who))]
     if not waits:
         return None
-    seconds, row = max(waits, key=lambda pair: pair[0])
-    shown = (down[1] for each in rows for down in (each.producers_down_s, each.consumers_down_s) if down)
-    return Wait(float(seconds), row, omits_fault=any(upper is not None and upper > seconds for upper in shown))
+    longest_s, longest_row = max(waits, key=lambda pair: pair[0])
+    downtimes = [interval for row in rows for interval in (row.producers_down_s, row.consumers_down_s) if interval]
+    omits_fault = any(upper_s is not None and upper_s > longest_s for _, upper_s in downtimes)
+    return Wait(float(longest_s), longest_row, omits_fault)

@@ -4,15 +4,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from lab.assessment.conclusions.downtime import Stop, stop_of
+from lab.assessment.conclusions.downtime import Stop, service_stop
 from lab.assessment.conclusions.programs import ProgramTable, program_table
-from lab.assessment.conclusions.table import Result, Table, result_of
+from lab.assessment.conclusions.table import Result, Table, row_result
 from lab.assessment.program_result import ProgramResult
 from lab.assessment.result import Assessment, Candidate, Row
 from lab.findings.finding import Finding
 
 
-class Level(Enum):
+class RiskLevel(Enum):
     """The worst that is known of a cluster, whatever the exit code ignores. The worst comes first."""
 
     FAILS = auto()
@@ -22,7 +22,7 @@ class Level(Enum):
     SAFE = auto()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Risks:
     """The rows of one cluster by their harm. Accepted rows count like the others."""
 
@@ -33,47 +33,52 @@ class Risks:
     programs: ProgramTable
 
     @property
-    def level(self) -> Level:
-        """The worst of all this."""
+    def level(self) -> RiskLevel:
+        """The worst that is known of the cluster, from the runs with the lab's clients and with the user's programs."""
+        table = self.table
         programs = self.programs
-        if self.table.failures or self.table.too_slow or programs.loses or programs.having(ProgramResult.LONG_DOWNTIME):
-            return Level.FAILS
-        if self.stops or programs.having(ProgramResult.STUCK, ProgramResult.STALL):
-            return Level.STOPS
-        if self.untried or self.table.undecided or not self.table.valid or programs.without_result:
-            return Level.UNKNOWN
-        return Level.UNPROMISED if self.table.lucky or self.beyond_runs or not programs.has_passed else Level.SAFE
+        if table.failures or table.too_slow or programs.loses or programs.rows_with_result(ProgramResult.LONG_DOWNTIME):
+            return RiskLevel.FAILS
+        if self.stops or programs.rows_with_result(ProgramResult.STUCK, ProgramResult.STALL):
+            return RiskLevel.STOPS
+        if self.untried or table.undecided or not table.valid or programs.undecided_rows:
+            return RiskLevel.UNKNOWN
+        if table.lucky or self.beyond_runs or not programs.has_passed:
+            return RiskLevel.UNPROMISED
+        return RiskLevel.SAFE
 
 
-def risks_of(candidate: Candidate, omitted_events: Sequence[str] = ()) -> Risks:
-    """Return the risks of a candidate. `omitted_events` are those of its assessment."""
+def candidate_risks(candidate: Candidate, omitted_events: Sequence[str] = ()) -> Risks:
+    """Return what can be lost or stopped on a cluster with the user's settings, and how much is untested.
+    `omitted_events` are those that --only has left out."""
     rows = candidate.rows
-    untried = sum(result_of(row) is Result.NOT_TRIED for row in rows) + len(omitted_events)
+    untried = sum(row_result(row) is Result.NOT_TRIED for row in rows) + len(omitted_events)
     return Risks(
-        Table(rows),
-        rows_by_stop(rows),
-        untried,
-        findings_beyond_runs(candidate),
-        program_table(candidate),
+        table=Table(rows),
+        stops=rows_by_stop(rows),
+        untried=untried,
+        beyond_runs=findings_beyond_runs(candidate),
+        programs=program_table(candidate),
     )
 
 
-def level_of(assessment: Assessment) -> Level:
-    """Return the worst level of all candidates."""
-    levels = {risks_of(candidate, assessment.omitted_events).level for candidate in assessment.candidates}
-    return next((level for level in Level if level in levels), Level.UNKNOWN)
+def worst_risk_level(assessment: Assessment) -> RiskLevel:
+    """Return the worst risk level of all clusters of an assessment; UNKNOWN if it has none."""
+    levels = {candidate_risks(candidate, assessment.omitted_events).level for candidate in assessment.candidates}
+    return next((level for level in RiskLevel if level in levels), RiskLevel.UNKNOWN)
 
 
 def rows_by_stop(rows: Sequence[Row]) -> dict[Stop, list[Row]]:
-    """Return the rows in which the service did not resume by itself."""
-    grouped = {stop: [row for row in rows if stop_of(row) is stop] for stop in Stop}
+    """Return the events in which the service did not resume by itself, grouped by how it stopped, the worst first."""
+    grouped = {stop: [row for row in rows if service_stop(row) is stop] for stop in Stop}
     return {stop: stopped for stop, stopped in grouped.items() if stopped}
 
 
 def findings_beyond_runs(candidate: Candidate) -> list[Finding]:
-    """Return a finding of each kind whose harm the lab's own cluster cannot show."""
-    contradicting = [finding for row in candidate.rows for finding in row.contradicted_by]
-    by_kind: dict[str, Finding] = {}
-    for finding in (*contradicting, *(finding for finding in candidate.findings if finding.is_beyond_runs)):
-        by_kind.setdefault(finding.kind, finding)
-    return [*by_kind.values()]
+    """Return the audit's findings whose harm the lab's copy of the cluster cannot show, one of each kind."""
+    findings = [finding for row in candidate.rows for finding in row.contradicted_by]
+    findings += [finding for finding in candidate.findings if finding.is_beyond_runs]
+    first_by_kind: dict[str, Finding] = {}
+    for finding in findings:
+        first_by_kind.setdefault(finding.kind, finding)
+    return [*first_by_kind.values()]

@@ -19,13 +19,13 @@ class Harm(Enum):
     NO_LOSS_AND_SERVED = auto()
 
 
-def result_of(row: Row, *, with_limit: bool = True) -> Result:
-    """Return the worst that a row has shown. The allowed downtime counts only `with_limit`."""
+def row_result(row: Row, *, with_limit: bool = True) -> Result:
+    """Return the worst that an event has shown. Unless `with_limit` is set, a downtime above --downtime is ignored."""
     return row.result if with_limit else replace(row, exceeds_downtime=False).result
 
 
-def harm_of(row: Row) -> Harm:
-    """Return the harm of an invalid row."""
+def classify_harm(row: Row) -> Harm:
+    """Return what an invalid event meant for clients: a loss, no recovery, or only a failed check."""
     if row.lost:
         return Harm.MISSED_BY_CONSUMERS if row.lost == row.never_handled else Harm.LOST
     if row.never_recovered:
@@ -42,8 +42,8 @@ def excludes_loss(row: Row) -> bool:
 
 
 def is_safe_and_serves(row: Row) -> bool:
-    """Return whether the promise was kept, and sends resumed during the fault without an operator."""
-    return result_of(row) is Result.PROMISED and PRODUCERS not in row.waited_for_healing and not row.operator
+    """Return whether an event lost nothing, as promised, and sends resumed during the fault without an operator."""
+    return row_result(row) is Result.PROMISED and PRODUCERS not in row.waited_for_healing and not row.operator
 
 
 class Table:
@@ -53,17 +53,19 @@ class Table:
     """
 
     def __init__(self, rows: Iterable[Row]) -> None:
+        """Sort the results of a cluster's events into lists by what each has shown. `lucky` are the valid ones that the
+        settings do not promise."""
         self.rows = list(rows)
         self.applicable = [row for row in self.rows if row.is_applicable and not (row.is_skipped and row.is_promised)]
         self.skipped = [row for row in self.rows if row.is_skipped]
-        self.losing = self._with(Result.LOSS)
-        self.unstarted = self._with(Result.NO_START)
-        self.without_failover = self._with(Result.NO_FAILOVER)
-        self.unrecovered = self._with(Result.NO_RECOVERY)
-        self.failed_checks = self._with(Result.FAILED_CHECK)
-        self.untried = self._with(Result.NOT_TRIED, Result.NOT_APPLICABLE)
-        self.undecided = self._with(Result.UNDECIDED)
-        self.valid = self._with(Result.PROMISED, Result.UNPROMISED, Result.AT_RISK, Result.ENDLESS_DOWNTIME)
+        self.losing = self._rows_with_result(Result.LOSS)
+        self.unstarted = self._rows_with_result(Result.NO_START)
+        self.without_failover = self._rows_with_result(Result.NO_FAILOVER)
+        self.unrecovered = self._rows_with_result(Result.NO_RECOVERY)
+        self.failed_checks = self._rows_with_result(Result.FAILED_CHECK)
+        self.untried = self._rows_with_result(Result.NOT_TRIED, Result.NOT_APPLICABLE)
+        self.undecided = self._rows_with_result(Result.UNDECIDED)
+        self.valid = self._rows_with_result(Result.PROMISED, Result.UNPROMISED, Result.AT_RISK, Result.ENDLESS_DOWNTIME)
         self.lucky = [row for row in self.valid if not row.is_promised]
         self.at_risk = [row for row in self.lucky if row.is_at_risk]
         self.stalling = [row for row in self.rows if row.stalls]
@@ -71,28 +73,31 @@ class Table:
 
     @property
     def unaccepted(self) -> "Table":
-        """The table without the rows of --accept."""
+        """The same table without the events that --accept excuses."""
         return Table(row for row in self.rows if not row.is_accepted)
 
     @property
     def failures(self) -> list[Row]:
-        """The invalid rows, the worst first."""
+        """The invalid rows, the worst first: unaccepted before accepted ones, then those without a recovery, then by
+        the number of lost messages."""
         rows = (*self.losing, *self.unstarted, *self.without_failover, *self.unrecovered, *self.failed_checks)
         return sorted(rows, key=lambda row: (row.is_accepted, not row.never_recovered, -(row.lost or 0)))
 
     @property
     def needing_operator(self) -> list[Row]:
-        """The rows in which an operator had to act, without those in which a promotion did not bring sends back."""
+        """The events in which an operator had to act, unless sends stayed down even after the promotion of a
+        follower."""
         return [row for row in self.rows if row.operator and not (row.needs_promotion and row.stalls)]
 
     @property
     def unhelped(self) -> list[Row]:
-        """The rows for which advice was sought, and none is confirmed."""
+        """The rows for which advice was sought, but no run has confirmed any."""
         return [row for row in self.rows if row.advice and not row.advice.is_confirmed]
 
     @property
     def has_survived(self) -> bool:
-        """Whether there are events that the cluster can have, and each of them is valid, apart from those left out."""
+        """Whether every event that the cluster can have is valid, and there is at least one. Events that were left out
+        for their length do not count."""
         return bool(self.valid) and self.valid == [row for row in self.applicable if not row.is_left_out]
 
     @property
@@ -105,5 +110,6 @@ class Table:
         """Whether the cluster failed in an event, or survived one without promising it. Undecided is not unsafe."""
         return bool(self.failures or self.lucky)
 
-    def _with(self, *results: Result) -> list[Row]:
-        return [row for row in self.rows if result_of(row, with_limit=False) in results]
+    def _rows_with_result(self, *results: Result) -> list[Row]:
+        """Return the rows that have one of these results, if the limit of --downtime is ignored."""
+        return [row for row in self.rows if row_result(row, with_limit=False) in results]

@@ -1,17 +1,18 @@
 """The main reason for the verdict of an assessment, and what limits it."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from lab.assessment.conclusions.downtime import stop_of
-from lab.assessment.conclusions.known_losses import added_by_upgrade
-from lab.assessment.conclusions.programs import program_table
+from lab.assessment.conclusions.downtime import service_stop
+from lab.assessment.conclusions.known_losses import losses_added_by_upgrade
+from lab.assessment.conclusions.programs import ProgramTable, program_table
 from lab.assessment.conclusions.table import Table
 from lab.assessment.program_result import ProgramResult
 from lab.assessment.result import INVALID, UNKNOWN, VALID, Assessment, Candidate
 
 
-class Ground(Enum):
+class VerdictReason(Enum):
     """Why an assessment is invalid or unknown, or how far it is valid."""
 
     LOSS = auto()
@@ -39,72 +40,110 @@ class Standing(Enum):
     OPEN = auto()  # some event is undecided or untried, or has failed and is accepted
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Headline:
     """What the first line of an assessment says."""
 
-    ground: Ground
-    excepted_events: int  # of a valid assessment: the excused, accepted or inapplicable ones that its ground refers to
+    reason: VerdictReason
+    excepted_events: int  # of a valid assessment: the excused, accepted or inapplicable ones that its reason refers to
     risky_upgrades: tuple[str, ...]  # of a valid assessment: the versions that add a known loss
     safe_only_with_advice: tuple[str, ...]  # the names of those, if all of several candidates are unsafe as they are
     stopping_events: int  # of a valid assessment: those in which the service did not resume by itself
 
 
-def headline_of(assessment: Assessment) -> Headline:
-    """Return the headline. A valid upgrade must not read as an approval of a version with a known loss."""
+def headline_facts(assessment: Assessment) -> Headline:
+    """Return the facts for the first line of an assessment: the reason for its verdict, and what limits it.
+
+    A valid verdict comes with its risky upgrades and its stops, so that it does not read as an approval of a version
+    with a known loss, or of an outage.
+    """
     candidates = assessment.candidates
-    risky = [each.upgrade_to for each in candidates if assessment.verdict == VALID and added_by_upgrade(each)]
-    are_all_unsafe = len(candidates) > 1 and all(Table(each.rows).is_unsafe for each in candidates)
-    cured = [
-        each.name
-        for each in candidates
-        if are_all_unsafe and Table(each.advised_rows).is_safe and program_table(each).has_passed
-    ]
-    stalling = [row for each in candidates for row in program_table(each).having(ProgramResult.STALL)]
-    stopped = [*filter(stop_of, assessment.rows), *stalling]
-    stopping = {row.event for row in stopped if assessment.verdict == VALID}
-    return Headline(*_ground(assessment), tuple(dict.fromkeys(risky)), tuple(cured), len(stopping))
+    risky_upgrades = []
+    stopped_rows = []
+    if assessment.verdict == VALID:
+        risky_upgrades = [candidate.upgrade_to for candidate in candidates if losses_added_by_upgrade(candidate)]
+        stopped_rows = [row for row in assessment.rows if service_stop(row)]
+        for candidate in candidates:
+            stopped_rows += program_table(candidate).rows_with_result(ProgramResult.STALL)
+    reason, excepted_events = _verdict_reason(assessment)
+    return Headline(
+        reason=reason,
+        excepted_events=excepted_events,
+        risky_upgrades=tuple(dict.fromkeys(risky_upgrades)),
+        safe_only_with_advice=_names_safe_only_with_advice(candidates),
+        stopping_events=len({row.event for row in stopped_rows}),
+    )
 
 
-def standing_of(candidate: Candidate) -> Standing:
-    """Return the standing. An accepted event is not held against a candidate, and does not make it safe either."""
+def _names_safe_only_with_advice(candidates: Sequence[Candidate]) -> tuple[str, ...]:
+    """Return the names of the clusters that their advice makes safe, if there are several clusters and all are unsafe
+    with the user's settings."""
+    if len(candidates) < 2 or not all(Table(candidate.rows).is_unsafe for candidate in candidates):
+        return ()
+    return tuple(
+        candidate.name
+        for candidate in candidates
+        if Table(candidate.advised_rows).is_safe and program_table(candidate).has_passed
+    )
+
+
+def candidate_standing(candidate: Candidate) -> Standing:
+    """Return how a cluster has done with the user's settings, for a comparison with others.
+
+    An event that --accept excuses is not held against it, and does not make it safe either.
+    """
     table = Table(candidate.rows)
     programs = program_table(candidate)
-    if table.unaccepted.failures or programs.fails_gate_by_loss:
-        return Standing.LOSES if table.unaccepted.losing or programs.fails_gate_by_loss else Standing.FAILS
-    if table.has_survived and not (programs.loses or programs.stuck or programs.without_result):
-        return Standing.SAFE if table.is_safe and programs.has_passed else Standing.LUCKY
-    return Standing.OPEN
+    if table.unaccepted.losing or programs.fails_gate_by_loss:
+        return Standing.LOSES
+    if table.unaccepted.failures:
+        return Standing.FAILS
+    if not table.has_survived or programs.loses or programs.stuck or programs.undecided_rows:
+        return Standing.OPEN
+    return Standing.SAFE if table.is_safe and programs.has_passed else Standing.LUCKY
 
 
-def _ground(assessment: Assessment) -> tuple[Ground, int]:
+def _verdict_reason(assessment: Assessment) -> tuple[VerdictReason, int]:
+    """Return the main reason for the verdict of an assessment, and the number of events that a valid verdict does not
+    cover. That number is 0 for any other verdict."""
     table = Table(assessment.rows)
-    programs = [*map(program_table, assessment.candidates)]
+    program_tables = [program_table(candidate) for candidate in assessment.candidates]
     if assessment.verdict == INVALID:
         failing = Table(row for row in table.rows if row.gate == INVALID)
-        is_by_programs = not failing.losing and any(each.fails_gate_by_loss for each in programs)
-        return Ground.LOSS_BY_PROGRAMS if is_by_programs else _worst_failure(failing), 0
+        if not failing.losing and any(programs.fails_gate_by_loss for programs in program_tables):
+            return VerdictReason.LOSS_BY_PROGRAMS, 0
+        return _worst_failure(failing), 0
     if assessment.verdict == UNKNOWN:
-        is_stuck = any(each.fails_gate_by_standstill for each in programs)
-        return Ground.STUCK_PROGRAM if is_stuck else Ground.INCOMPLETE, 0
-    accepted_rows = [
+        is_stuck = any(programs.fails_gate_by_standstill for programs in program_tables)
+        return (VerdictReason.STUCK_PROGRAM if is_stuck else VerdictReason.INCOMPLETE), 0
+    return _valid_reason(table, program_tables)
+
+
+def _valid_reason(table: Table, program_tables: Sequence[ProgramTable]) -> tuple[VerdictReason, int]:
+    """Return what limits a valid verdict, and in how many events: failures that the exit code ignores, failures that
+    --accept excuses, or events that the cluster cannot have."""
+    accepted_events = [
         row.event for row in table.rows if row.is_accepted and (row.verdict != VALID or row.exceeds_downtime)
     ]
-    accepted = len(accepted_rows) + sum(len(each.accepted_failures.difference(accepted_rows)) for each in programs)
+    accepted = len(accepted_events)
+    accepted += sum(len(programs.accepted_failures.difference(accepted_events)) for programs in program_tables)
     if excused := sum(row.is_excused for row in table.unaccepted.rows):
-        return Ground.VALID_BUT_EXCUSED, excused + accepted
+        return VerdictReason.VALID_BUT_EXCUSED, excused + accepted
     if accepted:
-        return Ground.VALID_BUT_ACCEPTED, accepted
-    return Ground.VALID_BUT_INAPPLICABLE if table.untried else Ground.VALID, len(table.untried)
+        return VerdictReason.VALID_BUT_ACCEPTED, accepted
+    if table.untried:
+        return VerdictReason.VALID_BUT_INAPPLICABLE, len(table.untried)
+    return VerdictReason.VALID, 0
 
 
-def _worst_failure(table: Table) -> Ground:
+def _worst_failure(table: Table) -> VerdictReason:
+    """Return the gravest kind of failure in a table whose events all fail the gate."""
     if table.losing:
-        return Ground.LOSS
+        return VerdictReason.LOSS
     if table.unstarted:
-        return Ground.NO_START
+        return VerdictReason.NO_START
     if table.without_failover:
-        return Ground.NO_FAILOVER
+        return VerdictReason.NO_FAILOVER
     if table.unrecovered:
-        return Ground.NO_RECOVERY
-    return Ground.FAILED_CHECK if table.failed_checks else Ground.LONG_DOWNTIME
+        return VerdictReason.NO_RECOVERY
+    return VerdictReason.FAILED_CHECK if table.failed_checks else VerdictReason.LONG_DOWNTIME

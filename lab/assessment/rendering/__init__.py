@@ -8,7 +8,7 @@ from markupsafe import Markup, escape
 from checkers.safe_files import replace_file
 from checkers.text.escaping import template_text
 from checkers.text.formatting import many, sentence
-from lab.assessment.conclusions.advice import steps_of
+from lab.assessment.conclusions.advice import advice_steps
 from lab.assessment.rendering import (
     differences,
     drawings,
@@ -22,9 +22,9 @@ from lab.assessment.rendering import (
     tradeoffs,
 )
 from lab.assessment.rendering.causes import cause_line
-from lab.assessment.rendering.comparison import CHOICE, comparisons, mode_choices
+from lab.assessment.rendering.comparison import CHOICE, comparison_lists, mode_choices
 from lab.assessment.rendering.markdown import markdown_text
-from lab.assessment.rendering.privacy import forwardable, report_command
+from lab.assessment.rendering.privacy import redact, report_command
 from lab.assessment.rendering.risk_change_cost import three_lines
 from lab.assessment.rendering.screen import render_row, render_text
 from lab.assessment.result import Assessment
@@ -39,7 +39,7 @@ __all__ = ["PAGE", "render_html", "render_markdown", "render_row", "render_text"
 def write_page(assessment: Assessment, path: Path) -> Path:
     """Write the page to `path`, and the same as Markdown beside it, and the headline for `lab runs`; return `path`.
     Raises SetupError."""
-    headline = Headline(assessment.verdict, first_screen.one_sentence(assessment))
+    headline = Headline(assessment.verdict, first_screen.verdict_sentence(assessment))
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         replace_file(path.with_suffix(".md"), render_markdown(assessment).encode())
@@ -52,18 +52,18 @@ def write_page(assessment: Assessment, path: Path) -> Path:
 
 def render_markdown(assessment: Assessment) -> str:
     """Return the assessment as a Markdown document that links to no file."""
-    return markdown_text(forwardable(assessment))
+    return markdown_text(redact(assessment))
 
 
 def render_html(assessment: Assessment) -> bytes:
     """Return the assessment as one page that loads nothing and links to no file, so that it can be forwarded."""
     return render_page(
         "assessment/rendering/page.html.j2",
-        assessment=forwardable(assessment),
+        assessment=redact(assessment),
         three_lines=three_lines,
         cause_line=cause_line,
         folding=folding,
-        has_advice=any(map(steps_of, assessment.candidates)),
+        has_advice=any(map(advice_steps, assessment.candidates)),
         report_command=report_command,
         phrases=phrases,
         programs=programs,
@@ -74,20 +74,22 @@ def render_html(assessment: Assessment) -> bytes:
         many=many,
         summary=summary,
         steps=steps,
-        steps_of=steps_of,
-        comparisons=comparisons,
+        advice_steps=advice_steps,
+        comparison_lists=comparison_lists,
         mode_choices=mode_choices,
         costs=tradeoffs,
-        known_losses=known_losses.known_losses,
-        prose=_prose,
+        known_loss_sections=known_losses.known_loss_sections,
+        prose=_html_text,
         sentence=sentence,
         version=VERSION,
     )
 
 
-def _prose(text: str) -> Markup:
-    """Return a text escaped for the page, with what stands between backticks set as code."""
+def _html_text(text: str) -> Markup:
+    """Return a text escaped for HTML, with what stands between backticks set as code. If the backticks do not come in
+    pairs, they stay as they are."""
     parts = template_text(str(text)).split("`")
     if len(parts) % 2 == 0:
         return escape("`".join(parts))
-    return Markup().join(Markup("<code>{}</code>").format(part) if n % 2 else part for n, part in enumerate(parts))
+    code = Markup("<code>{}</code>")
+    return Markup().join(code.format(part) if index % 2 else part for index, part in enumerate(parts))

@@ -6,7 +6,7 @@ from typing import Final
 from checkers.explanation.responsible_settings import UNLIMITED
 from checkers.summary import Cause
 from checkers.text.formatting import listed, many, sentence
-from lab.assessment.conclusions.table import Result, result_of
+from lab.assessment.conclusions.table import Result, row_result
 from lab.assessment.result import Row
 from lab.settings.sentences import ShownSetting
 
@@ -24,10 +24,11 @@ _SHORT_CAUSES: Final = {
 
 
 def cause_line(row: Row, settings: Sequence[ShownSetting] = ()) -> str:
-    """Return sentences about a row that has not passed; else an empty text. `settings` are those of its run."""
-    result = result_of(row)
+    """Return the sentences below an event in the table, which say why it has not passed; empty if it has. `settings`
+    are those of its run."""
+    result = row_result(row)
     if result is Result.LOSS:
-        return " ".join(filter(None, (_cause_of_loss(row, settings), _promotion(row))))
+        return " ".join(filter(None, (_loss_causes_text(row, settings), _promotion_text(row))))
     if result is Result.LONG_DOWNTIME:
         return "Producers or consumers stalled for longer than --downtime allows."
     if result is Result.AT_RISK and row.evidence and not row.contradicted_by:
@@ -37,30 +38,41 @@ def cause_line(row: Row, settings: Sequence[ShownSetting] = ()) -> str:
     return sentence(row.reason)
 
 
-def _cause_of_loss(row: Row, settings: Sequence[ShownSetting]) -> str:
-    by_name: dict[str, list[Cause]] = {}
+def _loss_causes_text(row: Row, settings: Sequence[ShownSetting]) -> str:
+    """Return a short sentence for each cause of an event's lost messages, with the settings that are responsible.
+
+    Return the longer reason of the run's verdict instead if a message has no cause with a short form, or if a known
+    defect matches.
+    """
+    causes_by_name: dict[str, list[Cause]] = {}
     for cause in row.causes:
-        by_name.setdefault(cause.name, []).append(cause)
-    is_complete = sum(cause.messages for cause in row.causes) == row.lost
-    if not is_complete or not by_name.keys() <= _SHORT_CAUSES.keys() or row.known_losses:
+        causes_by_name.setdefault(cause.name, []).append(cause)
+    explains_all = sum(cause.messages for cause in row.causes) == row.lost
+    if not explains_all or not causes_by_name.keys() <= _SHORT_CAUSES.keys() or row.known_losses:
         return sentence(row.reason)
     sentences = []
-    for name, causes in by_name.items():
-        subject = "The messages" if len(by_name) == 1 else f"Some messages ({sum(one.messages for one in causes):,})"
-        responsible = listed(dict.fromkeys(_responsible(causes, settings)))
-        sentences.append(f"{subject} {_SHORT_CAUSES[name]}{responsible and f', because {responsible}'}.")
+    for name, causes in causes_by_name.items():
+        messages = sum(cause.messages for cause in causes)
+        subject = "The messages" if len(causes_by_name) == 1 else f"Some messages ({messages:,})"
+        responsible = listed(dict.fromkeys(_responsible_settings(causes, settings)))
+        because = f", because {responsible}" if responsible else ""
+        sentences.append(f"{subject} {_SHORT_CAUSES[name]}{because}.")
     return " ".join(sentences)
 
 
-def _responsible(causes: Sequence[Cause], settings: Sequence[ShownSetting]) -> Iterator[str]:
-    """Yield a clause for each setting that would have avoided a loss, with its present value if all nodes have one."""
-    for key, safe_value in (pair for cause in causes for pair in cause.remedy.settings.items()):
-        values = {setting.value for setting in settings if setting.name == key}
-        is_plain = len(values) == 1 and values.isdisjoint((safe_value, UNLIMITED, ""))
-        yield f"`{key}` is `{values.pop()}`" if is_plain else f"`{key}` is not `{safe_value}`"
+def _responsible_settings(causes: Sequence[Cause], settings: Sequence[ShownSetting]) -> Iterator[str]:
+    """Yield a clause for each setting that would have avoided these losses. It names the present value if all nodes
+    have the same one, and else the safe value."""
+    for cause in causes:
+        for key, safe_value in cause.remedy.settings.items():
+            values = {setting.value for setting in settings if setting.name == key}
+            has_one_unsafe_value = len(values) == 1 and values.isdisjoint((safe_value, UNLIMITED, ""))
+            yield f"`{key}` is `{values.pop()}`" if has_one_unsafe_value else f"`{key}` is not `{safe_value}`"
 
 
-def _promotion(row: Row) -> str:
+def _promotion_text(row: Row) -> str:
+    """Return a sentence about the messages that were lost only because the lab promoted a follower; empty if there are
+    none."""
     if not row.lost_by_promotion:
         return ""
     which = "them" if row.lost_by_promotion == row.lost else many(row.lost_by_promotion, "message")

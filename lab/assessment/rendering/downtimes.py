@@ -19,8 +19,11 @@ def wait_text(rows: Sequence[Row]) -> str:
 
 
 def notable_recovery_s(row: Row, who: str) -> float:
-    """Return how long a stall that lasted until the healing went on after it; 0 if it ended at once."""
-    recovery_s = row.own_wait_s(who) if who in row.waited_for_healing and row.until_healing_s.get(who) else None
+    """Return how long the producers or the consumers (`who`) went on stalling after the lab had ended the fault that
+    they waited for. Return 0 if they did not wait for it, or resumed almost at once."""
+    if who not in row.waited_for_healing or not row.until_healing_s.get(who):
+        return 0.0
+    recovery_s = row.own_wait_s(who)
     return recovery_s if recovery_s is not None and recovery_s >= SHORTEST_STOP_S else 0.0
 
 
@@ -34,7 +37,7 @@ def recovery_texts(row: Row) -> list[str]:
 
 
 def samples_text(row: Row) -> str:
-    """Return the samples of a row as a phrase; empty unless it has several."""
+    """Return a phrase that lists the samples of an event's downtime; empty unless it has several."""
     if row.downtime_samples < 2:
         return ""
     lengths = ", ".join(f"{seconds:.1f}" for seconds in row.sampled_down_s)

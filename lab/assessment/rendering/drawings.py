@@ -41,17 +41,17 @@ class Tier:
 
 
 def timeline_bars(timeline: Timeline) -> list[Bar]:
-    """Return the bars of a timeline, which fill its width."""
+    """Return a bar for each fault, outage and loss of a timeline, scaled so that they fill the drawing's width."""
     lanes = (timeline.faults, timeline.producers_down, timeline.consumers_down, timeline.lost)
     spans = [(name, *span) for name, lane in zip(LANES, lanes, strict=True) for span in lane]
-    first_s = min(-LEAD_S, *(begin for _, begin, _ in spans))
-    scale = (TIMELINE_WIDTH - NARROWEST_BAR) / (timeline_end_s(timeline) - first_s)
+    left_edge_s = min(-LEAD_S, *(begin for _, begin, _ in spans))
+    pixels_per_s = (TIMELINE_WIDTH - NARROWEST_BAR) / (timeline_end_s(timeline) - left_edge_s)
     return [
         Bar(
-            lane,
-            round((begin - first_s) * scale, 1),
-            round(max((end - begin) * scale, NARROWEST_BAR), 1),
-            f"{LANES[lane]}: {begin:.1f} to {end:.1f} s",
+            lane=lane,
+            x=round((begin - left_edge_s) * pixels_per_s, 1),
+            width=round(max((end - begin) * pixels_per_s, NARROWEST_BAR), 1),
+            title=f"{LANES[lane]}: {begin:.1f} to {end:.1f} s",
         )
         for lane, begin, end in spans
     ]
@@ -64,17 +64,26 @@ def timeline_end_s(timeline: Timeline) -> float:
 
 
 def cluster_tiers(candidate: Candidate) -> list[Tier]:
-    """Return the lines of a cluster's drawing, the brokers first."""
-    tiers: list[Tier] = []
-    for role, nodes in candidate.roles.items():
-        drawn, label = min(nodes, NODES_DRAWN), many(nodes, ROLE_NAMES.get(role, role))
-        replicas = 0 if tiers else candidate.replicas
-        groups = candidate.groups if candidate.groups * replicas == nodes else 1
-        if groups > 1:
-            label = f"{groups} groups of {many(replicas, ROLE_NAMES.get(role, role))}"
-        elif replicas:
-            label += f", {many(replicas, 'replica')}"
-        gaps = (number // replicas if groups > 1 else 0 for number in range(drawn))
-        centres = [number * NODE_STEP + gap * GROUP_GAP for number, gap in enumerate(gaps)]
-        tiers.append(Tier(label, tuple(centre - centres[-1] / 2 for centre in centres), groups * replicas))
-    return tiers
+    """Return the lines of a cluster's drawing, one for each role. The brokers come first, and only they have copies of
+    messages."""
+    return [
+        _lay_out_tier(ROLE_NAMES.get(role, role), nodes, candidate.replicas if index == 0 else 0, candidate.groups)
+        for index, (role, nodes) in enumerate(candidate.roles.items())
+    ]
+
+
+def _lay_out_tier(role: str, nodes: int, replicas: int, groups: int) -> Tier:
+    """Return the label and the positions for the nodes of one role. If they form `groups` of `replicas` nodes each, a
+    gap separates the groups."""
+    if groups * replicas != nodes:
+        groups = 1
+    label = many(nodes, role)
+    if groups > 1:
+        label = f"{groups} groups of {many(replicas, role)}"
+    elif replicas:
+        label += f", {many(replicas, 'replica')}"
+    centres = []
+    for index in range(min(nodes, NODES_DRAWN)):
+        gaps_before = index // replicas if groups > 1 else 0
+        centres.append(index * NODE_STEP + gaps_before * GROUP_GAP)
+    return Tier(label, offsets=tuple(centre - centres[-1] / 2 for centre in centres), copies=groups * replicas)

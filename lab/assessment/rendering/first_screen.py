@@ -5,9 +5,9 @@ from typing import Final
 
 from checkers.text.formatting import capitalized, listed, many, sentence
 from lab.assessment.conclusions.programs import program_table
-from lab.assessment.conclusions.risks import Level, findings_beyond_runs, level_of, risks_of
+from lab.assessment.conclusions.risks import RiskLevel, candidate_risks, findings_beyond_runs, worst_risk_level
 from lab.assessment.conclusions.table import Table
-from lab.assessment.conclusions.verdict import Ground, headline_of
+from lab.assessment.conclusions.verdict import VerdictReason, headline_facts
 from lab.assessment.program_result import ProgramResult
 from lab.assessment.rendering import summary
 from lab.assessment.rendering.phrases import Tone
@@ -15,46 +15,51 @@ from lab.assessment.result import VALID, Assessment, Candidate, Row
 
 WORDS_ABOVE_ADVICE: Final = 34
 """For the sentence and the cautions, so that the first change is still on the first screen of a page."""
-_TONES: Final[dict[Level, Tone]] = {
-    Level.FAILS: "invalid",
-    Level.STOPS: "stopped",
-    Level.UNKNOWN: "unknown",
-    Level.UNPROMISED: "unpromised",
-    Level.SAFE: "valid",
+_TONES: Final[dict[RiskLevel, Tone]] = {
+    RiskLevel.FAILS: "invalid",
+    RiskLevel.STOPS: "stopped",
+    RiskLevel.UNKNOWN: "unknown",
+    RiskLevel.UNPROMISED: "unpromised",
+    RiskLevel.SAFE: "valid",
 }
 
 
 def headline_tone(assessment: Assessment) -> Tone:
     """Return the colour of the headline. It is green only if every event was tried, promised and served."""
-    return _TONES[level_of(assessment)]
+    return _TONES[worst_risk_level(assessment)]
 
 
 def candidate_tone(assessment: Assessment, candidate: Candidate) -> Tone:
-    """Return the same for one of several candidates."""
-    return _TONES[risks_of(candidate, assessment.omitted_events).level]
+    """Return the colour of one cluster's summary. It is green only if every event was tried, promised and served."""
+    return _TONES[candidate_risks(candidate, assessment.omitted_events).level]
 
 
-def one_sentence(assessment: Assessment) -> str:
-    """Return the verdict. It names no event, since the table follows."""
-    ground, table = headline_of(assessment).ground, Table(assessment.rows)
-    if table.losing and ground is not Ground.LOSS_BY_PROGRAMS:
-        excuse = "" if ground is Ground.LOSS else ", which the exit code ignores"
-        return f"Messages were lost {_share_of_losses(assessment.candidates)}{excuse}."
+def verdict_sentence(assessment: Assessment) -> str:
+    """Return the verdict of an assessment as the one sentence at the top of its page. It names no event, since the
+    table follows, but it counts the results that are not guaranteed and the events that were not tried."""
+    reason = headline_facts(assessment).reason
+    table = Table(assessment.rows)
+    if table.losing and reason is not VerdictReason.LOSS_BY_PROGRAMS:
+        excuse = "" if reason is VerdictReason.LOSS else ", which the exit code ignores"
+        return f"Messages were lost {_loss_extent_phrase(assessment.candidates)}{excuse}."
     text = summary.headline(assessment) if len(assessment.candidates) == 1 else summary.reason_text(assessment)
-    of_programs = (row for candidate in assessment.candidates for row in _lucky_programs(candidate))
-    lucky = [*table.lucky, *(row for row in of_programs if row not in table.lucky)]
-    if ground in (Ground.VALID, Ground.VALID_BUT_INAPPLICABLE) and lucky:
-        text += f", but {many(len(lucky), 'result is', 'results are')} not guaranteed"
+    program_rows = [row for candidate in assessment.candidates for row in _unpromised_program_rows(candidate)]
+    unpromised = [*table.lucky, *(row for row in program_rows if row not in table.lucky)]
+    if reason in (VerdictReason.VALID, VerdictReason.VALID_BUT_INAPPLICABLE) and unpromised:
+        text += f", but {many(len(unpromised), 'result is', 'results are')} not guaranteed"
     if assessment.verdict == VALID and assessment.omitted_events:
         text += f"; {many(len(assessment.omitted_events), 'event was', 'events were')} not tried"
     return sentence(capitalized(text))
 
 
-def _lucky_programs(candidate: Candidate) -> list[Row]:
-    return program_table(candidate).having(ProgramResult.AT_RISK, ProgramResult.UNPROMISED)
+def _unpromised_program_rows(candidate: Candidate) -> list[Row]:
+    """Return the events in which the user's programs lost nothing, but without a guarantee."""
+    return program_table(candidate).rows_with_result(ProgramResult.AT_RISK, ProgramResult.UNPROMISED)
 
 
-def _share_of_losses(candidates: Sequence[Candidate]) -> str:
+def _loss_extent_phrase(candidates: Sequence[Candidate]) -> str:
+    """Return the end of "Messages were lost ...": by which of several clusters, or in how many events of a single
+    one."""
     tables = {candidate.name: Table(candidate.rows) for candidate in candidates}
     if len(candidates) > 1:
         return "by " + listed(f"“{name}”" for name, table in tables.items() if table.losing)
@@ -65,43 +70,55 @@ def _share_of_losses(candidates: Sequence[Candidate]) -> str:
 
 
 def cautions(assessment: Assessment) -> list[str]:
-    """Return the sentences without which the table could mislead, those about the cluster itself first."""
-    return [*_cautions_of_candidates(assessment).values(), *filter(None, [summary.incompleteness(assessment)])]
+    """Return the notes that a reader needs beside the table of events: those about each cluster, and then whether the
+    assessment was interrupted or has only some of the events."""
+    return [*_labelled_cautions(assessment).values(), *filter(None, [summary.incompleteness_text(assessment)])]
 
 
-def _cautions_of_candidates(assessment: Assessment) -> dict[str, str]:
-    """Map each caution to its form on the screen, which names its candidates unless it applies to all."""
-    owners: dict[str, list[str]] = {}
+def _labelled_cautions(assessment: Assessment) -> dict[str, str]:
+    """Return each caution about the assessed clusters with the form in which it is shown. That begins with the names of
+    its clusters, unless it applies to all."""
+    names_by_text: dict[str, list[str]] = {}
     for candidate in assessment.candidates:
-        surprises = summary.against_forecasts(candidate)
-        if repeated := [
-            row.event for row in candidate.rows if any(run.verdict != row.verdict for run in row.other_runs)
-        ]:
-            surprises.append(f"Another run of {listed(repeated)} had a different verdict; see the row's details.")
-        if resumed := sum(row.is_resumed for row in candidate.rows):
-            surprises.append(f"{many(resumed, 'row is', 'rows are')} from an interrupted call; --fresh starts over.")
-        beyond_runs = (f"{finding.where}: {finding.sentence}" for finding in findings_beyond_runs(candidate))
-        first = (*candidate.configuration.topic_lines, *beyond_runs)
-        for text in filter(None, dict.fromkeys((*first, *summary.conditions_of(candidate), *surprises))):
-            owners.setdefault(text, []).append(candidate.name)
-    everyone = len(assessment.candidates)
-    return {text: text if len(names) >= everyone else f"{listed(names)}: {text}" for text, names in owners.items()}
+        for text in _candidate_cautions(candidate):
+            names_by_text.setdefault(text, []).append(candidate.name)
+    total = len(assessment.candidates)
+    return {text: text if len(names) >= total else f"{listed(names)}: {text}" for text, names in names_by_text.items()}
+
+
+def _candidate_cautions(candidate: Candidate) -> list[str]:
+    """Return the sentences without which the results of one cluster could mislead, each once: what was tested, what the
+    runs cannot show, and which runs were surprising or resumed."""
+    texts = [
+        *candidate.configuration.topic_lines,
+        *(f"{finding.where}: {finding.sentence}" for finding in findings_beyond_runs(candidate)),
+        *summary.condition_texts(candidate),
+        *summary.contradicted_forecast_texts(candidate),
+    ]
+    if disputed := [row.event for row in candidate.rows if any(run.verdict != row.verdict for run in row.other_runs)]:
+        texts.append(f"Another run of {listed(disputed)} had a different verdict; see the row's details.")
+    if resumed := sum(row.is_resumed for row in candidate.rows):
+        texts.append(f"{many(resumed, 'row is', 'rows are')} from an interrupted call; --fresh starts over.")
+    return [text for text in dict.fromkeys(texts) if text]
 
 
 def split_cautions(assessment: Assessment) -> tuple[list[str], list[str]]:
-    """Return the `cautions` for which there is room above the advice, and those that go below the table."""
-    room = WORDS_ABOVE_ADVICE - len(one_sentence(assessment).split())
-    above, below = [], cautions(assessment)
+    """Return the `cautions` for the top of the page, and those that go below the table.
+
+    The top has those about the tried topic, and as many others as fit into `WORDS_ABOVE_ADVICE`.
+    """
     topic_lines = {line for candidate in assessment.candidates for line in candidate.configuration.topic_lines}
-    of_topics = [shown for text, shown in _cautions_of_candidates(assessment).items() if text in topic_lines]
-    below = [text for text in below if text not in of_topics]
-    room -= len(" ".join(of_topics).split())
-    while below and (room := room - len(below[0].split())) >= 0:
+    about_topics = [shown for text, shown in _labelled_cautions(assessment).items() if text in topic_lines]
+    words_left = WORDS_ABOVE_ADVICE - len(verdict_sentence(assessment).split()) - len(" ".join(about_topics).split())
+    above = []
+    below = [text for text in cautions(assessment) if text not in about_topics]
+    while below and len(below[0].split()) <= words_left:
+        words_left -= len(below[0].split())
         above.append(below.pop(0))
     if not above:  # there is always room for the name of what the runs cannot show
         findings = [finding for candidate in assessment.candidates for finding in findings_beyond_runs(candidate)]
         above = [f"Audit: {finding.problem}." for finding in findings[:1]]
-    return [*of_topics, *above], below
+    return [*about_topics, *above], below
 
 
 def audit_counts(assessment: Assessment) -> str:

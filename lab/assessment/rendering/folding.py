@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from checkers.text.formatting import many
-from lab.assessment.conclusions.downtime import stop_of
-from lab.assessment.conclusions.table import Result, result_of
+from lab.assessment.conclusions.downtime import service_stop
+from lab.assessment.conclusions.table import Result, row_result
 from lab.assessment.program_result import ProgramResult
 from lab.assessment.rendering.downtimes import wait_text
 from lab.assessment.result import Candidate, Row
@@ -32,39 +32,50 @@ class Folded:
 
 
 def worst_first(rows: Sequence[Row]) -> list[Row]:
-    """Return the failures by the number of lost messages, then the rows with a stop, then the doubtful rows, then the
-    others by their downtime."""
+    """Return the results of events in the order of the table: the failures by the number of lost messages, then those
+    in which the service stopped, then the doubtful ones, then the others by their downtime."""
+    return sorted(rows, key=_sort_key)
 
-    def mildness(row: Row) -> tuple[int, bool, int, float]:
-        result = result_of(row)
-        rank = _MILDEST_LAST.index(result) if result in _MILDEST_LAST else -1
-        rank = min(rank, 0) if stop_of(row) else rank
-        return rank, row.is_accepted, -(row.lost or 0), -(row.producers_down_s or (0.0,))[0]
 
-    return sorted(rows, key=mildness)
+def _sort_key(row: Row) -> tuple[int, bool, int, float]:
+    """Return a key that is lower for a worse result. All failures share the lowest rank, and a stop of the service
+    ranks like an endless downtime. Within a rank, accepted events come last."""
+    result = row_result(row)
+    rank = _MILDEST_LAST.index(result) if result in _MILDEST_LAST else -1
+    if service_stop(row):
+        rank = min(rank, 0)
+    producers_down_s, _ = row.producers_down_s or (0.0, None)
+    return rank, row.is_accepted, -(row.lost or 0), -producers_down_s
 
 
 def has_passed(row: Row) -> bool:
-    """Return whether a row has kept its promise in every run, and the service resumed by itself."""
+    """Return whether a reader can skip an event: it has kept its promise in every run, the service resumed by itself,
+    and the user's programs, if any, had neither a loss nor duplicates."""
     is_disputed = any(run.verdict != row.verdict for run in row.other_runs)
     if row.programs and (row.programs.result is not ProgramResult.NO_LOSS or row.programs.has_duplicates):
         return False
-    return result_of(row) is Result.PROMISED and not (stop_of(row) or is_disputed)
+    return row_result(row) is Result.PROMISED and not (service_stop(row) or is_disputed)
 
 
-def _not_passed(advised_rows: Sequence[Row]) -> set[str]:
+def _events_not_passed(advised_rows: Sequence[Row]) -> set[str]:
+    """Return the names of the events that were run with the advice and have not passed, so that they stay visible."""
     return {row.event for row in advised_rows if not (row.is_skipped or has_passed(row))}
 
 
 def _has_duplicates(row: Row) -> bool:
+    """Return whether an event had messages that were stored twice or delivered again."""
     return bool(row.second_copies or row.redelivered)
 
 
 def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = (), *, can_unfold: bool = True) -> Folded:
-    """Return the parts of a table. An event stays visible if it has not passed in one of the `advised_rows`, and with
-    duplicates unless the reader `can_unfold` its row."""
+    """Return the results of a table in three parts: those to show, those that have passed and are folded into one line,
+    and those that do not apply.
+
+    An event stays visible if it has not passed in one of the `advised_rows`. One with duplicates does so, too, unless
+    the reader `can_unfold` the line.
+    """
     ordered = worst_first(rows)
-    visible = _not_passed(advised_rows)
+    visible = _events_not_passed(advised_rows)
     visible |= {row.event for row in rows if _has_duplicates(row) and not can_unfold}
     passed = [row for row in ordered if has_passed(row) and row.event not in visible]
     passed = passed if len(passed) >= FEWEST_FOLDED else []
@@ -73,24 +84,31 @@ def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = (), *, can_un
 
 
 def passed_text(rows: Sequence[Row]) -> str:
-    """Return the clause that stands for the rows that have passed."""
-    longest = wait_text(rows)
-    outage = longest and f", and clients waited for at most {longest}"
-    events = many(len({row.event for row in rows}), "event")
-    doubled = len({row.event for row in rows if _has_duplicates(row)})
-    return f"{events} lost nothing, as promised{outage}{f'; {doubled} had duplicates' if doubled else ''}"
+    """Return the clause that stands for the folded events that have passed, with their longest wait and how many of
+    them had duplicates."""
+    text = f"{many(len({row.event for row in rows}), 'event')} lost nothing, as promised"
+    if longest := wait_text(rows):
+        text += f", and clients waited for at most {longest}"
+    if duplicating := len({row.event for row in rows if _has_duplicates(row)}):
+        text += f"; {duplicating} had duplicates"
+    return text
 
 
 def compared_rows(candidates: Sequence[Candidate]) -> tuple[list[EventRows], list[EventRows]]:
-    """Return the events of several candidates, the worst first: those to show, and those that all have passed."""
-    columns = [candidate.rows for candidate in candidates]
-    visible = _not_passed([row for candidate in candidates for row in candidate.advised_rows])
-    worst: dict[str, Row] = {}
-    for row in worst_first([row for rows in columns for row in rows]):
-        worst.setdefault(row.event, row)
-    by_event = [{row.event: row for row in rows} for rows in columns]
-    events = [(row, [column.get(event) for column in by_event]) for event, row in worst.items()]
-    passed = [(worst_row, rows) for worst_row, rows in events if all(row and has_passed(row) for row in rows)]
-    passed = [(worst_row, rows) for worst_row, rows in passed if worst_row.event not in visible]
-    passed = passed if len(passed) >= FEWEST_FOLDED else []
+    """Return the events for the table of several clusters, the worst first, each with its result in every cluster. The
+    first list has those to show, and the second those that all clusters have passed, which are folded."""
+    worst_by_event: dict[str, Row] = {}
+    for row in worst_first([row for candidate in candidates for row in candidate.rows]):
+        worst_by_event.setdefault(row.event, row)
+    columns = [{row.event: row for row in candidate.rows} for candidate in candidates]
+    events = [(worst, [column.get(event) for column in columns]) for event, worst in worst_by_event.items()]
+
+    visible = _events_not_passed([row for candidate in candidates for row in candidate.advised_rows])
+    passed = [
+        (worst, rows)
+        for worst, rows in events
+        if worst.event not in visible and all(row and has_passed(row) for row in rows)
+    ]
+    if len(passed) < FEWEST_FOLDED:
+        passed = []
     return [event for event in events if event not in passed], passed

@@ -5,7 +5,12 @@ from dataclasses import dataclass
 from typing import Final
 
 from checkers.text.formatting import listed, sentence
-from lab.assessment.conclusions.known_losses import SharedLoss, added_by_move, added_by_upgrade, losses_by_system
+from lab.assessment.conclusions.known_losses import (
+    SharedLoss,
+    defects_added_by_move,
+    losses_added_by_upgrade,
+    losses_by_system,
+)
 from lab.assessment.rendering.phrases import quoted
 from lab.assessment.result import AdviceStep, Assessment, Candidate
 from lab.events.added_defects import defects_phrase
@@ -29,22 +34,26 @@ class ShownLoss:
     source: str
 
 
-def known_losses(assessment: Assessment) -> list[tuple[str, list[ShownLoss], str]]:
-    """Return for each tested system its name with the versions, its losses, and sentences about what the list means."""
+def known_loss_sections(assessment: Assessment) -> list[tuple[str, list[ShownLoss], str]]:
+    """Return a section for each tested system that has known losses: its name with the versions, those losses in words,
+    and sentences about what the list means."""
     return [
-        (f"{system.title} {listed(system.versions)}".strip(), [*map(_shown, system.losses)], MEANING)
+        (f"{system.title} {listed(system.versions)}".strip(), [*map(_describe_loss, system.losses)], MEANING)
         for system in losses_by_system(assessment.candidates)
     ]
 
 
-def unavoidable_losses(assessment: Assessment) -> list[str]:
-    """Return a sentence for each known loss that no setting avoids. Of several candidates, it names those affected."""
+def unavoidable_loss_texts(assessment: Assessment) -> list[str]:
+    """Return a sentence for each known loss that no setting avoids. Of several clusters, it names those affected."""
     has_several = len(assessment.candidates) > 1
     texts = []
     for system in losses_by_system(assessment.candidates):
-        for each in (each for each in system.losses if each.unavoidable_for):
-            text = sentence(f"{each.loss.what.rstrip('.')} (seen in {system.title} {', '.join(each.loss.seen_in)})")
-            texts.append(f"{text} It may affect {quoted(each.unavoidable_for)}." if has_several else text)
+        for shared in system.losses:
+            if not shared.unavoidable_for:
+                continue
+            loss = shared.loss
+            text = sentence(f"{loss.what.rstrip('.')} (seen in {system.title} {', '.join(loss.seen_in)})")
+            texts.append(f"{text} It may affect {quoted(shared.unavoidable_for)}." if has_several else text)
     if texts and has_several:
         texts.append("Not every candidate had these tests, so the number of its known losses does not rank it.")
     return texts
@@ -61,8 +70,9 @@ def defect_texts(assessment: Assessment) -> list[str]:
 
 
 def upgrade_texts(candidate: Candidate) -> Iterator[str]:
-    """Yield sentences about each known loss that the upgrade adds."""
-    for exposure in added_by_upgrade(candidate):
+    """Yield a warning for each known loss that the version of --upgrade-to adds, with a version or a setting that
+    avoids it, if one is known."""
+    for exposure in losses_added_by_upgrade(candidate):
         loss = exposure.loss
         text = (
             f"Before you upgrade: {candidate.upgrade_to} has a known loss that {candidate.version} does not have: "
@@ -80,9 +90,10 @@ def upgrade_texts(candidate: Candidate) -> Iterator[str]:
 
 
 def move_texts(first: Candidate, others: Sequence[Candidate]) -> Iterator[str]:
-    """Yield sentences for each further candidate that has defects which the first one lacks, and describe one."""
+    """Yield a warning for each of the `others` that has known defects which the `first` cluster lacks. It describes one
+    of them, if possible one that breaks a promise."""
     for other in others:
-        if defects := added_by_move(other, first):
+        if defects := defects_added_by_move(other, first):
             example = next((loss for loss in defects if loss.breaks), defects[0])
             described = f"`{example.id}`: " if len(defects) > 1 else ""
             yield (
@@ -91,8 +102,9 @@ def move_texts(first: Candidate, others: Sequence[Candidate]) -> Iterator[str]:
             )
 
 
-def step_texts(candidate: Candidate, step: AdviceStep) -> Iterator[str]:
-    """Yield a sentence for each defect into which a step of the advice leads, or that breaks what it promises."""
+def step_defect_texts(candidate: Candidate, step: AdviceStep) -> Iterator[str]:
+    """Yield a warning for each known defect that a step of the advice exposes the cluster to, or that breaks what the
+    step promises."""
     for loss in (exposure.loss for exposure in step.defects):
         yield (
             f"Even with this step, {candidate.title} may lose messages by {defects_phrase([loss])} "
@@ -100,7 +112,8 @@ def step_texts(candidate: Candidate, step: AdviceStep) -> Iterator[str]:
         )
 
 
-def _shown(shared: SharedLoss) -> ShownLoss:
+def _describe_loss(shared: SharedLoss) -> ShownLoss:
+    """Return a known loss in words. Its remedy names the tested clusters that have it."""
     loss = shared.loss
     tested = f" (as tested in {quoted(shared.remedied)})" if shared.remedied else ""
     return ShownLoss(loss.what, versions_text(loss), remedies_text(loss) + tested, loss.run, loss.source)

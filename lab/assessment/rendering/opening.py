@@ -13,9 +13,10 @@ from lab.systems.config_parsing.configuration import Configuration
 
 
 def opening_lines(configurations: Sequence[Configuration], only: Collection[str], *, has_root: bool) -> Iterator[str]:
-    """Yield the events of `only`, or of all, that are skipped without root, and then the audit of each cluster."""
+    """Yield the lines that `lab assess` prints before it runs anything: the events that will be skipped for lack of
+    root, and the audit of each cluster. `only` has the events of --only, if any."""
     skipped = [event.name for event in EVENTS if event.needs_root and (not only or event.name in only)]
-    if skipped and not has_root and not all(each.tables.get("simulated") for each in configurations):
+    if skipped and not has_root and not all(configuration.tables.get("simulated") for configuration in configurations):
         yield from wrapped(f"Skipped without --sudo: {', '.join(skipped)}", screen_width())
     for configuration in configurations:
         if text := opening_text(configuration, screen_width()):
@@ -24,12 +25,15 @@ def opening_lines(configurations: Sequence[Configuration], only: Collection[str]
 
 
 def opening_text(configuration: Configuration, width: int = 80) -> str:
-    """Return the findings and the forecast with which `lab assess` begins. It is empty if only a start tells the
-    cluster, or if its settings cannot work, which the checks of its plans then report."""
+    """Return the audit's findings and forecast for a cluster, which `lab assess` prints before its runs.
+
+    It is empty if the cluster is known only after a start, or if its settings cannot work, which the checks of its
+    plans then report.
+    """
     try:
         configuration = auditable_configuration(configuration)
-        of_topic = [textwrap.fill(line, width) for line in configuration.topic_lines]
-        of_audit = report.opening_lines(audit_cluster(configuration), configuration.inventory.tried, width)
-        return "\n".join([*of_topic, *of_audit])
+        topic_lines = [textwrap.fill(line, width) for line in configuration.topic_lines]
+        audit_lines = report.opening_lines(audit_cluster(configuration), configuration.inventory.tried, width)
+        return "\n".join([*topic_lines, *audit_lines])
     except (PlanError, SetupError):
         return ""

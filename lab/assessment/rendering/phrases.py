@@ -1,14 +1,14 @@
 """The words for the rows and the advice of an assessment, which the screen, Markdown and the page share."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
 
 from checkers.facts.group_outages import GroupOutage
 from checkers.text.formatting import listed, many, sentence
-from lab.assessment.conclusions.downtime import Stop, downtime_of, stop_of
-from lab.assessment.conclusions.table import Result, Table, excludes_loss, result_of
+from lab.assessment.conclusions.downtime import Stop, service_stop, summarize_downtime
+from lab.assessment.conclusions.table import Result, Table, excludes_loss, row_result
 from lab.assessment.rendering.downtimes import notable_recovery_s, samples_text
 from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Assessment, Candidate, Change, ExpectedCost, Row
 from lab.findings.forecast import SERVICE_TEXT, Forecast
@@ -68,73 +68,101 @@ class ShownRow:
     @property
     def marked(self) -> str:
         """The result with a mark in front, for readers who see no colours."""
-        return self._marked(self.result)
+        return self._add_marks(self.result)
 
     @property
     def headline(self) -> str:
         """The marked result, with the number of lost messages if there are any."""
-        return self._marked(f"loses {self.figures[0]}" if self.row.lost else self.result)
+        return self._add_marks(f"loses {self.figures[0]}" if self.row.lost else self.result)
 
     @property
     def other_figures(self) -> tuple[str, ...]:
-        """The figures that `headline` lacks, each with its name."""
+        """The figures that `headline` lacks, each as "name: value": the age of the oldest loss, the duplicates and the
+        two downtimes. Those that the event does not have are left out."""
         row = self.row
         _, age, *others = self.figures
         if row.lost_age_s != (0, 0):
             age += " before the event" + (" (the beginning of the run)" if row.reaches_back else "")
-        values = (row.lost and row.lost_age_s, row.second_copies, row.producers_down_s, row.consumers_down_s)
-        named = zip(FIGURES[1:], (age, *others), values, strict=True)
-        return tuple(f"{name}: {text}" for name, text, value in named if value)
+        is_present = (row.lost and row.lost_age_s, row.second_copies, row.producers_down_s, row.consumers_down_s)
+        figures = zip(FIGURES[1:], (age, *others), is_present, strict=True)
+        return tuple(f"{name}: {text}" for name, text, present in figures if present)
 
     @property
     def endless_figures(self) -> tuple[str, ...]:
-        """The names of the stalls that had not ended with the run."""
+        """Those of the names "producers down" and "consumers down" whose stall had not ended with the run."""
         named = zip(FIGURES[-2:], (PRODUCERS, CONSUMERS), strict=True)
-        return tuple(name for name, who in named if downtime_of([self.row], who).endless)
+        return tuple(name for name, who in named if summarize_downtime([self.row], who).endless)
 
-    def _marked(self, result: str) -> str:
+    def _add_marks(self, result: str) -> str:
+        """Return a result with the mark of its colour in front, and with "(accepted)" if --accept excuses it."""
         return f"{MARKS[self.tone]} {result}{' (accepted)' if self.row.is_accepted else ''}"
 
 
 def shown_row(row: Row) -> ShownRow:
-    """Return a row in words."""
-    tone, result = RESULTS[result_of(row)]
-    if result_of(row) is Result.UNPROMISED and row.contradicted_by:
-        result = "no loss, but see the audit"
-    elif result_of(row) is Result.UNPROMISED and row.has_waited_in_window:
-        result = "no loss, not promised"
-    if result_of(row).is_survived and (stop := stop_of(row)):
-        beginning = "no loss," if tone == "valid" else f"{result};"
-        tone, result = "stopped", f"{beginning} {STOPS[stop]}"
+    """Return the result of an event in words: its colour, its label, its figures and the remarks about it."""
+    tone, label = _tone_and_label(row)
     figures = (
-        _lost(row),
-        NOTHING if not row.lost else "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s"),
+        _lost_figure(row),
+        _loss_age_figure(row),
         count(row.second_copies),
-        standstill(row, PRODUCERS) + _extent(row),
-        standstill(row, CONSUMERS),
+        downtime_text(row, PRODUCERS) + _groups_down_suffix(row),
+        downtime_text(row, CONSUMERS),
     )
-    remarks = [row.reason, row.evidence.text if row.evidence else "", row.promise, row.operator, *row.notes]
-    remarks += [row.without_procedure.text] if row.without_procedure else []
-    remarks += [*map(_group_text, row.groups_down), samples_text(row)]
+    remarks = dict.fromkeys(sentence(text) for text in _remark_texts(row) if text)
+    return ShownRow(row, tone, label, figures, tuple(remarks))
+
+
+def _tone_and_label(row: Row) -> tuple[Tone, str]:
+    """Return the colour of an event's result and its few words, such as "no loss, may be luck". A stop of the service
+    is added to a result without a loss, which is then not green."""
+    result = row_result(row)
+    tone, label = RESULTS[result]
+    if result is Result.UNPROMISED and row.contradicted_by:
+        label = "no loss, but see the audit"
+    elif result is Result.UNPROMISED and row.has_waited_in_window:
+        label = "no loss, not promised"
+    if result.is_survived and (stop := service_stop(row)):
+        beginning = "no loss," if tone == "valid" else f"{label};"
+        return "stopped", f"{beginning} {STOPS[stop]}"
+    return tone, label
+
+
+def _loss_age_figure(row: Row) -> str:
+    """Return how old the oldest lost message was at the fault, for a table; a dash if none was lost."""
+    if not row.lost:
+        return NOTHING
+    return "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s")
+
+
+def _remark_texts(row: Row) -> Iterator[str]:
+    """Yield all that explains the result of an event, beginning with its reason. Some of the texts may be empty."""
+    yield row.reason
+    if row.evidence:
+        yield row.evidence.text
+    yield from (row.promise, row.operator, *row.notes)
+    if row.without_procedure:
+        yield row.without_procedure.text
+    yield from map(_group_outage_text, row.groups_down)
+    yield samples_text(row)
     if row.exceeds_downtime:
-        remarks.append("Producers or consumers stalled for longer than --downtime allows.")
+        yield "Producers or consumers stalled for longer than --downtime allows."
     if row.is_excused and row.gates_only_if_named:
-        remarks.append("The limit is your choice, so this event changes the exit code only if --only names it.")
+        yield "The limit is your choice, so this event changes the exit code only if --only names it."
     elif row.is_excused:
-        remarks.append("This event changes the exit code only if it loses messages, or if --only names it.")
+        yield "This event changes the exit code only if it loses messages, or if --only names it."
     if row.redelivered:
-        remarks.append(f"{many(row.redelivered, 'delivery')} to consumers repeated an earlier one.")
-    return ShownRow(row, tone, result, figures, tuple(dict.fromkeys(sentence(text) for text in remarks if text)))
+        yield f"{many(row.redelivered, 'delivery')} to consumers repeated an earlier one."
 
 
-def _extent(row: Row) -> str:
-    """Return what follows the producers' downtime if the cluster as a whole was not down."""
+def _groups_down_suffix(row: Row) -> str:
+    """Return the words that follow the producers' downtime if only some groups of brokers were down; else nothing."""
     groups = listed(f"{outage.group} for {outage.seconds:.0f} s" for outage in row.groups_down)
     subject = "one group" if len(row.groups_down) == 1 else "some groups"
     return groups and f" ({subject} down: {groups})"
 
 
-def _group_text(outage: GroupOutage) -> str:
+def _group_outage_text(outage: GroupOutage) -> str:
+    """Return sentences about a group of brokers that was down while other groups went on acknowledging."""
     end = ", and did not resume during the fault" if outage.until_healed else ""
     return (
         f"The group {outage.group} acknowledged nothing for {outage.seconds:.1f} s{end}. The cluster was not down: "
@@ -146,8 +174,8 @@ def _group_text(outage: GroupOutage) -> str:
 def duplicates_text(row: Row) -> str:
     """Return the duplicates of a row as a phrase; empty if it has none."""
     counts = {"stored twice": row.second_copies, "delivered again": row.redelivered}
-    found = ", ".join(f"{number:,} {what}" for what, number in counts.items() if number)
-    return found and f"duplicates: {found}"
+    figures = ", ".join(f"{number:,} {what}" for what, number in counts.items() if number)
+    return figures and f"duplicates: {figures}"
 
 
 def forecast_text(forecast: Forecast) -> str:
@@ -156,12 +184,15 @@ def forecast_text(forecast: Forecast) -> str:
 
 
 def shared_promise(rows: Sequence[Row]) -> str:
-    """Return the promise that several rows have, which a page says once above them; empty if there is none."""
+    """Return the most common sentence about what the settings promise, if several events have it; else nothing. A page
+    says it once above those events."""
     promises = Counter(sentence(row.promise) for row in rows if row.promise)
     return next((text for text, number in promises.most_common(1) if number > 1), "")
 
 
-def _lost(row: Row) -> str:
+def _lost_figure(row: Row) -> str:
+    """Return the number of lost messages for a table, such as "3 of 4,020". It is 0 only if the run excludes a loss,
+    and else "none proven"."""
     if row.lost:
         return f"{count(row.lost)} of {count(row.acknowledged)}" if row.acknowledged else count(row.lost)
     if row.verdict == NOT_TRIED:
@@ -171,8 +202,9 @@ def _lost(row: Row) -> str:
     return f"0 of {count(row.acknowledged)}" if row.acknowledged else "0"
 
 
-def standstill(row: Row, who: str) -> str:
-    """Return how long producers or consumers stalled. Without an upper bound, they still did when the run ended."""
+def downtime_text(row: Row, who: str) -> str:
+    """Return how long the producers or the consumers (`who`) stalled in an event, for a table. It says so if the stall
+    ended only with the fault, or not at all."""
     if (interval := row.down_s(who)) is None:
         return NOTHING
     if interval[1] is None:
@@ -184,12 +216,12 @@ def standstill(row: Row, who: str) -> str:
     return cell(interval, " s") if interval[1] else "0 s"
 
 
-def heading(candidate: Candidate) -> str:
+def system_phrase(candidate: Candidate) -> str:
     """Return the system with its version and its shape: "Kafka 4.1.0, 3 brokers"."""
     return ", ".join(filter(None, (f"{candidate.title} {candidate.version}".strip(), candidate.shape)))
 
 
-def subject(candidates: Sequence[Candidate]) -> str:
+def subject_phrase(candidates: Sequence[Candidate]) -> str:
     """Return in a few words what was assessed: "conf: Kafka 4.1.0"."""
     if len(candidates) > 1:
         return f"{len(candidates)} clusters side by side"
@@ -199,16 +231,18 @@ def subject(candidates: Sequence[Candidate]) -> str:
 
 
 def page_title(candidates: Sequence[Candidate]) -> str:
-    """Return the title of the page about these candidates."""
+    """Return the title of the page about these clusters. It names the clusters only if their systems do not tell them
+    apart."""
     if len(candidates) == 1:
-        return f"{heading(candidates[0])}: what it survives"
-    systems = dict.fromkeys(each.title for each in candidates)
-    names = "" if len(systems) == len(candidates) else f": {quoted(each.name for each in candidates)}"
+        return f"{system_phrase(candidates[0])}: what it survives"
+    systems = dict.fromkeys(candidate.title for candidate in candidates)
+    names = "" if len(systems) == len(candidates) else f": {quoted(candidate.name for candidate in candidates)}"
     return f"{listed(systems)}{names} side by side"
 
 
-def conditions(assessment: Assessment) -> str:
-    """Return the sentences about what all rows have in common."""
+def method_text(assessment: Assessment) -> str:
+    """Return the sentences that say how all events were tried: the load, the allowed downtime, and which events shared
+    a cluster."""
     load = f", under a load of {assessment.load}" if assessment.load else ""
     limit = "" if assessment.downtime_s is None else f" The allowed downtime is {assessment.downtime_s:g} s."
     if shared := listed(dict.fromkeys(f"`{row.event}`" for row in assessment.rows if row.shared_with)):
@@ -226,7 +260,8 @@ def skipped_text(rows: Sequence[Row]) -> str:
 
 
 def side_by_side(columns: Sequence[Sequence[Row]]) -> list[tuple[str, str, list[ShownRow | None]]]:
-    """Return each event with its title and its row in each column; None where a column lacks the event."""
+    """Return the name and the title of each event, with its result in words in each of the `columns`, which are the
+    rows of several clusters. A result is None where a cluster lacks the event."""
     titles = {row.event: row.title for rows in reversed(columns) for row in rows}
     events = dict.fromkeys(row.event for rows in columns for row in rows)
     shown = [{row.event: shown_row(row) for row in rows} for rows in columns]
@@ -234,25 +269,32 @@ def side_by_side(columns: Sequence[Sequence[Row]]) -> list[tuple[str, str, list[
 
 
 def advice_text(row: Row) -> str:
-    """Return the sentences about what would have avoided the loss of a row; empty if it has no advice."""
-    if row.advice is None:
+    """Return the sentences about what would have avoided the loss in an event, and whether a run has confirmed that;
+    empty if no advice was sought."""
+    advice = row.advice
+    if advice is None:
         return ""
-    advice, changes = row.advice, listed(row.advice.remedy.phrases())
+    changes = listed(advice.remedy.phrases())
     if not changes:
         return sentence(advice.text or ("no known setting avoids this loss" if advice.is_unavoidable else "no advice"))
-    result = "this event lost nothing" if row.lost else "the cluster recovered from this event and lost nothing"
-    tried = f"With {changes} {result}." if advice.is_confirmed else f"No run has confirmed {changes}."
-    edits = () if advice.is_confirmed else (change.edit for change in advice.changes)
-    return " ".join(filter(None, (tried, sentence(advice.text), *edits)))
+    if advice.is_confirmed:
+        result = "this event lost nothing" if row.lost else "the cluster recovered from this event and lost nothing"
+        texts = [f"With {changes} {result}.", sentence(advice.text)]
+    else:
+        edits = [change.edit for change in advice.changes]
+        texts = [f"No run has confirmed {changes}.", sentence(advice.text), *edits]
+    return " ".join(filter(None, texts))
 
 
-def places(change: Change) -> list[str]:
-    """Return where a change is made, as a phrase for each file."""
-    found = []
+def place_phrases(change: Change) -> list[str]:
+    """Return a phrase for each place in the user's files where a change is made: "server.properties, line 7". It adds
+    the file's key if that differs from the setting's name, and no diff shows it."""
+    phrases = []
     for place in change.places:
+        line = "a new line" if place.line is None else f"line {place.line}"
         key = "" if place.key == change.setting or change.hunks else f" (`{place.key}`)"
-        found.append(f"{place.file}, {'a new line' if place.line is None else f'line {place.line}'}{key}")
-    return list(dict.fromkeys(found))
+        phrases.append(f"{place.file}, {line}{key}")
+    return list(dict.fromkeys(phrases))
 
 
 def worse_rows(candidate: Candidate) -> list[tuple[str, str]]:
@@ -271,7 +313,8 @@ CAUTIONS: Final = {"Worse with the advice": worse_rows, "Without a confirmed rem
 
 
 def differences_from_files(candidate: Candidate) -> dict[str, Sequence[str]]:
-    """Return by their headings the lists of all in which the tested cluster may differ from the user's."""
+    """Return, by heading, the ways in which the tested cluster may differ from the user's files: what the lab has
+    assumed, replaced and left out."""
     configuration = candidate.configuration
     lists = {
         "Assumed": configuration.assumed,
@@ -281,14 +324,15 @@ def differences_from_files(candidate: Candidate) -> dict[str, Sequence[str]]:
     return {title: lines for title, lines in lists.items() if lines}
 
 
-def named_events(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "") -> str:
-    """Return the events of the first rows as clauses, each followed by its `detail`, and the number of the others."""
+def events_phrase(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "") -> str:
+    """Return events as part of a sentence: "when the leader is killed, when all nodes lose power and in 3 more events".
+    Each event that is named is followed by its `detail`."""
     named = rows if len(rows) <= NAMED else rows[: NAMED - 1]
     more = [f"in {len(rows) - len(named)} more events"] if len(named) < len(rows) else []
-    return listed([*(when(row) + detail(row) for row in named), *more])
+    return listed([*(when_clause(row) + detail(row) for row in named), *more])
 
 
-def when(row: Row | ExpectedCost) -> str:
+def when_clause(row: Row | ExpectedCost) -> str:
     """Return the event of a row as a clause: "when the leader is killed"."""
     return f"when {row.title[:1].lower()}{row.title[1:]}"
 

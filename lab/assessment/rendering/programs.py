@@ -8,7 +8,7 @@ from checkers.text.formatting import listed, many
 from lab.assessment.conclusions.programs import ProgramTable, program_table
 from lab.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow
 from lab.assessment.rendering.downtimes import WITHOUT_FAULTS
-from lab.assessment.rendering.phrases import MARKS, Tone, named_events, shown_row, when
+from lab.assessment.rendering.phrases import MARKS, Tone, events_phrase, shown_row, when_clause
 from lab.assessment.rendering.terminal_text import INDENT, table_rows, wrapped
 from lab.assessment.result import Candidate, Row
 from lab.finished_runs.formatting import NOTHING, cell, count
@@ -40,8 +40,9 @@ class ShownPrograms:
     remarks: tuple[str, ...]
 
 
-def headline(programs: ProgramRow) -> str:
-    """Return the marked result, with the number of lost messages and the programs that are stuck."""
+def result_label(programs: ProgramRow) -> str:
+    """Return the result of an event for the user's programs in a few words: its mark, the number of lost messages, and
+    the programs that never resumed."""
     tone, text = _RESULTS[programs.result]
     if programs.lost:
         text += f" {count(programs.lost)} of {count(programs.acknowledged)}"
@@ -52,35 +53,42 @@ def headline(programs: ProgramRow) -> str:
 
 
 def programs_line(programs: ProgramRow) -> str:
-    """Return one line for a run that has just ended. What the cluster promises is not known yet."""
+    """Return the line that is printed when a run with the user's programs has ended. It says nothing about a promise,
+    since the runs that tell what the cluster promises come later."""
     if programs.result is ProgramResult.UNPROMISED:
         return "no loss"
-    return headline(programs) + (f": {programs.reason}" if programs.result.gate == "unknown" else "")
+    return result_label(programs) + (f": {programs.reason}" if programs.result.gate == "unknown" else "")
 
 
-def tone_of(programs: ProgramRow) -> Tone:
-    """Return the colour of the programs' cell."""
+def result_tone(programs: ProgramRow) -> Tone:
+    """Return the colour of an event's result for the user's programs."""
     return _RESULTS[programs.result][0]
 
 
 def shown_programs(candidate: Candidate) -> list[ShownPrograms]:
-    """Return the events that the programs took part in, the worst for them first."""
+    """Return the events that the user's programs took part in, in words, the worst for those programs first."""
     pairs = sorted(program_table(candidate).pairs, key=lambda pair: list(ProgramResult).index(pair[1].result))
-    return [_shown(row, programs) for row, programs in pairs]
+    return [_describe_event(row, programs) for row, programs in pairs]
 
 
-def _shown(row: Row, programs: ProgramRow) -> ShownPrograms:
-    downtimes = (NOTHING if s is None else cell(s, " s") for s in (programs.producer_down_s, programs.consumers_down_s))
+def _describe_event(row: Row, programs: ProgramRow) -> ShownPrograms:
+    """Return the cells and the remarks of one event in the table of the user's programs. `row` is the same event with
+    the lab's clients."""
+    downtimes_s = (programs.producer_down_s, programs.consumers_down_s)
+    downtimes = [NOTHING if seconds is None else cell(seconds, " s") for seconds in downtimes_s]
+    cells = (row.event, shown_row(row).headline, result_label(programs), *downtimes)
+
+    remarks = [programs.reason, *programs.notes]
+    if programs.downtime_samples > 1:
+        remarks.append(f"The downtimes are the longest of {programs.downtime_samples} samples.")
     counts = {"stored twice": programs.stored_twice, "handled twice": programs.handled_twice}
-    duplicates = ", ".join(f"{number:,} {what}" for what, number in counts.items() if number)
-    samples = f"The downtimes are the longest of {taken} samples." if (taken := programs.downtime_samples) > 1 else ""
-    remarks = filter(None, (programs.reason, *programs.notes, samples, duplicates and f"Duplicates: {duplicates}."))
-    cells = (row.event, shown_row(row).headline, headline(programs), *downtimes)
-    return ShownPrograms(row, programs, tone_of(programs), cells, tuple(remarks))
+    if duplicates := ", ".join(f"{number:,} {what}" for what, number in counts.items() if number):
+        remarks.append(f"Duplicates: {duplicates}.")
+    return ShownPrograms(row, programs, result_tone(programs), cells, tuple(filter(None, remarks)))
 
 
 def common_remarks(candidate: Candidate) -> list[str]:
-    """Return the sentences that hold for all events, and so stand once below the table."""
+    """Return the sentences about the user's programs that hold for all events, and so stand once below their table."""
     common = program_table(candidate).common
     remarks = [*common.weak_acknowledgements]
     if common.skipped_at_start:
@@ -88,13 +96,16 @@ def common_remarks(candidate: Candidate) -> list[str]:
         remarks.append(f"At the start, whatever the event: {common.start_reason} {accepted}")
     if common.left_out:
         remarks.append(f"Your programs were not tried in {listed(common.left_out)}.")
-    if any(own.longest_down_s and own.downtime_samples == 1 for _, own in program_table(candidate).pairs):
+    if any(
+        programs.longest_down_s and programs.downtime_samples == 1 for _, programs in program_table(candidate).pairs
+    ):
         remarks.append("A downtime of your programs is 1 sample, unless its row says otherwise.")
     return [*remarks, *common.notes]
 
 
 def screen_lines(candidate: Candidate, width: int, *, verbose: bool) -> list[str]:
-    """Return the table for a terminal; nothing without programs."""
+    """Return the table of the user's programs for a terminal; nothing without programs. `verbose` adds the report and
+    the command of each run."""
     if not (events := shown_programs(candidate)):
         return []
     lines, *bodies = table_rows(HEAD, [shown.cells for shown in events], width)
@@ -106,71 +117,76 @@ def screen_lines(candidate: Candidate, width: int, *, verbose: bool) -> list[str
     return [f"{TITLE}:", *lines, *remarks]
 
 
-def with_risks_of_programs(candidate: Candidate, of_cluster: Sequence[str]) -> list[str]:
-    """Return the sentences of the line "Risk". ``of_cluster`` are those about the runs with the lab's clients, which
-    come first only if they have lost messages."""
+def add_program_risks(candidate: Candidate, cluster_texts: Sequence[str]) -> list[str]:
+    """Return the sentences of the summary line "Risk", with those about the user's programs added to `cluster_texts`.
+
+    Those are about the runs with the lab's clients, and come first only if these runs have lost messages.
+    """
     if not (table := program_table(candidate)).pairs:
-        return [*of_cluster]
-    of_cluster = [_introduced("With the lab's clients", of_cluster[0]), *of_cluster[1:]]
+        return [*cluster_texts]
+    cluster_texts = [_prepend_phrase("With the lab's clients", cluster_texts[0]), *cluster_texts[1:]]
     if any(row.lost for row in candidate.rows):
-        return [*of_cluster, *_risks(table)]
-    return [*_risks(table), *of_cluster]
+        return [*cluster_texts, *_risk_texts(table)]
+    return [*_risk_texts(table), *cluster_texts]
 
 
-def _risks(table: ProgramTable) -> Iterator[str]:
-    """Yield at least one sentence, the worst first."""
-    if losing := table.having(ProgramResult.LOSS):
-        yield f"Your programs lose acknowledged messages {named_events(losing, _loss)}."
+def _risk_texts(table: ProgramTable) -> Iterator[str]:
+    """Yield at least one sentence about what the user's programs lost or suffered in the events, the worst first."""
+    if losing := table.rows_with_result(ProgramResult.LOSS):
+        yield f"Your programs lose acknowledged messages {events_phrase(losing, _loss_detail)}."
     if skipped := table.common.skipped_at_start:
         yield f"Your consumers skip up to {many(skipped, 'message')} from before their start."
     if table.stuck:
-        yield f"Of your programs, {listed(table.stuck_programs)} never resumed {named_events(table.stuck)}."
+        yield f"Of your programs, {listed(table.stuck_programs)} never resumed {events_phrase(table.stuck)}."
     clauses = {
         ProgramResult.LONG_DOWNTIME: "Your programs are down for longer than your limit",
         ProgramResult.STALL: "One of your programs stops until the fault is repaired",
     }
     yield from (
-        f"{clause} {named_events(rows)}." for result, clause in clauses.items() if (rows := table.having(result))
+        f"{clause} {events_phrase(rows)}."
+        for result, clause in clauses.items()
+        if (rows := table.rows_with_result(result))
     )
-    open_rows = table.without_result
-    if open_rows:
-        yield f"Your programs have no result {named_events(open_rows)}, so they may lose messages."
-    if not (table.loses or table.stuck or open_rows):
+    undecided = table.undecided_rows
+    if undecided:
+        yield f"Your programs have no result {events_phrase(undecided)}, so they may lose messages."
+    if not (table.loses or table.stuck or undecided):
         yield f"Your programs lost nothing in {many(len(table.pairs), 'event')}."
     if wait := table.longest_wait:
         omission = f", {WITHOUT_FAULTS}" if wait.omits_fault else ""
-        yield f"Your programs waited for up to {cell(wait.seconds, ' s')} {when(wait.row)}{omission}."
+        yield f"Your programs waited for up to {cell(wait.seconds, ' s')} {when_clause(wait.row)}{omission}."
     if table.common.weak_acknowledgements and not losing:
         yield "Your programs acknowledge too early, so another failure may lose messages."
     if table.common.left_out:
         yield f"Your programs were not tried in {many(len(table.common.left_out), 'further event')}."
 
 
-def _loss(row: Row) -> str:
+def _loss_detail(row: Row) -> str:
+    """Return how many messages the user's programs lost in an event, as a parenthesis: " (3 of 200)"."""
     assert row.programs is not None, "it is among the pairs of a table"
     accepted = ", accepted" if row.programs.is_accepted else ""
     return f" ({count(row.programs.lost)} of {count(row.programs.acknowledged)}{accepted})"
 
 
-def with_changes_of_programs(candidate: Candidate, of_cluster: Sequence[str], *, has_advice: bool) -> list[str]:
-    """Return the sentences of the line "Change". Those about the cluster come first only if it `has_advice`."""
+def add_program_changes(candidate: Candidate, cluster_texts: Sequence[str], *, has_advice: bool) -> list[str]:
+    """Return the sentences of the summary line "Change", with what the user's programs need added to `cluster_texts`.
+    Those come first only if the cluster `has_advice`."""
     table = program_table(candidate)
     if table.common.weak_acknowledgements:
-        of_programs = ["Change your programs.", *table.common.weak_acknowledgements]
-    elif table.with_own_failure or table.common.skipped_at_start:
-        of_programs = [f"Check your programs; the table “{TITLE}” says what went wrong."]
-    elif unexplained := table.with_unexplained_loss:
-        of_programs = [
-            f"Check both the cluster and your programs: either may cause the loss {named_events(unexplained)}."
-        ]
+        program_texts = ["Change your programs.", *table.common.weak_acknowledgements]
+    elif table.rows_failed_by_programs or table.common.skipped_at_start:
+        program_texts = [f"Check your programs; the table “{TITLE}” says what went wrong."]
+    elif unexplained := table.unexplained_loss_rows:
+        events = events_phrase(unexplained)
+        program_texts = [f"Check both the cluster and your programs: either may cause the loss {events}."]
     else:
-        return [*of_cluster]
-    return (
-        [*of_cluster, *of_programs]
-        if has_advice
-        else [*of_programs, _introduced("For the cluster", of_cluster[0]), *of_cluster[1:]]
-    )
+        return [*cluster_texts]
+    if has_advice:
+        return [*cluster_texts, *program_texts]
+    first, *further = cluster_texts
+    return [*program_texts, _prepend_phrase("For the cluster", first), *further]
 
 
-def _introduced(phrase: str, sentence: str) -> str:
+def _prepend_phrase(phrase: str, sentence: str) -> str:
+    """Return a sentence that begins with `phrase` and a comma, and goes on in lower case."""
     return f"{phrase}, {sentence[:1].lower()}{sentence[1:]}"

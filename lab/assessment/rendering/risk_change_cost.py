@@ -10,21 +10,21 @@ from typing import Final
 from checkers.remedy import ChangeKind
 from checkers.text.formatting import capitalized, joined, listed, many, sentence
 from lab.assessment.conclusions.advice import AdviceState, advice_state
-from lab.assessment.conclusions.downtime import Stop, downtime_of, longest_wait
-from lab.assessment.conclusions.known_losses import added_by_upgrade
-from lab.assessment.conclusions.risks import Level, Risks, risks_of
-from lab.assessment.conclusions.table import Harm, harm_of
+from lab.assessment.conclusions.downtime import Stop, longest_wait, summarize_downtime
+from lab.assessment.conclusions.known_losses import losses_added_by_upgrade
+from lab.assessment.conclusions.risks import RiskLevel, Risks, candidate_risks
+from lab.assessment.conclusions.table import Harm, classify_harm
 from lab.assessment.conclusions.tradeoff import (
     Benefit,
     Cost,
-    benefit_of,
-    cost_of,
-    remaining_known_losses,
-    steps_in_turn,
+    advice_benefit,
+    advice_cost,
+    count_remaining_known_losses,
+    main_steps,
 )
 from lab.assessment.rendering import programs, steps, summary
 from lab.assessment.rendering.downtimes import wait_text
-from lab.assessment.rendering.phrases import NAMED, named_events, when
+from lab.assessment.rendering.phrases import NAMED, events_phrase, when_clause
 from lab.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, VALID, AdviceStep, Assessment, Candidate, Row, Worse
 from lab.finished_runs.formatting import cell, count
 from lab.finished_runs.spread import Difference, milliseconds
@@ -55,54 +55,66 @@ class Line:
 
     @property
     def text(self) -> str:
-        """All sentences."""
+        """The whole line without its label."""
         return f"{self.answer} {self.rest}".strip()
 
 
 def three_lines(assessment: Assessment, candidate: Candidate) -> list[Line]:
-    """Return the lines of one candidate, in the order of `LABELS`."""
-    risks = risks_of(candidate, assessment.omitted_events)
-    risk = [*programs.with_risks_of_programs(candidate, [*_harms(risks)]), *_unknowns(assessment, candidate, risks)]
-    if advice := steps_in_turn(candidate):
-        change = [_changes(advice), *_benefits(benefit_of(candidate), advice), *_known_losses(candidate)]
-        cost = [*_costs(cost_of(candidate, advice))]
+    """Return the summary of one cluster: the lines "Risk" (what can be lost or stopped), "Change" (what to do about it)
+    and "Cost" (what that costs)."""
+    risks = candidate_risks(candidate, assessment.omitted_events)
+    risk = programs.add_program_risks(candidate, [*_loss_texts(risks), *_downtime_texts(risks)])
+    risk += _uncertainty_texts(assessment, candidate, risks)
+    if advice := main_steps(candidate):
+        benefits = _benefit_texts(advice_benefit(candidate), advice)
+        change = [_advice_sentence(advice), *benefits, *_known_loss_texts(candidate)]
+        cost = [*_cost_texts(advice_cost(candidate, advice))]
     else:
         state = advice_state(candidate, is_interrupted=assessment.is_interrupted)
-        risk += _known_losses(candidate)
-        change = [_without_advice(assessment, candidate, risks, state)]
-        is_free = state is AdviceState.NOT_NEEDED and risks.level is Level.SAFE
+        risk += _known_loss_texts(candidate)
+        change = [_what_to_do_if_no_advice(assessment, candidate, risks, state)]
+        is_free = state is AdviceState.NOT_NEEDED and risks.level is RiskLevel.SAFE
         cost = ["Nothing, since nothing changes." if is_free else "Not measured, since no change was confirmed."]
-    change = programs.with_changes_of_programs(candidate, change, has_advice=bool(advice))
+    change = programs.add_program_changes(candidate, change, has_advice=bool(advice))
     lines = zip(LABELS, (risk, change, cost), strict=True)
     return [Line(label, first, " ".join(further)) for label, (first, *further) in lines]
 
 
-def _harms(risks: Risks) -> Iterator[str]:
-    """Yield what was lost, and then what stopped. The first sentence is always about losses."""
+def _loss_texts(risks: Risks) -> Iterator[str]:
+    """Yield at least one sentence about the messages that a cluster lost or put at risk, and about its other
+    failures."""
     table = risks.table
     if table.losing:
-        losing = sorted(table.losing, key=lambda row: -(row.lost or 0))
-        yield f"Acknowledged messages are lost {named_events(losing, _loss)}."
-        yield from filter(None, [sentence(summary.failures_without_loss(table))])
+        largest_first = sorted(table.losing, key=lambda row: -(row.lost or 0))
+        yield f"Acknowledged messages are lost {events_phrase(largest_first, _loss_detail)}."
+        if other_failures := sentence(summary.failures_without_loss(table)):
+            yield other_failures
     else:
         yield summary.losses_text(table)
     if unprepared := [row for row in table.rows if row.without_procedure and row.without_procedure.lost]:
-        yield f"Without the manual's procedure, messages were lost {named_events(unprepared)}."
+        yield f"Without the manual's procedure, messages were lost {events_phrase(unprepared)}."
     if untried := [row for row in table.rows if _is_safe_only_by_procedure(row)]:
-        yield f"Without the manual's procedure, known defects lose messages {named_events(untried)}."
+        yield f"Without the manual's procedure, known defects lose messages {events_phrase(untried)}."
     if table.at_risk and table.failures:
-        yield f"Messages were also at risk {named_events(table.at_risk)}."
-    yield from (sentence(f"{_some_events(rows)}, {_STOPS[stop]}") for stop, rows in risks.stops.items())
+        yield f"Messages were also at risk {events_phrase(table.at_risk)}."
+
+
+def _downtime_texts(risks: Risks) -> Iterator[str]:
+    """Yield sentences about the events in which the service stopped or was down for too long. If it always resumed by
+    itself, yield the longest wait of the clients."""
+    table = risks.table
+    yield from (sentence(f"{_brief_events_phrase(rows)}, {_STOPS[stop]}") for stop, rows in risks.stops.items())
     if table.too_slow:
-        yield f"The downtime exceeds your limit {named_events(table.too_slow)}."
-    has_recovered = not (risks.stops or any(downtime_of(table.rows, who).endless for who in (PRODUCERS, CONSUMERS)))
-    wait = longest_wait(table.rows) if has_recovered else None
+        yield f"The downtime exceeds your limit {events_phrase(table.too_slow)}."
+    is_endless = any(summarize_downtime(table.rows, who).endless for who in (PRODUCERS, CONSUMERS))
+    wait = None if risks.stops or is_endless else longest_wait(table.rows)
     if wait is not None:
         clients = "the lab's clients" if risks.programs.pairs else "clients"
         yield f"In these runs, {clients} waited for up to {wait_text(table.rows)}."
-    named = [row for row in table.rows if row.exceeds_downtime or row.may_exceed_downtime or (wait and row is wait.row)]
-    if delayed := [row for row in named if row.processor_wait_s]:
-        waits = named_events(delayed, lambda row: f" ({cell(row.processor_wait_s, ' s')})")
+    longest_row = None if wait is None else wait.row
+    reported = [row for row in table.rows if row.exceeds_downtime or row.may_exceed_downtime or row is longest_row]
+    if delayed := [row for row in reported if row.processor_wait_s]:
+        waits = events_phrase(delayed, lambda row: f" ({cell(row.processor_wait_s, ' s')})")
         yield f"The test machine's lack of CPUs added to the downtime {waits}."
 
 
@@ -111,48 +123,62 @@ def _is_safe_only_by_procedure(row: Row) -> bool:
     return row.verdict == VALID and row.without_procedure is not None and row.without_procedure.verdict == NOT_TRIED
 
 
-def _some_events(rows: Sequence[Row]) -> str:
-    """Return a clause that names at most two events, since the table has them all."""
-    return named_events(rows) if len(rows) <= 2 else f"{when(rows[0])} and in {len(rows) - 1} more events"
+def _brief_events_phrase(rows: Sequence[Row]) -> str:
+    """Return events as part of a sentence that names at most two of them, since the table has them all."""
+    return events_phrase(rows) if len(rows) <= 2 else f"{when_clause(rows[0])} and in {len(rows) - 1} more events"
 
 
-def _loss(row: Row) -> str:
+def _loss_detail(row: Row) -> str:
+    """Return the size of an event's loss and its conditions as a parenthesis: " (412 of 4,020; accepted)"."""
     details = [f"{count(row.lost)} of {count(row.acknowledged)}" if row.acknowledged else count(row.lost)]
-    if harm_of(row) is Harm.MISSED_BY_CONSUMERS:
+    if classify_harm(row) is Harm.MISSED_BY_CONSUMERS:
         details.append("missed by consumers")
     if row.lost_by_promotion:
         share = "" if row.lost_by_promotion == row.lost else f"{row.lost_by_promotion:,} "
         details.append(f"{share}only if you promote a follower")
-    return f" ({'; '.join(details + ['accepted'] * row.is_accepted)})"
+    if row.is_accepted:
+        details.append("accepted")
+    return f" ({'; '.join(details)})"
 
 
-def _unknowns(assessment: Assessment, candidate: Candidate, risks: Risks) -> Iterator[str]:
-    """Yield all that keeps a reader from taking the other events for safe."""
-    table, configuration = risks.table, candidate.configuration
+def _uncertainty_texts(assessment: Assessment, candidate: Candidate, risks: Risks) -> Iterator[str]:
+    """Yield a sentence for each reason not to take a cluster for safe where it lost nothing: luck, findings of the
+    audit, a risky upgrade, missing results, and the conditions of the test."""
+    table = risks.table
     if table.failures and (lucky := len(table.lucky) - len(table.at_risk)):
         yield f"{many(lucky, 'further event')} lost nothing, but without a guarantee."
     if risks.beyond_runs:
         problems = joined([finding.problem for finding in risks.beyond_runs], 2)
         yield f"The audit finds what these runs may not show: {problems}."
-    if added_by_upgrade(candidate):
+    if losses_added_by_upgrade(candidate):
         yield f"The upgrade to {candidate.upgrade_to} adds a known loss."
-    gaps = [f"{many(risks.untried, 'event was', 'events were')} not tried"] if risks.untried else []
-    gaps += [f"{many(len(table.undecided), 'event is', 'events are')} undecided"] if table.undecided else []
-    gaps += ["the assessment was interrupted"] if assessment.is_interrupted else []
+
+    gaps = []
+    if risks.untried:
+        gaps.append(f"{many(risks.untried, 'event was', 'events were')} not tried")
+    if table.undecided:
+        gaps.append(f"{many(len(table.undecided), 'event is', 'events are')} undecided")
+    if assessment.is_interrupted:
+        gaps.append("the assessment was interrupted")
     if gaps:
         yield f"{capitalized(listed(gaps))}, so {'more' if table.losing else 'messages'} may be lost."
-    if configuration.tables.get("simulated"):
+
+    if candidate.configuration.tables.get("simulated"):
         yield "All runs were simulated."
-    if configuration.conditions or candidate.topic_choice:
+    if candidate.configuration.conditions or candidate.topic_choice:
         yield "See the notes for the conditions of this result."
 
 
-def _known_losses(candidate: Candidate) -> Iterator[str]:
-    if known := remaining_known_losses(candidate):
+def _known_loss_texts(candidate: Candidate) -> Iterator[str]:
+    """Yield a sentence that counts the losses from other tests which may occur even with the advice, if there are
+    any."""
+    if known := count_remaining_known_losses(candidate):
         yield f"{many(known, 'known loss', 'known losses')} from other tests may still occur."
 
 
-def _without_advice(assessment: Assessment, candidate: Candidate, risks: Risks, state: AdviceState) -> str:
+def _what_to_do_if_no_advice(assessment: Assessment, candidate: Candidate, risks: Risks, state: AdviceState) -> str:
+    """Return the summary line "Change" for a cluster without advice: what the audit calls for, or why the lab advises
+    nothing."""
     if state is AdviceState.NOT_NEEDED and risks.beyond_runs:
         return f"The audit calls for a change: {'; '.join(finding.change for finding in risks.beyond_runs)}."
     if state is AdviceState.NOT_NEEDED and risks.stops:
@@ -162,28 +188,31 @@ def _without_advice(assessment: Assessment, candidate: Candidate, risks: Risks, 
     return summary.what_to_do(candidate, is_interrupted=assessment.is_interrupted)
 
 
-def _changes(advice: Sequence[AdviceStep]) -> str:
-    return f"Use {'; then '.join(map(_changes_of, advice))}."
+def _advice_sentence(advice: Sequence[AdviceStep]) -> str:
+    """Return the sentence that tells the user to apply the steps of the advice: "Use A and B; then C"."""
+    return f"Use {'; then '.join(map(_step_phrase, advice))}."
 
 
-def _changes_of(step: AdviceStep) -> str:
-    """Return the changes of a step, of which those of the clients are only counted if there are many."""
-    of_clients = [change for change in step.changes if change.kind is ChangeKind.APPLICATION]
-    if len(step.changes) < NAMED or len(of_clients) < 2:
+def _step_phrase(step: AdviceStep) -> str:
+    """Return the changes in a step of the advice as part of a sentence. If there are many, those of the clients are
+    only counted."""
+    client_changes = [change for change in step.changes if change.kind is ChangeKind.APPLICATION]
+    if len(step.changes) < NAMED or len(client_changes) < 2:
         return steps.changes_text(step.changes)
-    of_cluster = [steps.changes_text([change]) for change in step.changes if change not in of_clients]
-    return listed([*of_cluster, f"{len(of_clients)} settings in the application"])
+    cluster_phrases = [steps.changes_text([change]) for change in step.changes if change not in client_changes]
+    return listed([*cluster_phrases, f"{len(client_changes)} settings in the application"])
 
 
-def _benefits(benefit: Benefit, advice: Sequence[AdviceStep]) -> Iterator[str]:
-    """Yield what the runs with the advice have shown, and what they have not."""
+def _benefit_texts(benefit: Benefit, advice: Sequence[AdviceStep]) -> Iterator[str]:
+    """Yield sentences about what the runs with the advice have shown: which events it cures, which still fail or stop,
+    and which are untested."""
     if all(not step.rows for step in advice):
         yield "No run has confirmed that."
         return
     if benefit.cured:
         is_complete = not (benefit.still_failing or benefit.unavoidable or benefit.unconfirmed)
         events = "that event" if len(benefit.cured) == 1 else "those events"
-        where = f"in {events}" if is_complete else named_events(benefit.cured)
+        where = f"in {events}" if is_complete else events_phrase(benefit.cured)
         yield f"With that, nothing was lost {where}."
     clauses = {
         "With that, the service goes on": benefit.resuming,
@@ -193,17 +222,17 @@ def _benefits(benefit: Benefit, advice: Sequence[AdviceStep]) -> Iterator[str]:
         "It is not confirmed": benefit.unconfirmed,
         "The stop remains": benefit.still_stopping,
     }
-    yield from (f"{clause} {_some_events(rows)}." for clause, rows in clauses.items() if rows)
+    yield from (f"{clause} {_brief_events_phrase(rows)}." for clause, rows in clauses.items() if rows)
     if benefit.not_repeated:
         yield f"{many(benefit.not_repeated, 'other event is', 'other events are')} untested with it."
 
 
-def _costs(cost: Cost) -> Iterator[str]:
-    """Yield the costs, the gravest first. There is always one about the latency."""
+def _cost_texts(cost: Cost) -> Iterator[str]:
+    """Yield a sentence for each cost of the advice, the gravest first. There is always one about the latency."""
     if cost.stops_without_replica:
         yield "Sends stop while one replica is down."
-    yield from (sentence(f"{_some_events(rows)}, {_WORSE[kind]}") for kind, rows in cost.worse.items())
-    yield from (sentence(f"{_some_events(rows)}, {_STOPS[stop]}") for stop, rows in cost.new_stops.items())
+    yield from (sentence(f"{_brief_events_phrase(rows)}, {_WORSE[kind]}") for kind, rows in cost.worse.items())
+    yield from (sentence(f"{_brief_events_phrase(rows)}, {_STOPS[stop]}") for stop, rows in cost.new_stops.items())
     yield from map(steps.expected_cost_text, cost.expected)
     if cost.duplicates:
         yield steps.duplicates_text(cost.duplicates)
@@ -211,15 +240,17 @@ def _costs(cost: Cost) -> Iterator[str]:
         yield f"The cluster needs {steps.changes_text(cost.topology)}."
     if cost.changes_application:
         yield "The application must change."
-    yield _latency(cost.latency)
+    yield _latency_text(cost.latency)
 
 
-def _latency(figure: Difference | None) -> str:
+def _latency_text(figure: Difference | None) -> str:
+    """Return a sentence about what the advice adds to the time of a send. `figure` is None if that was not measured."""
     if figure is None:
         return "The cost in latency was not measured."
     if figure.finding == "too few runs":
         return "The cost in latency is unknown, since the runs were too few."
     if figure.finding == "slower":
-        before, after = milliseconds(figure.first.median), milliseconds(figure.second.median)
+        before = milliseconds(figure.first.median)
+        after = milliseconds(figure.second.median)
         return f"On the test machine, a send takes {after} ms instead of {before} ms ({figure.label})."
     return "Any added latency was within the noise of the test machine."

@@ -7,12 +7,12 @@ from typing import Final
 from checkers.remedy import ChangeKind
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import joined
-from lab.assessment.conclusions.advice import steps_of
-from lab.assessment.conclusions.table import result_of
+from lab.assessment.conclusions.advice import advice_steps
+from lab.assessment.conclusions.table import row_result
 from lab.assessment.rendering import differences, first_screen, phrases, programs, steps, summary
 from lab.assessment.rendering import tradeoffs as costs
-from lab.assessment.rendering.comparison import CHOICE, comparisons, mode_choices
-from lab.assessment.rendering.known_losses import known_losses
+from lab.assessment.rendering.comparison import CHOICE, comparison_lists, mode_choices
+from lab.assessment.rendering.known_losses import known_loss_sections
 from lab.assessment.rendering.patches import patch_lines
 from lab.assessment.rendering.risk_change_cost import LABELS, three_lines
 from lab.assessment.rendering.screen_table import events_table
@@ -26,42 +26,59 @@ Block = list[str]
 
 
 def render_row(row: Row) -> str:
-    """Return one line for a row that has just ended."""
+    """Return the line that is printed when an event has ended: its result with its figures, or with the reason if it
+    neither survived nor lost messages."""
     shown = phrases.shown_row(row)
-    details = shown.other_figures if row.lost or result_of(row).is_survived else (row.reason,)
+    details = shown.other_figures if row.lost or row_result(row).is_survived else (row.reason,)
     return visible_line("; ".join(filter(None, (f"{row.title}: {shown.headline}", *details))))
 
 
 def render_text(assessment: Assessment, width: int | None = None, *, verbose: bool = True) -> str:
-    """Return the assessment in lines that fit `width`, apart from commands and paths. With `verbose`, all that the page
-    says stands before the advice, and no row is folded."""
-    width, candidates = screen_width(width), assessment.candidates
-    blocks = [*_background(assessment, width)] if verbose else []
+    """Return an assessment for a terminal, in lines that fit `width` apart from commands and paths. The summary and the
+    verdict come last, so that they stay visible.
+
+    With `verbose`, all that the page says stands before the advice, and no event is folded.
+    """
+    width = screen_width(width)
+    candidates = assessment.candidates
+    blocks = [*_verbose_blocks(assessment, width)] if verbose else []
     if len(candidates) > 1 and (differing := differences.differing_settings(candidates)):
-        blocks.append(table_lines(("what differs", *(each.name for each in candidates)), differing, width))
+        blocks.append(table_lines(("what differs", *(candidate.name for candidate in candidates)), differing, width))
     for question, answer in mode_choices(assessment).items():
         blocks.append([*wrapped(question, width), *wrapped(answer, width, "  ")])
     for candidate in candidates:
-        blocks += [_heading(candidate, width), [*_advice(candidate, width)]]
-        blocks += [[*patch_lines(patch, width)] for patch in candidate.patches]
-        blocks.append(events_table(candidate.rows, width, candidate.configuration.settings, folds=not verbose))
-        blocks.append(programs.screen_lines(candidate, width, verbose=verbose))
-        blocks.append([] if verbose else wrapped(defects_sentence(candidate.known_defects), width))
+        blocks += _candidate_blocks(candidate, width, verbose=verbose)
     blocks.append(titled_items("Note", first_screen.cautions(assessment), width))
-    blocks += ([*_three_lines(assessment, candidate, width)] for candidate in candidates)
-    blocks.append(titled_items(CHOICE, comparisons(assessment).get(CHOICE, ()), width))
-    page = [f"page: {_near(assessment.page)}"] if assessment.page else []
+    blocks += ([*_summary_lines(assessment, candidate, width)] for candidate in candidates)
+    blocks.append(titled_items(CHOICE, comparison_lists(assessment).get(CHOICE, ()), width))
+    page = [f"page: {_relative_path(assessment.page)}"] if assessment.page else []
     blocks.append([*wrapped(summary.verdict_text(assessment), width), *page])
     return "\n\n".join("\n".join(map(visible_line, block)) for block in blocks if block)
 
 
-def _heading(candidate: Candidate, width: int) -> Block:
+def _candidate_blocks(candidate: Candidate, width: int, *, verbose: bool) -> Iterator[Block]:
+    """Yield the blocks of lines about one cluster: its heading, the advice, the patches, the tables of the events and
+    of the user's programs, and the known defects of its release."""
+    yield _heading_lines(candidate, width)
+    yield [*_advice_lines(candidate, width)]
+    for patch in candidate.patches:
+        yield [*patch_lines(patch, width)]
+    yield events_table(candidate.rows, width, candidate.configuration.settings, folds=not verbose)
+    yield programs.screen_lines(candidate, width, verbose=verbose)
+    if not verbose:
+        yield wrapped(defects_sentence(candidate.known_defects), width)
+
+
+def _heading_lines(candidate: Candidate, width: int) -> Block:
+    """Return the lines that name a cluster, its system and the files from which it was read."""
     files = candidate.configuration.files
     read = f"; read from {joined([*files], FILES_NAMED)}" if files else ""
-    return wrapped(f"{candidate.name}: {phrases.heading(candidate)}{read}", width)
+    return wrapped(f"{candidate.name}: {phrases.system_phrase(candidate)}{read}", width)
 
 
-def _three_lines(assessment: Assessment, candidate: Candidate, width: int) -> Iterator[str]:
+def _summary_lines(assessment: Assessment, candidate: Candidate, width: int) -> Iterator[str]:
+    """Yield the lines "Risk", "Change" and "Cost" of a cluster with their texts aligned, below its name if there are
+    several clusters."""
     if len(assessment.candidates) > 1:
         yield from wrapped(f"{candidate.name}:", width)
     indent = " " * (max(map(len, LABELS)) + len(": "))
@@ -69,89 +86,102 @@ def _three_lines(assessment: Assessment, candidate: Candidate, width: int) -> It
         yield from wrapped(line.text, width, indent, first=f"{line.label}:".ljust(len(indent)))
 
 
-def _advice(candidate: Candidate, width: int) -> Iterator[str]:
-    if not steps_of(candidate):
+def _advice_lines(candidate: Candidate, width: int) -> Iterator[str]:
+    """Yield the section "What to change" for a terminal: each step of the advice with its changes and its effects.
+    Yield nothing without advice."""
+    if not advice_steps(candidate):
         return
     yield "What to change:"
-    for step in steps_of(candidate):
-        yield from wrapped(f"{steps.title(candidate, step)}:", width)
-        yield from _changes(step, width)
-        for text in (*steps.effects(candidate, step), *steps.remarks(candidate, step)):
+    for step in advice_steps(candidate):
+        yield from wrapped(f"{steps.step_title(candidate, step)}:", width)
+        yield from _change_lines(step, width)
+        for text in (*steps.effect_texts(candidate, step), *steps.step_remarks(candidate, step)):
             yield from wrapped(text, width, INDENT, first="  * ")
     for text in steps.closing_remarks(candidate):
         yield from wrapped(text, width)
 
 
-def _changes(step: AdviceStep, width: int) -> Iterator[str]:
-    yield from _diff(differences.changes_of_cluster(step), width)
-    settings, needs = differences.changes_of_application(step), differences.needs_of_clients(step)
+def _change_lines(step: AdviceStep, width: int) -> Iterator[str]:
+    """Yield the changes in a step of the advice as a diff for a terminal: first those of the cluster, and then those of
+    the application below a heading."""
+    yield from _diff_lines(differences.cluster_changes(step), width)
+    settings = differences.application_changes(step)
+    needs = differences.application_needs(step)
     if settings or needs:
         yield f"  {differences.IN_APPLICATION}:"
     for text in needs:
         yield from wrapped(text, width, f"{INDENT}  ", first="    + ")
-    yield from (f"  {line}" for line in _diff(settings, width - 2))
+    yield from (f"  {line}" for line in _diff_lines(settings, width - 2))
 
 
-def _diff(changes: Sequence[Change], width: int) -> Iterator[str]:
-    """Yield the changes of the topology, the lines of the settings, and the edits that no line shows."""
-    for change in (change for change in changes if change.kind is ChangeKind.TOPOLOGY):
-        yield from wrapped(change.edit, width, INDENT, first="  + ")
+def _diff_lines(changes: Sequence[Change], width: int) -> Iterator[str]:
+    """Yield changes as a diff for a terminal: those of the topology, then the lines of the settings, and then the edits
+    that no line shows."""
+    for change in changes:
+        if change.kind is ChangeKind.TOPOLOGY:
+            yield from wrapped(change.edit, width, INDENT, first="  + ")
     for hunk in differences.merged_hunks(changes):
         yield from wrapped(hunk.where, width, "  ")
         yield from (f"  {row}" for row in hunk.rows)
-    for change in (change for change in changes if change.kind is not ChangeKind.TOPOLOGY):
-        yield from wrapped(change.edit, width, INDENT)
+    for change in changes:
+        if change.kind is not ChangeKind.TOPOLOGY:
+            yield from wrapped(change.edit, width, INDENT)
 
 
-def _background(assessment: Assessment, width: int) -> Iterator[Block]:
-    """Yield what only --verbose shows."""
+def _verbose_blocks(assessment: Assessment, width: int) -> Iterator[Block]:
+    """Yield the blocks of lines that only --verbose shows: the details of each cluster, their comparison, the known
+    losses and the method."""
     candidates = assessment.candidates
     for candidate in candidates:
-        losses, downtime, _ = summary.three_answers(candidate)
-        texts = (losses, downtime, *summary.missing_results(candidate), *summary.own_notes(assessment, candidate))
+        losses, downtime, _ = summary.loss_stall_and_advice_texts(candidate)
+        texts = (losses, downtime, *summary.missing_result_texts(candidate), *summary.own_notes(assessment, candidate))
         yield titled_items(candidate.name, texts, width)
-        yield from _of_candidate(candidate, width)
-    for title, lines in (summary.closing_lists(assessment) | comparisons(assessment)).items():
+        yield from _verbose_candidate_blocks(candidate, width)
+    for title, lines in (summary.closing_lists(assessment) | comparison_lists(assessment)).items():
         yield titled_items(title, () if title == CHOICE else lines, width)
-    if len(candidates) > 1 and (tradeoffs := costs.tradeoffs(candidates)):
+    if len(candidates) > 1 and (tradeoffs := costs.tradeoff_lines(candidates)):
         for name, *values in tradeoffs:
             yield titled_items(name, map(": ".join, zip(costs.HEAD[1:], values, strict=False)), width)
-        yield wrapped(costs.method(candidates), width)
-    for name, known, text in known_losses(assessment):
+        yield wrapped(costs.latency_method_text(candidates), width)
+    for name, known, text in known_loss_sections(assessment):
         items = [f"{loss.what.rstrip('.')} ({loss.versions}); avoided by: {loss.avoided_by}" for loss in known]
         yield [*titled_items(f"Known losses of {name}", items, width), *wrapped(text, width)]
-    yield wrapped(phrases.conditions(assessment), width)
+    yield wrapped(phrases.method_text(assessment), width)
 
 
-def _of_candidate(candidate: Candidate, width: int) -> Iterator[Block]:
-    yield titled_items("Audit", (f"{each.level} {each.kind}: {each.sentence}" for each in candidate.findings), width)
-    yield [line for row in candidate.rows for line in _details(row, width)]
-    for step in steps_of(candidate):
+def _verbose_candidate_blocks(candidate: Candidate, width: int) -> Iterator[Block]:
+    """Yield the blocks of lines that --verbose shows about one cluster: its audit, the details of each event, the runs
+    and the costs of the advice, and the tested settings."""
+    yield titled_items(
+        "Audit", (f"{finding.level} {finding.kind}: {finding.sentence}" for finding in candidate.findings), width
+    )
+    yield [line for row in candidate.rows for line in _event_detail_lines(row, width)]
+    for step in advice_steps(candidate):
         tried = [row for row in step.rows if not row.is_skipped]
-        yield [f"{steps.title(candidate, step)}:", *events_table(tried, width, folds=False)]
+        yield [f"{steps.step_title(candidate, step)}:", *events_table(tried, width, folds=False)]
         yield [*wrapped(phrases.skipped_text(step.rows), width)]
-    for title, rows in phrases.CAUTIONS.items():
-        yield titled_items(title, (f"{event}: {text}" for event, text in rows(candidate)), width)
+    for title, list_events in phrases.CAUTIONS.items():
+        yield titled_items(title, (f"{event}: {text}" for event, text in list_events(candidate)), width)
     if (cost := candidate.latency_cost) is not None:
-        figures = [(each.label, str(each.first), str(each.second), each.finding_text) for each in cost.differences]
-        head = ("time to acknowledge", "your settings", "with the advice", "difference")
-        yield [*table_lines(head, figures, width), *wrapped(cost.method, width)]
+        yield [*table_lines(costs.LATENCY_HEAD, costs.latency_lines(cost), width), *wrapped(cost.method, width)]
     yield titled_items("Settings that decide", map(str, candidate.configuration.deciding_settings), width)
     for title, lines in phrases.differences_from_files(candidate).items():
         yield titled_items(title, lines, width)
 
 
-def _details(row: Row, width: int) -> Iterator[str]:
+def _event_detail_lines(row: Row, width: int) -> Iterator[str]:
+    """Yield all that is known about one event for a terminal: its figures, remarks and advice, the path of its report,
+    and the command that repeats it."""
     shown = phrases.shown_row(row)
     yield from wrapped(f"{row.event}: {row.title}", width)
     for text in ("; ".join(shown.other_figures), " ".join(shown.remarks), phrases.advice_text(row)):
         yield from wrapped(text, width, INDENT)
     if row.report:
-        yield f"{INDENT}report: {_near(row.report)}"
+        yield f"{INDENT}report: {_relative_path(row.report)}"
     if row.command:
         yield f"{INDENT}again:  {row.command}"
 
 
-def _near(path: Path) -> Path:
+def _relative_path(path: Path) -> Path:
     """Return a path relative to the current folder if it is below it."""
     return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path

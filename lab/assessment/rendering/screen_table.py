@@ -20,28 +20,39 @@ ONE_GROUP: Final = "†"
 
 
 def events_table(rows: Sequence[Row], width: int, settings: Sequence[ShownSetting] = (), *, folds: bool) -> list[str]:
-    """Return the table with the cause, the samples and the duplicates under each row. `settings` are those of the
-    runs. If it `folds`, the events that have passed or do not apply are only named."""
-    parts = folded_rows(rows, can_unfold=False) if folds else Folded(worst_first(rows), [], [])
+    """Return the lines of the table of events for a terminal, with the cause, the samples and the duplicates below each
+    event. `settings` are those of the runs.
+
+    If it `folds`, the events that have passed or do not apply are only named below the table.
+    """
+    parts = folded_rows(rows, can_unfold=False) if folds else Folded(worst_first(rows), passed=[], inapplicable=[])
     head, *bodies = table_rows(HEAD, [(row.event, *row_cells(row)) for row in parts.shown], width)
     lines = head if bodies else []
-    remarks = _events_by_remark(parts.shown, settings)
     for row, body in zip(parts.shown, bodies, strict=True):
-        cause = cause_line(row, settings) if _is_red(row) else ""
-        details = (cause, *recovery_texts(row), samples_text(row), phrases.duplicates_text(row))
-        lines += [*body, *(line for text in details for line in wrapped(text, width, "  "))]
-    texts = [*_footnotes(parts.shown), *(f"{', '.join(events)}: {remark}" for remark, events in remarks.items())]
-    texts += [f"{row.event}: {row.without_procedure.text}" for row in rows if row.without_procedure]
-    texts += [*_folded(parts), samples_legend(rows)]
-    return lines + [line for text in texts for line in wrapped(text, width, INDENT, first="")]
+        lines += body
+        cause = cause_line(row, settings) if _is_failure(row) else ""
+        for text in (cause, *recovery_texts(row), samples_text(row), phrases.duplicates_text(row)):
+            lines += wrapped(text, width, "  ")
+
+    below = [
+        *_footnotes(parts.shown),
+        *(f"{', '.join(events)}: {remark}" for remark, events in _events_by_remark(parts.shown, settings).items()),
+        *(f"{row.event}: {row.without_procedure.text}" for row in rows if row.without_procedure),
+        *_folded_texts(parts),
+        samples_legend(rows),
+    ]
+    for text in below:
+        lines += wrapped(text, width, INDENT, first="")
+    return lines
 
 
 def row_cells(row: Row) -> tuple[str, str, str]:
     """Return the result and the two downtimes of a row, as short as a table of 80 columns needs them."""
-    return phrases.shown_row(row).headline, _downtime(row, PRODUCERS), _downtime(row, CONSUMERS)
+    return phrases.shown_row(row).headline, _downtime_cell(row, PRODUCERS), _downtime_cell(row, CONSUMERS)
 
 
-def _downtime(row: Row, who: str) -> str:
+def _downtime_cell(row: Row, who: str) -> str:
+    """Return the downtime of the producers or the consumers (`who`) for a table, with the marks of its footnotes."""
     if (interval := row.down_s(who)) is None:
         return NOTHING
     marks = UNTIL_HEALED if who in row.waited_for_healing else ""
@@ -49,27 +60,32 @@ def _downtime(row: Row, who: str) -> str:
     return f"{cell(interval, ' s')} {marks}".strip()
 
 
-def _is_red(row: Row) -> bool:
+def _is_failure(row: Row) -> bool:
+    """Return whether an event is shown as a failure, in red."""
     return phrases.shown_row(row).tone == "invalid"
 
 
 def _events_by_remark(rows: Sequence[Row], settings: Sequence[ShownSetting]) -> dict[str, list[str]]:
-    """Return why rows have no result. That is often the same for many, so it stands once below the table."""
+    """Return the names of the events without a result, by the sentence that says why. That is often the same for many,
+    so it stands once below the table."""
     events: dict[str, list[str]] = {}
     for row in Table(rows).applicable:
-        if row.reason and not _is_red(row):
+        if row.reason and not _is_failure(row):
             events.setdefault(cause_line(row, settings), []).append(row.event)
     return events
 
 
 def _footnotes(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield the explanation of each mark that the downtimes of these events have."""
     if any(row.waited_for_healing for row in rows):
         yield f"{UNTIL_HEALED} includes the time until the lab ended the fault"
     if any(row.groups_down for row in rows):
         yield f"{ONE_GROUP} one group was down, and another went on acknowledging"
 
 
-def _folded(parts: Folded) -> Iterator[str]:
+def _folded_texts(parts: Folded) -> Iterator[str]:
+    """Yield the lines that stand for the events which the table omits: those that have passed, and those that the
+    cluster cannot have."""
     if parts.passed:
         events = ", ".join(row.event for row in parts.passed)
         yield f"{phrases.MARKS['valid']} {passed_text(parts.passed)} (--verbose shows them): {events}"

@@ -44,7 +44,8 @@ def table_lines(head: Sequence[str], rows: Iterable[Sequence[str]], width: int) 
 
 
 def table_rows(head: Sequence[str], rows: Iterable[Sequence[str]], width: int) -> list[list[str]]:
-    """Return the same lines as a list for the head and one for each row."""
+    """Return the lines of a table for a terminal, as one list for the head and one for each row, so that the caller can
+    put text between the rows. A cell that is too wide continues within its column."""
     from rich.console import Console
     from rich.table import Column, Table
     from rich.text import Text
@@ -56,4 +57,4 @@ def table_rows(head: Sequence[str], rows: Iterable[Sequence[str]], width: int) -
     output = io.StringIO()
     Console(file=output, width=width, height=1, color_system=None, force_terminal=False).print(table)
     lines = (line.rstrip() for line in output.getvalue().splitlines())
-    return [[*of_row] for has_text, of_row in itertools.groupby(lines, key=bool) if has_text]
+    return [[*row_lines] for has_text, row_lines in itertools.groupby(lines, key=bool) if has_text]

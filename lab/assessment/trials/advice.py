@@ -14,7 +14,8 @@ from checkers.remedy import SPREAD, Remedy, combined, is_of_topology
 from checkers.text.formatting import joined, listed
 from lab.assessment.cluster_variant import Changes, Variant
 from lab.assessment.result import INVALID, VALID, Advice, Change
-from lab.assessment.trials.rows import findings_of, lost_in, may_hide_loss, needs_advice, reason_of, removed_by_limit
+from lab.assessment.trials.outcomes import lost_count, may_hide_loss, needs_advice, removed_by_limit
+from lab.assessment.trials.row_reasons import failed_check_clauses, reason_text
 from lab.errors import PlanError
 from lab.events import Event
 from lab.events.claimed_advice import advice_for, all_remedies, fewest_promising, stops_sends, with_service
@@ -23,7 +24,7 @@ from lab.findings.forecast import Failure, Scope
 from lab.finished_runs.outcome import Outcome
 
 LARGE_LOSS: Final = 10
-MOST_TRIALS: Final = 4
+MOST_ATTEMPTS: Final = 4
 _SIZE_OF_LIMIT: Final = (
     "A limit must allow for your largest backlog, which may be larger and older than that of this run."
 )
@@ -32,12 +33,12 @@ _KNOWN_LOSS: Final = (
 )
 
 Describe = Callable[[str, str], Change]
-"""Returns a setting with its new value as a change of the user's files."""
+"""Takes a setting and its new value, and returns them as a change of the user's files."""
 
 
 @dataclass(frozen=True, slots=True)
-class Trial:
-    """The run of an event with changed settings."""
+class VariantRun:
+    """The run of an event on a cluster with some changed settings, and the command that repeats it."""
 
     changes: Changes
     outcome: Outcome
@@ -51,205 +52,286 @@ class Trial:
 
 
 class AdviceSearch:
-    """The search for one event, which has cost messages in the `users` cluster with this `outcome`.
+    """The search for the settings that prevent the loss in one event. Each *attempt* runs the event with some changes.
 
-    With `claimed`, the event's step as it follows from the claims, each trial has these changes, too. It then serves as
-    the event's run with that step, and no single setting is tried. Nothing is tried then against a `known_loss`, which
-    no setting avoids.
+    `baseline` is the user's cluster, and `outcome` is its run, which has cost messages.
+
+    `claimed` has the changes of the event's step of the advice, as they follow from the system's claims. Each attempt
+    then has these changes, too, so that it serves as the event's run with that step. No single setting is tried then,
+    and nothing is tried against a `known_loss`, which no setting avoids.
     """
 
-    def __init__(self, event: Event, users: Variant, outcome: Outcome, claimed: Changes | None = None) -> None:
-        self._claimed = claimed
+    def __init__(self, event: Event, baseline: Variant, outcome: Outcome, claimed: Changes | None = None) -> None:
+        """Collect the changes that may help: those that the run blames for its loss, all that the system knows, and the
+        fewest of them with which it promises to survive the event."""
         self.event = event
-        self._users = users
+        self._baseline = baseline
         self._outcome = outcome
-        self._trials: list[Trial] = []
-        self._blamed = users.lacking(self._remedy(outcome).changes)
-        self._remedies = {**self._blamed, **all_remedies(users, event)}
-        self._promising = fewest_promising(users, event, self._remedies)
-        self._covered = self._covered_by_claims()
+        self._claimed = claimed
+        self._attempts: list[VariantRun] = []
+        self._blamed = self._blamed_changes(outcome)
+        self._remedies = {**self._blamed, **all_remedies(baseline, event)}
+        self._promising = fewest_promising(baseline, event, self._remedies)
+        self._claimed_for_event = self._select_claimed_changes()
         self.known_loss = (
-            None if claimed is None else unavoidable_loss(users, event.name, outcome.causes, outcome.known_losses)
+            None if claimed is None else unavoidable_loss(baseline, event.name, outcome.causes, outcome.known_losses)
         )
 
     def next_variant(self) -> Variant | None:
-        """Return the cluster to try next; None if the search is over. Pass its run to `note`."""
-        has_succeeded = self._trials and not needs_advice(self._trials[-1].outcome)
-        if self.known_loss or has_succeeded or len(self._trials) >= MOST_TRIALS:
+        """Return the cluster with the next changes to try against the loss, and pass its run to `record` afterwards.
+
+        Return None if the search is over: the last attempt lost nothing, or nothing useful is left to try.
+        """
+        has_succeeded = self._attempts and not needs_advice(self._attempts[-1].outcome)
+        if self.known_loss or has_succeeded or len(self._attempts) >= MOST_ATTEMPTS:
             return None
-        tried = [trial.changes for trial in self._trials]
-        variants = filter(None, map(self._with_claimed, filter(None, self._candidates())))
-        useful = (one for one in variants if not self._costs_service(one) and self._is_worth_its_time(one))
-        return next((one for one in useful if one.changes not in tried), None)
+        tried = [attempt.changes for attempt in self._attempts]
+        for changes in filter(None, self._changes_to_try()):
+            variant = self._build_attempt(changes)
+            if variant is None or self._sacrifices_availability(variant):
+                continue
+            if self._is_worth_its_time(variant) and variant.changes not in tried:
+                return variant
+        return None
 
     def _is_worth_its_time(self, variant: Variant) -> bool:
-        """Return whether a trial may take place. A long event gets one, with a change that adds its promise."""
+        """Return whether the event should be run on this changed cluster. An event that takes long gets a single
+        attempt, and only with changes that make the system promise to survive it."""
         if not self.event.is_long:
             return True
-        adds_promise = self.event.is_promised(variant.claims) and not self.event.is_promised(self._users.claims)
-        return adds_promise and not self._trials
+        adds_promise = self.event.is_promised(variant.claims) and not self.event.is_promised(self._baseline.claims)
+        return adds_promise and not self._attempts
 
-    def _covered_by_claims(self) -> dict[str, str]:
-        """Return the part of `claimed` that is meant for this event."""
+    def _select_claimed_changes(self) -> dict[str, str]:
+        """Return those changes of the whole advice step (`claimed`) that are meant for this event: the fewest with
+        which the system promises to survive it, or else those that reduce its risk."""
         if not self._claimed:
             return {}
-        event = self.event.after(self._claimed)
-        own = advice_for(self._users, event) | ({} if event is self.event else SPREAD)
-        reducing = own if own.keys() <= self._claimed.keys() else {}
-        return fewest_promising(self._users, self.event, self._claimed) or reducing
+        advised_event = self.event.after(self._claimed)
+        reducing = advice_for(self._baseline, advised_event)
+        if advised_event is not self.event:  # it hits fewer nodes once they are spread
+            reducing = reducing | SPREAD
+        if promising := fewest_promising(self._baseline, self.event, self._claimed):
+            return promising
+        return reducing if reducing.keys() <= self._claimed.keys() else {}
 
-    def _costs_service(self, variant: Variant) -> bool:
-        """Return whether a cluster survives two failures only by stopping its sends after one."""
-        without = self._with_claimed({}) or self._users
-        return self.event.scope is Scope.TWO and stops_sends(variant.claims) and not stops_sends(without.claims)
+    def _sacrifices_availability(self, variant: Variant) -> bool:
+        """Return whether the event has two failures, and the changed cluster survives it only by stopping its sends
+        whenever one node is down. The lab does not advise that."""
+        unchanged = self._build_attempt({}) or self._baseline
+        return self.event.scope is Scope.TWO and stops_sends(variant.claims) and not stops_sends(unchanged.claims)
 
-    def _with_claimed(self, changes: Changes) -> Variant | None:
-        variant = self._variant({**(self._claimed or {}), **changes}) or self._variant(changes)
+    def _build_attempt(self, changes: Changes) -> Variant | None:
+        """Return the cluster on which to try these changes; None if the system refuses them.
+
+        It also has the rest of the advice step (`claimed`) if the system accepts both together. If the event takes a
+        broker down, it has what keeps sends going without that broker, too.
+        """
+        variant = self._variant_or_none({**(self._claimed or {}), **changes}) or self._variant_or_none(changes)
         if variant is not None and Failure.BROKER_DOWN in self.event.failures and stops_sends(variant.claims):
-            return self._variant(with_service(self._users, variant.changes))
+            return self._variant_or_none(with_service(self._baseline, variant.changes))
         return variant
 
     @property
     def last_changes(self) -> Changes:
-        """What the last trial had; empty without one."""
-        return self._trials[-1].changes if self._trials else {}
+        """The changed settings of the last attempt; empty before the first one."""
+        return self._attempts[-1].changes if self._attempts else {}
 
-    def note(self, trial: Trial) -> None:
-        """Take in the run of the last variant, or a worse run of the same variant."""
-        self._trials = [*(each for each in self._trials if each.changes != trial.changes), trial]
+    def record(self, attempt: VariantRun) -> None:
+        """Record the run of the cluster that `next_variant` has returned. A later, worse run with the same changes
+        replaces the earlier one."""
+        others = [earlier for earlier in self._attempts if earlier.changes != attempt.changes]
+        self._attempts = [*others, attempt]
 
     @property
     def changes(self) -> dict[str, str]:
-        """What the event's step gets: the last change unless it failed, and what the promise needs."""
-        if not self._trials or needs_advice(self._trials[-1].outcome) or not self._trials[-1].outcome.ran:
+        """The changes that this search adds to the advice: those of the last attempt, and those that the system's
+        promise needs beside them. Empty if that attempt still lost messages or did not run."""
+        if not self._attempts:
             return {}
-        return {**({} if self._covered else self._promising), **self._trials[-1].changes}
+        last = self._attempts[-1]
+        if needs_advice(last.outcome) or not last.outcome.ran:
+            return {}
+        needed_for_promise = {} if self._claimed_for_event else self._promising
+        return {**needed_for_promise, **last.changes}
 
     def advice(self, describe: Describe) -> Advice:
-        """Return the result of the search so far."""
+        """Return the advice for the event as far as the search has come: the changes of the last attempt unless that
+        failed, and else why there are none. `describe` finds a setting in the user's files."""
         if self.known_loss:
             return Advice(text=_KNOWN_LOSS, is_unavoidable=True)
-        last = self._trials[-1] if self._trials else None
+        last = self._attempts[-1] if self._attempts else None
         if last is None or needs_advice(last.outcome):
-            return self._without_change(describe)
-        sentences = [self._failures_text()]
-        if not last.outcome.ran:
-            sentences.append(f"The lab could not try this change: {last.outcome.reason}")
-        elif not last.avoids_loss:
-            sentences.append(f"The run with this change leaves open whether messages were lost: {last.outcome.reason}")
-        if not self.event.after(last.changes).is_promised(self._users.changed(last.changes).claims):
-            sentences.append(self._lacking_promise(last.changes))
-        if removed_by_limit(self._outcome):
-            sentences.append(_SIZE_OF_LIMIT)
-        if last.avoids_loss and last.outcome.verdict == INVALID:
-            findings = findings_of(last.outcome) or last.outcome.why[1:2]
-            sentences.append(f"That run failed another check: {'; '.join(findings)}")
-        if of_others := self._of_other_events(last.changes):
-            sentences.append(f"That run also had the rest of the advice: {_listed(of_others)}.")
-        own = {key: value for key, value in last.changes.items() if key not in of_others}
-        advice = Advice((), " ".join(filter(None, sentences)), last.avoids_loss, False, *_run_of(last))
-        return _with_changes(advice, own, describe)
+            return self._untried_advice(describe) or self._advice_without_remedy()
+        unrelated = self._changes_for_other_events(last.changes)
+        sentences = [self._failed_attempts_text(), *self._caveats(last)]
+        if unrelated:
+            sentences.append(f"That run also had the rest of the advice: {_changes_phrase(unrelated)}.")
+        advice = Advice(
+            text=" ".join(filter(None, sentences)),
+            is_confirmed=last.avoids_loss,
+            report=_report_path(last),
+            command=last.command,
+        )
+        related = {key: value for key, value in last.changes.items() if key not in unrelated}
+        return _attach_changes(advice, related, describe)
 
-    def _lacking_promise(self, changes: Changes) -> str:
+    def _caveats(self, attempt: VariantRun) -> Iterator[str]:
+        """Yield a sentence for each reason not to rely on an attempt that has shown no loss."""
+        outcome = attempt.outcome
+        if not outcome.ran:
+            yield f"The lab could not try this change: {outcome.reason}"
+        elif not attempt.avoids_loss:
+            yield f"The run with this change leaves open whether messages were lost: {outcome.reason}"
+        if not self.event.after(attempt.changes).is_promised(self._baseline.changed(attempt.changes).claims):
+            yield self._missing_promise_text(attempt.changes)
+        if removed_by_limit(self._outcome):
+            yield _SIZE_OF_LIMIT
+        if attempt.avoids_loss and outcome.verdict == INVALID:
+            findings = failed_check_clauses(outcome) or outcome.why[1:2]
+            yield f"That run failed another check: {'; '.join(findings)}"
+
+    def _missing_promise_text(self, changes: Changes) -> str:
+        """Return a sentence for changes with which the system does not promise to survive the event. It names the
+        further settings that the promise needs, if any are known."""
         if further := {key: value for key, value in self._promising.items() if key not in changes}:
-            return f"The settings promise this only with {_listed(further)} as well."
+            return f"The settings promise this only with {_changes_phrase(further)} as well."
         return "No known setting makes the system promise this, so the change only reduces the risk."
 
-    def _of_other_events(self, changes: Changes) -> Changes:
-        """Return the settings of a trial that neither the promise of this event nor the causes of its losses need."""
-        needed = {*(self._covered or self._promising or self._blamed or self._remedies)}
-        for trial in self._trials:
-            needed.update(self._users.lacking(self._remedy(trial.outcome).changes))
+    def _changes_for_other_events(self, changes: Changes) -> Changes:
+        """Return those changes of an attempt that only other events need. They are part of the same advice step, but
+        neither the promise of this event nor the causes of its losses call for them."""
+        needed = {*(self._claimed_for_event or self._promising or self._blamed or self._remedies)}
+        for attempt in self._attempts:
+            needed.update(self._blamed_changes(attempt.outcome))
         return {key: value for key, value in changes.items() if key in (self._claimed or {}) and key not in needed}
 
-    def _without_change(self, describe: Describe) -> Advice:
-        needed = self._promising or self._blamed or advice_for(self._users, self.event)
-        if edits := [key for key in needed if key in self._users.claims.edits]:
+    def _untried_advice(self, describe: Describe) -> Advice | None:
+        """Return advice that the lab could not try, such as an edit of a compose file, another version or a higher
+        limit of the topic, or say that the search was interrupted. Return None if none of that applies."""
+        needed = self._needed_changes()
+        if edits := [key for key in needed if key in self._baseline.claims.edits]:
             what = "more nodes" if any(map(is_of_topology, edits)) else joined(edits)
             text = f"The lab runs your file as it is, so it could not try {what}. Edit it and assess it again."
-            return _with_changes(Advice(text=text), needed, describe)
+            return _attach_changes(Advice(text=text), needed, describe)
         if self.next_variant() is not None:
             return Advice(text="The search for a change was interrupted.")
-        if (remedy := self._remedy(self._outcome)).version or remedy.client:
+        remedy = self._suggested_remedy(self._outcome)
+        if remedy.version or remedy.client:
             text = "The lab tries no other version or client as advice, so assess the cluster again with that change."
-            return _with_changes(
-                Advice(text=text, version=remedy.version, client=remedy.client), self._blamed, describe
-            )
+            advice = Advice(text=text, version=remedy.version, client=remedy.client)
+            return _attach_changes(advice, self._blamed, describe)
         if self._outcome.sentences_of(SentenceKind.ODD_SETTING):
             return Advice(text="The servers run with other settings than they were given. Correct that first.")
-        if removed_by_limit(self._trials[-1].outcome if self._trials else self._outcome):
-            limits = listed([f"`{limit.setting}`" for limit in self._users.claims.limits])
-            return Advice(text=f"Raise or remove {limits}. {_SIZE_OF_LIMIT} {self._failures_text()}".strip())
-        if self.event.remedy is not None and not self._trials:
+        if removed_by_limit(self._attempts[-1].outcome if self._attempts else self._outcome):
+            limits = listed([f"`{limit.setting}`" for limit in self._baseline.claims.limits])
+            return Advice(text=f"Raise or remove {limits}. {_SIZE_OF_LIMIT} {self._failed_attempts_text()}".strip())
+        if self.event.remedy is not None and not self._attempts:
             return Advice(text=f"Raise or remove the limit. {_SIZE_OF_LIMIT}")
-        harm = "loss" if lost_in(self._outcome) else "outage"
-        if needed and (variant := self._with_claimed(needed)) is not None and self._costs_service(variant):
-            text = f"{_listed(needed)} may avoid this {harm}, but sends would stop whenever one node is down."
-            return Advice(text=f"{self._failures_text()} {text}".strip(), failures=self._failures_text())
-        if self._trials:
-            text = f"No known setting avoids this {harm}. {self._failures_text()}"
-            if lost_in(last := self._trials[-1].outcome):  # its cause says why the setting is not enough
-                text += f" In that run: {reason_of(last)}"
-            return Advice((), text, False, True, *_run_of(self._trials[-1]), self._failures_text())
-        if self.event.is_promised(self._users.claims):
+        return None
+
+    def _advice_without_remedy(self) -> Advice:
+        """Return advice that only says why no setting is recommended: it would stop sends, every attempt has failed, or
+        none is known."""
+        harm = "loss" if lost_count(self._outcome) else "outage"
+        failures = self._failed_attempts_text()
+        needed = self._needed_changes()
+        variant = self._build_attempt(needed) if needed else None
+        if variant is not None and self._sacrifices_availability(variant):
+            text = f"{_changes_phrase(needed)} may avoid this {harm}, but sends would stop whenever one node is down."
+            return Advice(text=f"{failures} {text}".strip(), failures=failures)
+        if self._attempts:
+            last = self._attempts[-1]
+            text = f"No known setting avoids this {harm}. {failures}"
+            if lost_count(last.outcome):  # its cause says why the setting is not enough
+                text += f" In that run: {reason_text(last.outcome)}"
+            return Advice(
+                text=text, is_unavoidable=True, report=_report_path(last), command=last.command, failures=failures
+            )
+        if self.event.is_promised(self._baseline.claims):
             text = f"The settings already promise to survive this, so the {harm} is a defect of the system."
-        elif self._users.claims.replicas == 1:
+        elif self._baseline.claims.replicas == 1:
             text = f"No known setting avoids this {harm}: each message is on one node only."
         else:
             text = f"No known setting avoids this {harm}."
         return Advice(text=text, is_unavoidable=True)
 
-    def _remedy(self, outcome: Outcome) -> Remedy:
-        return _remedy_of_causes(outcome) if self.event.remedy is None else self.event.remedy
+    def _needed_changes(self) -> Changes:
+        """Return the best changes that are known without an attempt: those that make the system promise to survive the
+        event, else those that the run blames for its loss, else those that reduce the risk."""
+        return self._promising or self._blamed or advice_for(self._baseline, self.event)
 
-    def _failures_text(self) -> str:
-        failures = [(trial.changes, lost_in(trial.outcome)) for trial in self._trials if needs_advice(trial.outcome)]
-        return " ".join(
-            f"With {_listed(changes)} alone it {f'still lost {lost:,}' if lost else 'did not recover'}."
-            for changes, lost in failures
-        )
+    def _suggested_remedy(self, outcome: Outcome) -> Remedy:
+        """Return the remedy for the losses of a run: the event's own if it has one, and else that of the causes which
+        the run has found, with the settings against the largest loss first."""
+        if self.event.remedy is not None:
+            return self.event.remedy
+        largest_first = sorted(outcome.causes, key=lambda cause: -cause.messages)
+        return combined(cause.remedy for cause in largest_first)
 
-    def _candidates(self) -> Iterator[Changes]:
-        """Yield the changes to try, the smallest first. Each run that loses messages may blame further settings."""
-        goal = self._promising or self._blamed
-        if self._covered:
-            of_claims = all_remedies(self._users, self.event)
-            yield {key: value for key, value in self._blamed.items() if key not in of_claims} | self._covered
-        elif self._claimed is None and lost_in(self._outcome) >= LARGE_LOSS and not any(map(is_of_topology, goal)):
-            # If the goal needs the disk, copies alone cannot help.
-            to_sync = self._users.lacking((self._users.claims.to_sync or Remedy()).settings)
-            first = [key for key in goal if key in to_sync] or list(goal)
-            yield {key: goal[key] for key in first[:1]}
-        yield goal
-        if not self._trials:  # the goal was refused
-            yield advice_for(self._users, self.event)
-        for trial in self._trials:
-            yield {**goal, **trial.changes, **self._users.lacking(self._remedy(trial.outcome).changes)}
-        if not (self._blamed or self._covered) and not self.event.is_promised(self._users.claims):
+    def _blamed_changes(self, outcome: Outcome) -> dict[str, str]:
+        """Return the settings that a run suggests against its losses, and that the user's cluster lacks."""
+        return self._baseline.lacking(self._suggested_remedy(outcome).changes)
+
+    def _failed_attempts_text(self) -> str:
+        """Return a sentence for each attempt that still lost messages or did not recover; empty if none did."""
+        sentences = []
+        for attempt in self._attempts:
+            if needs_advice(attempt.outcome):
+                lost = lost_count(attempt.outcome)
+                result = f"still lost {lost:,}" if lost else "did not recover"
+                sentences.append(f"With {_changes_phrase(attempt.changes)} alone it {result}.")
+        return " ".join(sentences)
+
+    def _changes_to_try(self) -> Iterator[Changes]:
+        """Yield the sets of changes to try against the loss, the smallest first. The caller skips those already tried.
+
+        Each attempt that loses messages may blame further settings, which are then added to its changes.
+        """
+        likely = self._promising or self._blamed
+        if self._claimed_for_event:
+            known_remedies = all_remedies(self._baseline, self.event)
+            only_blamed = {key: value for key, value in self._blamed.items() if key not in known_remedies}
+            yield only_blamed | self._claimed_for_event
+        elif self._claimed is None and lost_count(self._outcome) >= LARGE_LOSS and not any(map(is_of_topology, likely)):
+            yield self._most_likely_setting(likely)
+        yield likely
+        if not self._attempts:  # the system has refused those
+            yield advice_for(self._baseline, self.event)
+        for attempt in self._attempts:
+            yield {**likely, **attempt.changes, **self._blamed_changes(attempt.outcome)}
+        if not (self._blamed or self._claimed_for_event) and not self.event.is_promised(self._baseline.claims):
             yield self._remedies
 
-    def _variant(self, changes: Changes) -> Variant | None:
-        """Return the cluster with these changes; None if the system refuses them, or only an edit can make them."""
+    def _most_likely_setting(self, changes: Changes) -> Changes:
+        """Return the one of these changes that is most likely to avoid the loss by itself. That is one which syncs the
+        disk, if there is any, since copies alone cannot help then."""
+        syncing = self._baseline.lacking((self._baseline.claims.to_sync or Remedy()).settings)
+        keys = [key for key in changes if key in syncing] or list(changes)
+        return {key: changes[key] for key in keys[:1]}
+
+    def _variant_or_none(self, changes: Changes) -> Variant | None:
+        """Return the user's cluster with these changes; None if the system refuses them, or only an edit of the user's
+        files can make them."""
         try:
-            return self._users.changed(changes)
+            return self._baseline.changed(changes)
         except PlanError:
             return None
 
 
-def _remedy_of_causes(outcome: Outcome) -> Remedy:
-    """Return what the run advises, with the settings against the largest loss first."""
-    return combined(cause.remedy for cause in sorted(outcome.causes, key=lambda cause: -cause.messages))
-
-
-def _with_changes(advice: Advice, changes: Changes, describe: Describe) -> Advice:
+def _attach_changes(advice: Advice, changes: Changes, describe: Describe) -> Advice:
+    """Return the advice with these changes, split into settings and topology. `describe` adds to each setting its place
+    in the user's files."""
     remedy = Remedy.from_table(changes)
     described = tuple(describe(key, value) for key, value in remedy.settings.items())
     return replace(advice, changes=described, topology=remedy.topology)
 
 
-def _listed(changes: Changes) -> str:
+def _changes_phrase(changes: Changes) -> str:
+    """Return changes of settings and topology as part of a sentence."""
     return listed(Remedy.from_table(changes).phrases())
 
 
-def _run_of(trial: Trial) -> tuple[Path | None, str]:
-    return None if trial.outcome.report is None else Path(trial.outcome.report), trial.command
+def _report_path(run: VariantRun) -> Path | None:
+    """Return the path of a run's report; None if it has none."""
+    return None if run.outcome.report is None else Path(run.outcome.report)

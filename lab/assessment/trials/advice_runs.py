@@ -1,4 +1,8 @@
-"""Which clusters the steps of the advice are, and which events each of them is run on."""
+"""Decides which changes each step of the advice has, and which events are run with it.
+
+Step 1 (`Goal.ONE_NODE`) is against the failure of one node, and step 2 (`Goal.POWER_CUT`) adds what a power cut of all
+nodes needs. `Goal.SERVERS_ALONE` replaces step 1 for users who cannot change their application.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final, Protocol
@@ -6,10 +10,10 @@ from typing import Final, Protocol
 from checkers.remedy import SPREAD, ChangeKind, Remedy
 from lab.assessment.cluster_variant import Changes, Variant
 from lab.assessment.result import Goal, Row
-from lab.assessment.trials.advice import AdviceSearch, Trial
+from lab.assessment.trials.advice import AdviceSearch, VariantRun
 from lab.assessment.trials.event_cells import EventCell
+from lab.assessment.trials.outcomes import needs_advice
 from lab.assessment.trials.row_runs import RowRuns
-from lab.assessment.trials.rows import needs_advice
 from lab.batch.suite import TableRuns
 from lab.errors import PlanError
 from lab.events import Event
@@ -20,244 +24,318 @@ from lab.finished_runs.outcome import Outcome
 COST_OF_COPIES: Final = ("kill-leader", "pause-follower")
 COST_OF_DISK: Final = ("slow-disk",)
 """These events are run with the advice even if they have lost nothing, to show what it costs in downtime."""
-OF_SERVERS_ALONE: Final = ("kill-leader", "isolate-leader")
+SERVERS_ALONE_EVENTS: Final = ("kill-leader", "isolate-leader")
 
 
-class Cells(Protocol):
-    """The cells of one candidate."""
+class CandidateCells(Protocol):
+    """What the advice needs from the runs of one candidate. A cell is an event with one set of settings."""
 
-    users: Variant
+    baseline: Variant
     events: Sequence[Event]
 
     def cell(self, event: Event, variant: Variant) -> EventCell:
-        """Return the cell of an event."""
+        """Return the cell that runs an event on a cluster with some settings."""
 
-    def runs_of(self, cell: EventCell, runs: TableRuns) -> RowRuns:
-        """Return the runs of a cell's row."""
+    def row_runs(self, cell: EventCell, runs: TableRuns) -> RowRuns:
+        """Return all runs that count for the result of a cell."""
 
     def final_row(self, cell: EventCell, runs: TableRuns) -> Row:
-        """Return the row of a cell."""
+        """Return the result of a cell, from all its runs that have ended."""
 
 
 class AdviceRuns:
     """The advice for the `tried` events of a candidate, while its runs go on."""
 
-    def __init__(self, cells: Cells, tried: Sequence[Event], *, is_thorough: bool = False) -> None:
+    def __init__(self, cells: CandidateCells, tried: Sequence[Event], *, is_thorough: bool = False) -> None:
+        """Begin without advice, and predict from the system's claims which changes its steps will have."""
         self.searches: dict[str, AdviceSearch] = {}
         self.steps: dict[Goal, Variant] = {}  # the cluster of the second step has the first one, too
         self.conflict = ""
         self._cells = cells
-        self._users = cells.users
-        self._tried = tried
+        self._baseline = cells.baseline
+        self._events = tried
         self._is_thorough = is_thorough
-        self._claimed = claimed_steps(cells.users, tried)
-        self._unpromised = {event.name for event in tried if not event.is_promised(cells.users.claims)}
-        self._trials: dict[str, EventCell] = {}  # by event: the cell that its search waits for
-        self._rows: dict[str, Row] = {}  # of the user's cluster, once they have a verdict
-        self._is_table_complete = False
+        self._claimed = claimed_steps(cells.baseline, tried)
+        self._unpromised = {event.name for event in tried if not event.is_promised(cells.baseline.claims)}
+        self._pending_attempts: dict[str, EventCell] = {}  # by event: the cell that its search waits for
+        self._baseline_rows: dict[str, Row] = {}  # of the user's cluster, once they have a verdict
+        self._is_baseline_complete = False
 
     @property
     def advised(self) -> Variant | None:
-        """The cluster with both steps."""
+        """The cluster with all the advice, which is steps 1 and 2; None without advice."""
         return self.steps.get(Goal.POWER_CUT) or self.steps.get(Goal.ONE_NODE)
 
     @property
     def is_final(self) -> bool:
-        """Whether no run that goes on can add to the advice."""
-        return self._is_table_complete and not self._trials
+        """Whether the advice is complete: every event has a verdict with the user's settings, and no search waits for a
+        run."""
+        return self._is_baseline_complete and not self._pending_attempts
 
     @property
     def is_expected(self) -> bool:
-        """Whether there will probably be advice."""
+        """Whether there will probably be advice. Until that is known, the system's claims and the losses so far
+        decide."""
         return bool(self.steps) if self.is_final else bool(self._claimed[Goal.POWER_CUT] or self.searches)
 
-    def expects_trial_of(self, event: Event) -> bool:
-        """Return whether the user's run of an event will probably be followed by one with advice."""
-        is_open = event.name in self._unpromised and event.name not in self.searches
-        return is_open and bool(self._claimed[goal_of(event)])
+    def expects_attempt(self, event: Event) -> bool:
+        """Return whether an event will probably lose messages with the user's settings, so that a run with advice
+        follows. That is so if the settings do not promise to survive it, and changes against it are known."""
+        may_still_lose = event.name in self._unpromised and event.name not in self.searches
+        return may_still_lose and bool(self._claimed[goal_of(event)])
 
     def waits_for(self, cell: EventCell) -> bool:
-        """Return whether the advice depends on the run of this cell, which tries a change."""
-        return self._trials.get(cell.event.name) is cell
+        """Return whether a search for advice waits for the run of this cell, which tries its next changes."""
+        return self._pending_attempts.get(cell.event.name) is cell
 
     def expected_rows(self) -> list[tuple[Goal, Event]]:
-        """Return the events that will probably be run with each step, while the advice is not final."""
+        """Return the runs with advice that will probably be needed, as pairs of a step and an event, for the estimate
+        of the time left. Return none once the advice is final, or with --thorough."""
         if self.is_final or self._is_thorough:
             return []
-        undecided = (event for event in self._tried if event.name not in self._rows)
-        losing = [*filter(self.expects_trial_of, undecided), *(self.searches[name].event for name in self._trials)]
-        goals = {*self.steps, *map(goal_of, losing)}
+        undecided = [event for event in self._events if event.name not in self._baseline_rows]
+        losing = [event for event in undecided if self.expects_attempt(event)]
+        losing += [self.searches[name].event for name in self._pending_attempts]
+        against_losses = [(goal_of(event), event) for event in losing]
+
+        listed = {(goal, event.name) for goal, event in against_losses}
+        showing_cost = [
+            (goal, event)
+            for goal, names in self._expected_cost_events({*self.steps, *map(goal_of, losing)}).items()
+            for event in self._events
+            if event.name in names and (goal, event.name) not in listed
+        ]
+        return [*against_losses, *showing_cost]
+
+    def _expected_cost_events(self, goals: set[Goal]) -> dict[Goal, tuple[str, ...]]:
+        """Return for each expected step of the advice the events that will be run only to show what it costs.
+
+        `goals` are the steps that losses call for. Any advice also has step 1, if the claims name changes for that.
+        """
         if goals and self._claimed[Goal.ONE_NODE]:
-            goals.add(Goal.ONE_NODE)
-        in_turn: list[Goal] = [goal for goal in (Goal.ONE_NODE, Goal.POWER_CUT) if goal in goals]
-        names = {goal: (*COST_OF_DISK, *(COST_OF_COPIES if goal is in_turn[0] else ())) for goal in in_turn}
-        if Goal.ONE_NODE in goals and self._on_servers_alone(self._claimed[Goal.ONE_NODE]):
-            names[Goal.SERVERS_ALONE] = OF_SERVERS_ALONE
-        of_cost = [(goal, event) for goal in names for event in self._tried if event.name in names[goal]]
-        return [*((goal_of(event), event) for event in losing), *(row for row in of_cost if not _is_among(row, losing))]
+            goals = goals | {Goal.ONE_NODE}
+        events: dict[Goal, tuple[str, ...]] = {}
+        for goal in (Goal.ONE_NODE, Goal.POWER_CUT):
+            if goal in goals:
+                is_first_step = not events
+                events[goal] = (*COST_OF_DISK, *COST_OF_COPIES) if is_first_step else COST_OF_DISK
+        if Goal.ONE_NODE in goals and self._server_only_changes(self._claimed[Goal.ONE_NODE]):
+            events[Goal.SERVERS_ALONE] = SERVERS_ALONE_EVENTS
+        return events
 
     def advance(self, runs: TableRuns) -> None:
-        """Take in the runs that have ended: begin a search for each row that has lost, and let the searches go on."""
-        self._is_table_complete = True
-        for event in self._tried:
-            row = self._cells.runs_of(self._cells.cell(event, self._users), runs)
-            if row.needed_for_verdict() is not None:
-                self._is_table_complete = False
-                continue
-            if event.name not in self.searches and (trial := row.trial()) and needs_advice(trial.outcome):
-                claimed = None if self._is_thorough and event.spread is None else self._claimed[goal_of(event)]
-                self.searches[event.name] = AdviceSearch(event, self._users, trial.outcome, claimed)
-            if event.name not in self._rows:
-                self._rows[event.name] = self._cells.final_row(row.own, runs)
-        trials = (self._next_trial(search, runs) for search in self.searches.values())
-        self._trials = {cell.event.name: cell for cell in trials if cell is not None}
+        """Update the advice from the runs that have ended: begin a search for each event that has lost messages, let
+        each search choose its next attempt, and combine their changes into steps."""
+        self._begin_searches(runs)
+        attempts = (self._advance_search(search, runs) for search in self.searches.values())
+        self._pending_attempts = {cell.event.name: cell for cell in attempts if cell is not None}
         try:
-            self.steps, self.conflict = self._combined(), ""
+            self.steps = self._combine_steps()
+            self.conflict = ""
         except PlanError as error:
-            self.steps, self.conflict = {}, f"The advice of the rows cannot be combined: {error}"
+            self.steps = {}
+            self.conflict = f"The advice of the rows cannot be combined: {error}"
 
-    def wanted(self, runs: TableRuns) -> Iterator[tuple[EventCell, EventCell | None]]:
-        """Yield the cell of each row that is known to be needed, with the cell whose next run it waits for, if any."""
-        final = [cell for goal in self.steps for cell in self._cells_of(goal)] if self.is_final else []
-        yield from ((cell, self._cells.runs_of(cell, runs).needed()) for cell in final)
-        shown = {cell.event.name for cell in final}
-        early = {cell.cell.key: cell for cell in self._early_cells() if cell.event.name not in shown}
-        yield from ((cell, self._cells.runs_of(cell, runs).needed_for_verdict()) for cell in early.values())
+    def _begin_searches(self, runs: TableRuns) -> None:
+        """Record each event that has got its verdict with the user's settings, and begin a search for advice if it has
+        cost messages."""
+        self._is_baseline_complete = True
+        for event in self._events:
+            cell = self._cells.cell(event, self._baseline)
+            row_runs = self._cells.row_runs(cell, runs)
+            if row_runs.next_verdict_cell() is not None:
+                self._is_baseline_complete = False
+                continue
+            if event.name not in self.searches and (run := row_runs.deciding_run()) and needs_advice(run.outcome):
+                claimed = None if self._is_thorough and event.spread is None else self._claimed[goal_of(event)]
+                self.searches[event.name] = AdviceSearch(event, self._baseline, run.outcome, claimed)
+            if event.name not in self._baseline_rows:
+                self._baseline_rows[event.name] = self._cells.final_row(cell, runs)
 
-    def is_run_with(self, goal: Goal, event: Event) -> bool:
-        """Return whether an event is run with one of the `steps`."""
+    def wanted_cells(self, runs: TableRuns) -> Iterator[tuple[EventCell, EventCell | None]]:
+        """Yield each cell (an event with some advice) that is known to be needed, together with the cell whose next run
+        it waits for; that is None if its result is complete.
+
+        Until the advice is final, a cell needs only a verdict, and no further samples of its downtime.
+        """
+        final_cells = [cell for goal in self.steps for cell in self._step_cells(goal)] if self.is_final else []
+        for cell in final_cells:
+            yield cell, self._cells.row_runs(cell, runs).next_cell()
+        final_events = {cell.event.name for cell in final_cells}
+        early_cells = {cell.cell.key: cell for cell in self._early_cells() if cell.event.name not in final_events}
+        for cell in early_cells.values():
+            yield cell, self._cells.row_runs(cell, runs).next_verdict_cell()
+
+    def runs_event_with_step(self, goal: Goal, event: Event) -> bool:
+        """Return whether an event is run again with the step of the advice that has this goal.
+
+        Without --thorough, those are only the events that the step should cure, and a few that show its downtime.
+        """
+        name = event.name
         if goal is Goal.SERVERS_ALONE:
-            return event.name in OF_SERVERS_ALONE or (self._is_thorough and event.name in self._losing(Goal.ONE_NODE))
+            return name in SERVERS_ALONE_EVENTS or (self._is_thorough and name in self._losing_events(Goal.ONE_NODE))
         if self._is_thorough:
             return self.steps[goal] is self.advised or goal_of(event) is goal
-        if self._has_known_loss(event.name):
+        if self._has_known_loss(name):
             return False
-        if event.is_long:  # only its trial counts as a run with the step
-            return event.name in self.searches and self.searches[event.name].last_changes == self.steps[goal].changes
+        if event.is_long:  # only its attempt counts as a run with the step
+            return name in self.searches and self.searches[name].last_changes == self.steps[goal].changes
         if self.steps[goal].changes == SPREAD:  # no other event depends on the placement
             return event.spread is not None
-        was_at_risk = goal_of(event) is goal and event.name in self._rows and self._rows[event.name].is_at_risk
-        return was_at_risk or event.name in self._showing_downtime(goal) or event.name in self.meant_for(goal)
+        was_at_risk = goal_of(event) is goal and name in self._baseline_rows and self._baseline_rows[name].is_at_risk
+        return was_at_risk or name in self._downtime_events(goal) or name in self.events_to_cure(goal)
 
-    def meant_for(self, goal: Goal) -> list[str]:
-        """Return the events whose losses a step is to avoid. The first one may also be enough for a power cut."""
+    def events_to_cure(self, goal: Goal) -> list[str]:
+        """Return the names of the events whose losses the step of the advice with this goal should prevent.
+
+        If there is no step against a power cut, the first step also stands for the power cuts that it has cured.
+        """
         if goal is Goal.ONE_NODE and Goal.POWER_CUT not in self.steps:
-            return [
-                *self._losing(goal),
-                *(name for name in self._losing(Goal.POWER_CUT) if self.searches[name].changes),
-            ]
-        return self._losing(Goal.ONE_NODE if goal is Goal.SERVERS_ALONE else goal)
+            cured_power_cuts = [name for name in self._losing_events(Goal.POWER_CUT) if self.searches[name].changes]
+            return [*self._losing_events(goal), *cured_power_cuts]
+        return self._losing_events(Goal.ONE_NODE if goal is Goal.SERVERS_ALONE else goal)
 
-    def goal_of_cell(self, cell: EventCell) -> Goal | None:
-        """Return the step that a cell tries; None for the user's own cluster."""
-        known = (goal for goal, variant in self.steps.items() if variant.changes == cell.variant.changes)
-        return next(known, goal_of(cell.event)) if cell.variant.changes else None
+    def step_tried_by(self, cell: EventCell) -> Goal | None:
+        """Return the step of the advice whose changes a cell's runs have; None if they have the user's settings. An
+        attempt whose changes are no step yet counts for the step that its event belongs to."""
+        if not cell.variant.changes:
+            return None
+        matching = (goal for goal, variant in self.steps.items() if variant.changes == cell.variant.changes)
+        return next(matching, goal_of(cell.event))
 
-    def needed_in_application(self, changes: Changes) -> list[str]:
-        """Return those of these changes without which producers do not wait for a second copy."""
-        to_copy = self._users.lacking((self._users.claims.to_copy or Remedy()).settings)
-        return [key for key in changes if key in to_copy and self._users.kind_of(key) is ChangeKind.APPLICATION]
+    def required_client_settings(self, changes: Changes) -> list[str]:
+        """Return the keys of those changes that the application has to make so that its producers wait for a second
+        copy, such as `acks`."""
+        to_copy = self._baseline.lacking((self._baseline.claims.to_copy or Remedy()).settings)
+        return [key for key in changes if key in to_copy and self._baseline.change_kind(key) is ChangeKind.APPLICATION]
 
-    def _showing_downtime(self, goal: Goal) -> tuple[str, ...]:
-        """Return the events that show how a step changes the downtime, whether or not they have lost messages."""
-        first_beyond_placement = next(own for own, variant in self.steps.items() if variant.changes != SPREAD)
-        if goal is not first_beyond_placement:
+    def _downtime_events(self, goal: Goal) -> tuple[str, ...]:
+        """Return the events that show how a step of the advice changes the downtime, whether or not they lost messages.
+
+        The first step that does more than spread the nodes is run on all of them, and the others only on a slow disk.
+        """
+        first_goal = next(other for other, variant in self.steps.items() if variant.changes != SPREAD)
+        if goal is not first_goal:
             return COST_OF_DISK
-        changed_by_placement = (each.name for each in self._tried if each.after(self.steps[goal].changes) is not each)
-        stalled = [name for name in self._stalled if not self._has_known_loss(name)]
+        changes = self.steps[goal].changes
+        changed_by_placement = [event.name for event in self._events if event.after(changes) is not event]
+        stalled = [name for name in self._curable_stalls if not self._has_known_loss(name)]
         return (*COST_OF_DISK, *COST_OF_COPIES, *stalled[:1], *changed_by_placement)
 
     def _has_known_loss(self, event: str) -> bool:
+        """Return whether the event with this name has lost messages in a known way that no setting avoids."""
         return event in self.searches and self.searches[event].known_loss is not None
 
-    def _losing(self, goal: Goal) -> list[str]:
-        avoidable = (event for event in self._tried if not self._has_known_loss(event.name))
+    def _losing_events(self, goal: Goal) -> list[str]:
+        """Return the names of the events that have cost messages and belong to the step of the advice with this goal.
+        Known losses that no setting avoids are left out."""
+        avoidable = (event for event in self._events if not self._has_known_loss(event.name))
         return [event.name for event in avoidable if event.name in self.searches and goal_of(event) is goal]
 
-    def _cells_of(self, goal: Goal) -> list[EventCell]:
+    def _step_cells(self, goal: Goal) -> list[EventCell]:
+        """Return a cell for each event that is run with the step of the advice that has this goal."""
         return [
-            self._cells.cell(event, self.steps[goal]) for event in self._cells.events if self.is_run_with(goal, event)
+            self._cells.cell(event, self.steps[goal])
+            for event in self._cells.events
+            if self.runs_event_with_step(goal, event)
         ]
 
     @property
-    def _stalled(self) -> list[str]:
-        """The events in which clients waited for a failed node or zone, although a change against that is known."""
-        waited = {name for name, row in self._rows.items() if row.waited_for_healing}
-        return [event.name for event in self._tried if event.name in waited and self._can_keep_serving(event)]
+    def _curable_stalls(self) -> list[str]:
+        """The names of the events in which clients waited for a failed node or zone, although a change against that is
+        known."""
+        waited = {name for name, row in self._baseline_rows.items() if row.waited_for_healing}
+        return [event.name for event in self._events if event.name in waited and self._can_keep_serving(event)]
 
     def _can_keep_serving(self, event: Event) -> bool:
-        first = self._claimed[Goal.ONE_NODE]
-        if event.after(first) is not event:
+        """Return whether known changes would let the cluster serve during an event: spreading its nodes, keeping one
+        group of brokers up, or tolerating the loss of one node."""
+        first_step = self._claimed[Goal.ONE_NODE]
+        if event.after(first_step) is not event:
             return True
-        if stops_all_groups(event, self._users.claims):
-            return not stops_all_groups(event, self._users.changed(first).claims)
+        if stops_all_groups(event, self._baseline.claims):
+            return not stops_all_groups(event, self._baseline.changed(first_step).claims)
         is_node_down = event.role or not {Failure.BROKER_DOWN, Failure.FOLLOWER_DOWN}.isdisjoint(event.failures)
-        return bool(is_node_down and event.scope is Scope.ONE and with_service(self._users, {}))
+        return bool(is_node_down and event.scope is Scope.ONE and with_service(self._baseline, {}))
 
     def _early_cells(self) -> Iterator[EventCell]:
-        """Yield the cells of the searches, and those of each step that other rows will probably not add to."""
-        for name, search in self.searches.items():
-            if name in self._trials:
-                yield self._trials[name]
-            elif search.last_changes:
-                yield self._cells.cell(search.event, self._users.changed(search.last_changes))
-        for goal in () if self._is_thorough else self.steps:
-            decisive = Goal.ONE_NODE if goal is Goal.SERVERS_ALONE else goal
-            if self.steps[decisive].changes == self._claimed[decisive]:
-                yield from self._cells_of(goal)
+        """Yield the cells (events with some advice) that can run before the advice is final.
 
-    def _next_trial(self, search: AdviceSearch, runs: TableRuns) -> EventCell | None:
-        """Give a search its runs that have ended, and return the cell that it waits for; None if it is over."""
-        cells = self._cells
-        if search.last_changes:  # a repetition of its last trial may have lost messages
-            last = cells.runs_of(cells.cell(search.event, self._users.changed(search.last_changes)), runs)
-            search.note(_trial_of(last))
+        They are the latest attempt of each search, and the events of each step that has just the changes which the
+        claims predict, since further losses will probably add nothing to such a step.
+        """
+        for name, search in self.searches.items():
+            if name in self._pending_attempts:
+                yield self._pending_attempts[name]
+            elif search.last_changes:
+                yield self._cells.cell(search.event, self._baseline.changed(search.last_changes))
+        if self._is_thorough:
+            return
+        for goal in self.steps:
+            underlying = Goal.ONE_NODE if goal is Goal.SERVERS_ALONE else goal
+            if self.steps[underlying].changes == self._claimed[underlying]:
+                yield from self._step_cells(goal)
+
+    def _advance_search(self, search: AdviceSearch, runs: TableRuns) -> EventCell | None:
+        """Give a search for advice the results of its attempts that have ended, and return the cell whose run it waits
+        for next; None if the search is over."""
+        if search.last_changes:  # a repetition of its last attempt may have lost messages
+            last_cell = self._cells.cell(search.event, self._baseline.changed(search.last_changes))
+            search.record(_finished_attempt(self._cells.row_runs(last_cell, runs)))
         while (variant := search.next_variant()) is not None:
-            row = cells.runs_of(cells.cell(search.event, variant), runs)
-            if row.needed_for_verdict() is not None:
-                return row.own
-            search.note(_trial_of(row))
+            cell = self._cells.cell(search.event, variant)
+            row_runs = self._cells.row_runs(cell, runs)
+            if row_runs.next_verdict_cell() is not None:
+                return cell
+            search.record(_finished_attempt(row_runs))
         return None
 
-    def _combined(self) -> dict[Goal, Variant]:
-        """Return the cluster of each step that has changes of its own. Raises PlanError."""
-        first, second = self._found(Goal.ONE_NODE), self._found(Goal.POWER_CUT)
-        if not (first or second or self._stalled):
+    def _combine_steps(self) -> dict[Goal, Variant]:
+        """Return the cluster of each step of the advice, from the changes that the searches have found and those that
+        the claims call for. A step that adds no change is left out. Raises PlanError if the changes conflict."""
+        found_for_node = self._found_changes(Goal.ONE_NODE)
+        found_for_power = self._found_changes(Goal.POWER_CUT)
+        if not (found_for_node or found_for_power or self._curable_stalls):
             return {}
         claimed = self._claimed[Goal.ONE_NODE]
-        first = claimed | first
-        if self._stalled or any(Failure.BROKER_DOWN in event.failures for event in self._tried):
-            first = with_service(self._users, first)
-        added = {key: value for key, value in second.items() if claimed.get(key) != value}
-        both = first | self._users.changed(first).lacking(added)
-        changes = {
-            Goal.ONE_NODE: first,
-            Goal.POWER_CUT: both if both != first else {},
-            Goal.SERVERS_ALONE: self._on_servers_alone(first),
+        first_step = claimed | found_for_node
+        if self._curable_stalls or any(Failure.BROKER_DOWN in event.failures for event in self._events):
+            first_step = with_service(self._baseline, first_step)
+        added = {key: value for key, value in found_for_power.items() if claimed.get(key) != value}
+        both_steps = first_step | self._baseline.changed(first_step).lacking(added)
+        changes_by_goal = {
+            Goal.ONE_NODE: first_step,
+            Goal.POWER_CUT: both_steps if both_steps != first_step else {},
+            Goal.SERVERS_ALONE: self._server_only_changes(first_step),
         }
-        return {goal: self._users.changed(own) for goal, own in changes.items() if own}
+        return {goal: self._baseline.changed(changes) for goal, changes in changes_by_goal.items() if changes}
 
-    def _found(self, goal: Goal) -> dict[str, str]:
-        return {key: value for name in self._losing(goal) for key, value in self.searches[name].changes.items()}
+    def _found_changes(self, goal: Goal) -> dict[str, str]:
+        """Return the changes that the searches have found against the losses that the step with this goal should
+        prevent."""
+        return {key: value for name in self._losing_events(goal) for key, value in self.searches[name].changes.items()}
 
-    def _on_servers_alone(self, first: Changes) -> dict[str, str]:
-        """Return the first step with a bound of the loss in place of its changes of the application, if any."""
-        if not self.needed_in_application(first):
+    def _server_only_changes(self, first_step: Changes) -> dict[str, str]:
+        """Return an alternative to the first step of the advice for users who cannot change their application. It has
+        server settings that bound the loss in place of the client settings.
+
+        Return no changes if the step needs no client setting, or no such bound is known.
+        """
+        if not self.required_client_settings(first_step):
             return {}
-        kept = self._users.without_application(first)
+        kept = self._baseline.drop_application_changes(first_step)
         try:
-            cluster = self._users.changed(kept)
-            bound = cluster.lacking(cluster.claims.outlook.to_bound.changes)
-            return self._users.changed(kept | bound).changes if bound else {}
+            cluster = self._baseline.changed(kept)
+            bounding = cluster.lacking(cluster.claims.outlook.to_bound.changes)
+            return self._baseline.changed(kept | bounding).changes if bounding else {}
         except PlanError:  # only an edit changes the servers of a compose file
             return {}
 
 
-def _is_among(row: tuple[Goal, Event], losing: Sequence[Event]) -> bool:
-    goal, event = row
-    return goal is goal_of(event) and any(other.name == event.name for other in losing)
-
-
-def _trial_of(row: RowRuns) -> Trial:
-    """Return the trial of a row that needs no further run. If it can have none, the outcome says why."""
-    return row.trial() or Trial(row.own.variant.changes, Outcome(why=(row.own.cell.obstacle,)), "")
+def _finished_attempt(row_runs: RowRuns) -> VariantRun:
+    """Return the result of an attempt against a loss that needs no further run. If it could not be run at all, its
+    outcome says why."""
+    if run := row_runs.deciding_run():
+        return run
+    event_cell = row_runs.event_cell
+    return VariantRun(event_cell.variant.changes, Outcome(why=(event_cell.cell.obstacle,)), command="")

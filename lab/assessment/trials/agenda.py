@@ -38,129 +38,174 @@ class _Entry:
 
 
 class AssessmentAgenda:
-    """Implements `lab.batch.suite.Agenda`. `at_once` is how many runs are expected to go on at a time."""
+    """Tells the batch which runs to start next, and reports the progress. It implements `lab.batch.suite.Agenda`.
+
+    `at_once` is how many runs are expected to go on at a time. The machine is *saturated* while runs wait for room.
+    """
 
     def __init__(
         self, candidates: Sequence[CandidateRuns], runs: TableRuns, at_once: float, on_progress: OnProgress | None
     ) -> None:
+        """Begin with no cells, and with an estimate of the pace that assumes an idle machine."""
         self._candidates = candidates
         self._runs = runs
         self._on_progress = on_progress
-        self._known: dict[Key, tuple[CandidateRuns, EventCell]] = {}
+        self._owners: dict[Key, tuple[CandidateRuns, EventCell]] = {}
         self._entries: list[_Entry] = []
         self._needed: dict[Key, EventCell] = {}
-        self._expected: list[EventCell] = []  # the user's cell of each row to come with advice
+        self._expected_cells: list[EventCell] = []  # the user's cell of each row to come with advice
         self._began_s: dict[Key, float] = {}  # of the runs that go on
         self._expected_s = self._taken_s = PRIOR_S  # of the runs that have ended
-        self._full_s, self._run_s_while_full = PRIOR_FULL_S, PRIOR_FULL_S * at_once  # while runs waited for room
+        self._saturated_s = PRIOR_FULL_S  # for so long, runs have waited for room
+        self._run_s_while_saturated = PRIOR_FULL_S * at_once  # the sum of the run times during that
         self._noted_s = time.monotonic()
-        self._reported: tuple[float, tuple[RowProgress, ...]] = (0.0, ())
+        self._reported_s = 0.0
+        self._reported_rows: tuple[RowProgress, ...] = ()
 
     def cells(self) -> list[Cell]:
-        """See `Agenda`. One job keeps the order of the table. Otherwise the longest work begins first, including
-        the runs that wait for it."""
-        self._entries, self._needed = [], {}
+        """Return the cells (events with some settings) that need a run now, in the order in which they should start.
+
+        One job keeps the order of the table. Otherwise those that need the machine alone come first, and then the
+        longest work, including the runs that wait for it.
+        """
+        self._entries = []
+        self._needed = {}
         for candidate in self._candidates:
             candidate.advice.advance(self._runs)
-            for cell, needed in candidate.wanted(self._runs):
-                self._add(candidate, cell, needed)
-        self._expected = [*self._expected_rows()] if self._on_progress is not None else []
+            for cell, needed in candidate.wanted_cells(self._runs):
+                self._register(candidate, cell, needed)
+        self._expected_cells = [*self._predict_advice_cells()] if self._on_progress is not None else []
         order = list(self._needed.values())
         if self._runs.jobs > 1:
-            order.sort(key=lambda each: (not each.cell.is_alone, -self._with_waiting_runs_s(each)))
-        return [each.cell for each in order]
+            order.sort(
+                key=lambda event_cell: (not event_cell.cell.is_alone, -self._time_including_followers_s(event_cell))
+            )
+        return [event_cell.cell for event_cell in order]
 
     def note_running(self, running: Sequence[Cell]) -> None:
-        """See `Agenda`."""
-        now_s, keys = time.monotonic(), {cell.key for cell in running}
-        for key in self._began_s.keys() - keys:
+        """Take note of the runs that go on, and report the progress.
+
+        For the estimate of the time left, this measures how long ended runs took, and how many runs fit side by side.
+        """
+        now_s = time.monotonic()
+        running_keys = {cell.key for cell in running}
+        for key in self._began_s.keys() - running_keys:
+            _, ended = self._owners[key]
             self._taken_s += now_s - self._began_s.pop(key)
-            self._expected_s += self._known[key][1].expected_s
-        self._began_s = dict.fromkeys(keys, now_s) | self._began_s
-        is_full = any(key not in keys and not each.cell.is_alone for key, each in self._needed.items())
-        if is_full and running and not running[0].is_alone:
-            self._full_s += now_s - self._noted_s
-            self._run_s_while_full += (now_s - self._noted_s) * len(running)
+            self._expected_s += ended.expected_s
+        self._began_s = dict.fromkeys(running_keys, now_s) | self._began_s
+
+        waiting = [event_cell.cell for key, event_cell in self._needed.items() if key not in running_keys]
+        is_saturated = any(not cell.is_alone for cell in waiting)
+        if is_saturated and running and not running[0].is_alone:
+            elapsed_s = now_s - self._noted_s
+            self._saturated_s += elapsed_s
+            self._run_s_while_saturated += elapsed_s * len(running)
         self._noted_s = now_s
         self.report()
 
     def report(self) -> None:
-        """Pass the progress on if a row has changed, or if the last report is old."""
+        """Pass the progress to `on_progress` if the state of an event has changed, or if the last report is old."""
         if self._on_progress is None:
             return
-        rows = tuple(
-            replace(entry.progress, stage=Stage.RUNNING)
-            if entry.needed is not None and entry.needed.cell.key in self._began_s
-            else entry.progress
-            for entry in self._entries
-        )
-        if rows != self._reported[1] or time.monotonic() >= self._reported[0] + REPORT_EVERY_S:
-            self._reported = (time.monotonic(), rows)
-            is_measured = self._expected_s > PRIOR_S or self._full_s > MEASURED_S
-            self._on_progress(Progress(rows, self._left_s(), len(self._expected), is_measured))
+        rows = tuple(map(self._current_progress, self._entries))
+        if rows == self._reported_rows and time.monotonic() < self._reported_s + REPORT_EVERY_S:
+            return
+        self._reported_s = time.monotonic()
+        self._reported_rows = rows
+        is_measured = self._expected_s > PRIOR_S or self._saturated_s > MEASURED_S
+        self._on_progress(Progress(rows, self._time_left_s(), len(self._expected_cells), is_measured))
 
-    def plan_of(self, cell: Cell, seed: int, _rate: int) -> Plan:
-        """The `CellPlan` of the cells."""
-        column = [each.cell for _, each in self._known.values() if each.cell.configuration == cell.configuration]
-        outcomes = [run.outcome for each in column for run in self._runs.of(each)]
-        is_any_running = any(each.key in self._began_s and not self._runs.of(each) for each in column)
+    def _current_progress(self, entry: _Entry) -> RowProgress:
+        """Return the progress of an event, marked as running if the run that it waits for has begun."""
+        is_running = entry.needed is not None and entry.needed.cell.key in self._began_s
+        return replace(entry.progress, stage=Stage.RUNNING) if is_running else entry.progress
+
+    def cell_plan(self, cell: Cell, seed: int, _rate: int) -> Plan:
+        """Return the plan for the next run of a cell, with this seed.
+
+        Raises PlanError if a cluster with the cell's settings has failed to start several times and never started, so
+        that the remaining events do not each wait for the same failure.
+        """
+        known_cells = (event_cell.cell for _, event_cell in self._owners.values())
+        same_cluster = [other for other in known_cells if other.configuration == cell.configuration]
+        outcomes = [run.outcome for other in same_cluster for run in self._runs.of(other)]
+        is_any_running = any(other.key in self._began_s and not self._runs.of(other) for other in same_cluster)
         has_result = any(outcome.ran or outcome.refusal for outcome in outcomes)
         if len(outcomes) >= FAILED_STARTS and not is_any_running and not has_result:
             raise PlanError(outcomes[0].reason)
-        return self._known[cell.key][1].seeded_plan(seed)
+        _, event_cell = self._owners[cell.key]
+        return event_cell.seeded_plan(seed)
 
-    def owner_of(self, cell: Cell) -> tuple[CandidateRuns, EventCell]:
-        """Return the candidate and the event of one of the cells."""
-        return self._known[cell.key]
+    def look_up(self, cell: Cell) -> tuple[CandidateRuns, EventCell]:
+        """Return the candidate that a cell of the batch belongs to, and the cell with its event and its plan."""
+        return self._owners[cell.key]
 
-    def _add(self, candidate: CandidateRuns, cell: EventCell, needed: EventCell | None) -> None:
-        for each in filter(None, (cell, needed)):
-            if each.cell.key not in self._known:
-                self._known[each.cell.key] = (candidate, each)
-                each.write_plan()
+    def _register(self, candidate: CandidateRuns, cell: EventCell, needed: EventCell | None) -> None:
+        """Put a cell (an event with some settings) on the agenda and into the progress, and write its plan file.
+        `needed` is the cell whose next run it waits for; None if its result is complete."""
+        for event_cell in filter(None, (cell, needed)):
+            if event_cell.cell.key not in self._owners:
+                self._owners[event_cell.cell.key] = (candidate, event_cell)
+                event_cell.write_plan()
         if needed is not None:
             self._needed[needed.cell.key] = needed
-        if self._on_progress is not None:
-            has_row = needed is None or candidate.runs_of(cell, self._runs).trial() is not None
-            row = candidate.final_row(cell, self._runs) if has_row else None
-            stage, event = Stage.DONE if needed is None else Stage.WAITING, cell.event
-            step = candidate.advice.goal_of_cell(cell)
-            progress = RowProgress(candidate.name, event.name, event.title, step is not None, stage, row, step)
-            self._entries.append(_Entry(progress, needed))
+        if self._on_progress is None:
+            return
+        has_result = needed is None or candidate.row_runs(cell, self._runs).deciding_run() is not None
+        step = candidate.advice.step_tried_by(cell)
+        progress = RowProgress(
+            candidate=candidate.name,
+            event=cell.event.name,
+            title=cell.event.title,
+            with_advice=step is not None,
+            stage=Stage.DONE if needed is None else Stage.WAITING,
+            row=candidate.final_row(cell, self._runs) if has_result else None,
+            step=step,
+        )
+        self._entries.append(_Entry(progress, needed))
 
-    def _with_advice_s(self, cell: EventCell) -> float:
-        """Return the expected time of a run, and of that with the advice if one will probably follow."""
-        candidate, _ = self._known[cell.cell.key]
-        return cell.expected_s * (2 if candidate.expects_trial_after(cell) else 1)
+    def _time_including_advice_s(self, cell: EventCell) -> float:
+        """Return the expected time of a cell's run, doubled if a run with advice will probably follow it."""
+        candidate, _ = self._owners[cell.cell.key]
+        return cell.expected_s * (2 if candidate.expects_attempt_after(cell) else 1)
 
-    def _with_waiting_runs_s(self, cell: EventCell) -> float:
-        """Return the expected time of a run and of the next one that must wait for it. That is the trial of advice
-        after a loss, or a run that shows the cost of the advice after its trial."""
-        candidate, _ = self._known[cell.cell.key]
-        return 2 * cell.expected_s if candidate.advice.waits_for(cell) else self._with_advice_s(cell)
+    def _time_including_followers_s(self, cell: EventCell) -> float:
+        """Return the expected time of a cell's run and of the next run that must wait for it. That is an attempt with
+        advice after a loss, or a run that shows the cost of the advice after such an attempt."""
+        candidate, _ = self._owners[cell.cell.key]
+        return 2 * cell.expected_s if candidate.advice.waits_for(cell) else self._time_including_advice_s(cell)
 
-    def _expected_rows(self) -> Iterator[EventCell]:
+    def _predict_advice_cells(self) -> Iterator[EventCell]:
+        """Yield a cell for each run with advice that will probably be needed and is not on the agenda yet. It is the
+        event's cell with the user's settings, which stands in for the estimate of its time."""
         listed = {(entry.progress.candidate, entry.progress.step, entry.progress.event) for entry in self._entries}
         for candidate in self._candidates:
             for goal, event in candidate.advice.expected_rows():
                 if (candidate.name, goal, event.name) not in listed:
-                    yield candidate.cell(event, candidate.users)
+                    yield candidate.cell(event, candidate.baseline)
 
-    def _left_s(self) -> float:
-        """The rows to come with advice wait for the runs that decide on that advice."""
-        pace, now_s = self._taken_s / self._expected_s, time.monotonic()
-        work = [each for candidate in self._candidates for each in candidate.later_work()]
-        deciding_s = 0.0
+    def _time_left_s(self) -> float:
+        """Return the estimated time until the assessment ends, at the pace of the runs so far.
+
+        The runs with advice that are only predicted cannot begin before the runs that decide on that advice have ended.
+        """
+        pace = self._taken_s / self._expected_s
+        now_s = time.monotonic()
+        work = [later for candidate in self._candidates for later in candidate.later_work()]
+        until_advice_s = 0.0
         for key, cell in self._needed.items():
-            own_s = max(ENDING_S, pace * cell.expected_s - (now_s - self._began_s.get(key, now_s)))
-            trial_s = pace * (self._with_advice_s(cell) - cell.expected_s)
-            work.append(Work(own_s + trial_s, cell.cell.is_alone))
-            if (trial_s or cell.variant.changes) and not cell.cell.is_alone:
-                deciding_s = max(deciding_s, own_s + trial_s)
-        counted = {key for key, cell in self._needed.items() if self._known[key][0].expects_trial_after(cell)}
-        for cell in self._expected:
-            if cell.cell.key in counted:
-                counted.remove(cell.cell.key)
+            elapsed_s = now_s - self._began_s.get(key, now_s)
+            remaining_s = max(ENDING_S, pace * cell.expected_s - elapsed_s)
+            attempt_s = pace * (self._time_including_advice_s(cell) - cell.expected_s)
+            work.append(Work(remaining_s + attempt_s, cell.cell.is_alone))
+            if (attempt_s or cell.variant.changes) and not cell.cell.is_alone:
+                until_advice_s = max(until_advice_s, remaining_s + attempt_s)
+
+        counted_above = {key for key, cell in self._needed.items() if self._owners[key][0].expects_attempt_after(cell)}
+        for cell in self._expected_cells:
+            if cell.cell.key in counted_above:
+                counted_above.remove(cell.cell.key)
             else:
-                work.append(Work(pace * cell.expected_s, cell.cell.is_alone, deciding_s))
-        return time_left_s(work, self._run_s_while_full / self._full_s)
+                work.append(Work(pace * cell.expected_s, cell.cell.is_alone, waits_s=until_advice_s))
+        return time_left_s(work, at_once=self._run_s_while_saturated / self._saturated_s)

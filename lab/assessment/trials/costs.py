@@ -33,18 +33,20 @@ RESUMING_S: Final = 10.0
 LONGEST_REDELIVERY_S: Final = 60.0  # a broker with a longer timer notices the closed connection
 
 
-def demand_of(variant: Variant) -> Demand:
-    """Return what a run of this cluster is expected to need."""
-    return demand_of_plan(variant.checked)
+def run_demand(variant: Variant) -> Demand:
+    """Return the CPUs and the memory that a run of this cluster is expected to need under its load."""
+    return plan_demand(variant.checked)
 
 
-def demand_of_plan(checked: CheckedPlan) -> Demand:
+def plan_demand(checked: CheckedPlan) -> Demand:
     """Return what a run of this plan is expected to need."""
     usual = _usual_demand(checked)
     return replace(usual, cpus=max(usual.cpus, checked.plan.load.rate * CPU_S_OF_MESSAGE))
 
 
 def _usual_demand(checked: CheckedPlan) -> Demand:
+    """Return the CPUs and the memory that a run of this cluster needs under a light load. Servers with a costly start,
+    such as JVMs, are counted by node; others get the default."""
     if not product_of(checked.plan).has_costly_start:
         return Demand()
     nodes = len(checked.topology.nodes)
@@ -60,32 +62,41 @@ def _usual_demand(checked: CheckedPlan) -> Demand:
 
 def runs_at_once(variant: Variant, cpus: float) -> float:
     """Return how many runs of this cluster are expected to fit on an idle machine."""
-    return max(1.0, USABLE_SHARE * cpus / demand_of(variant).cpus)
+    return max(1.0, USABLE_SHARE * cpus / run_demand(variant).cpus)
 
 
 def needs_all_cpus(variant: Variant, event: Event, cpus: float) -> bool:
-    """Return whether the outage of an event includes so many costly starts that any other run would lengthen it."""
+    """Return whether an event should run alone on the machine: it restarts so many costly servers at once that any
+    other run would lengthen its outage."""
     starts_all = variant.has_costly_start and event.victim is Victim.ALL_BROKERS
     return starts_all and len(variant.checked.topology.brokers) >= cpus
 
 
-def expected_s(variant: Variant, plan: Plan) -> float:
-    """Return how long a run of this cluster is expected to take."""
+def expected_run_s(variant: Variant, plan: Plan) -> float:
+    """Return how many seconds a run of this plan is expected to take: the start of the servers, the aging of their
+    stores, the faults, and the time around those."""
     start_s = COSTLY_START_S if variant.has_costly_start else 0.0
     aging_s = float(FILL_S) if plan.aging.is_wanted else 0.0
     if plan.aging.until == CHECKPOINT:
         aging_s = max(0.0, variant.checkpoint_period_s - start_s)  # counted from the start
-    return start_s + aging_s + AROUND_FAULTS_S + sum(_fault_s(variant, step, start_s) for step in plan.fault)
+    faults_s = sum(_expected_fault_s(variant, step, start_s) for step in plan.fault)
+    return start_s + aging_s + AROUND_FAULTS_S + faults_s
 
 
-def _fault_s(variant: Variant, step: FaultStep, start_s: float) -> float:
+def _expected_fault_s(variant: Variant, step: FaultStep, start_s: float) -> float:
+    """Return how many seconds a fault and the recovery from it are expected to take. `start_s` is the time that a
+    server needs to start."""
     if kind_of(step.kind) == ROLL:
         return len(variant.checked.topology.nodes) * (start_s + RECOVERY_S)
-    election_s = variant.target.claims.election_s
+    failover_s = max(RESUMING_S, FAILOVER_SHARE * variant.target.claims.election_s)
+    until_reaction_s = {
+        FAILOVER: failover_s,
+        SERVICE: RESUMING_S,
+        DISK_USE: DISK_IN_USE.s,
+        NO_SPACE: failover_s + RESUMING_S,
+    }
     limit_s = 0.0 if step.lasting is None else step.lasting.s
-    reactions_s = {FAILOVER: max(RESUMING_S, FAILOVER_SHARE * election_s), SERVICE: RESUMING_S}
-    reactions_s |= {DISK_USE: DISK_IN_USE.s, NO_SPACE: reactions_s[FAILOVER] + RESUMING_S}
-    lasting_s = min(limit_s, reactions_s.get(step.until, limit_s))
+    lasting_s = min(limit_s, until_reaction_s.get(step.until, limit_s))
     if step.during and step.await_service:  # during another fault, a reaction may come late or never
         return min(step.await_service.s + limit_s, variant.claims.lag_s + 2 * lasting_s)
     if step.during:
@@ -105,8 +116,10 @@ class Work:
 
 
 def time_left_s(work: Sequence[Work], at_once: float) -> float:
-    """Return how long all this work takes if so many runs go on at a time."""
-    side_by_side = [each for each in work if not each.is_alone]
-    alone_s = sum(each.seconds for each in work if each.is_alone)
-    ends_s = (each.waits_s + each.seconds for each in side_by_side)
-    return alone_s + max([sum(each.seconds for each in side_by_side) / at_once, *ends_s])
+    """Return how long all this work takes if `at_once` runs go on at a time. Work that needs the machine alone adds up,
+    and the rest takes at least as long as its longest piece."""
+    alone_s = sum(piece.seconds for piece in work if piece.is_alone)
+    parallel = [piece for piece in work if not piece.is_alone]
+    evenly_spread_s = sum(piece.seconds for piece in parallel) / at_once
+    longest_s = max((piece.waits_s + piece.seconds for piece in parallel), default=0.0)
+    return alone_s + max(evenly_spread_s, longest_s)

@@ -15,9 +15,12 @@ from lab.finished_runs.outcome import RECOVERY, Outcome
 
 
 def is_distorted(run: CellRun) -> bool:
-    """Return whether a node had no CPU for a notable part of an outage, in a run beside others. An outage that
-    lasted until the healing does not count, since no repetition could replace it by a shorter one. Nor does one
-    from which the cluster never recovered."""
+    """Return whether other runs on the machine have lengthened the downtime of this run, because one of its nodes had
+    no CPU for a notable part of an outage.
+
+    An outage that lasted until the healing does not count, since no repetition could replace it by a shorter one. Nor
+    does one from which the cluster never recovered.
+    """
     observed = observed_in(run.outcome)
     if observed.never_recovered:
         return False
@@ -25,73 +28,91 @@ def is_distorted(run: CellRun) -> bool:
     return run.had_company and any(fault.roll or not fault.producers_waited for fault in delayed)
 
 
-def lacks_stall_of(distorted: Outcome, alone: Outcome) -> bool:
-    """Return whether clients waited for the healing of a fault only in the distorted run."""
-    first, again = observed_in(distorted).faults, observed_in(alone).faults
-    return any(
-        (fault.producers_waited and not again[name].producers_waited)
-        or (fault.consumers_waited and not again[name].consumers_waited)
-        for name, fault in first.items()
-        if name in again and not fault.roll
-    )
+def stalls_only_in_first(first: Outcome, second: Outcome) -> bool:
+    """Return whether producers or consumers waited for the end of some fault in the `first` run of an event, but not in
+    the `second`. Rolling restarts do not count."""
+    second_faults = observed_in(second).faults
+    for name, fault in observed_in(first).faults.items():
+        other = second_faults.get(name)
+        if other is None or fault.roll:
+            continue
+        if fault.producers_waited and not other.producers_waited:
+            return True
+        if fault.consumers_waited and not other.consumers_waited:
+            return True
+    return False
 
 
-def with_downtimes_of(alone: Outcome, distorted: Outcome) -> Outcome | None:
-    """Return the distorted outcome, with its verdict and its losses, and with the downtimes of the other, unless
-    the waits leave more of its own unexplained. None if the other has no result, or would hide that clients were served
-    again never, or only after the healing."""
+def correct_downtimes(alone: Outcome, distorted: Outcome) -> Outcome | None:
+    """Return a run that waits for a CPU have `distorted`, with the downtimes of its repetition `alone` on the machine.
+
+    It keeps its verdict and its losses, and also its own downtimes if they are longer even without the waits. Return
+    None if the repetition has no result, or would hide that clients were served again never, or only after the healing.
+    """
     is_endless = any(down and down[1] is None for down in (distorted.rto_s, distorted.consumer_rto_s))
-    if is_endless or alone.verdict not in (VALID, INVALID) or lacks_stall_of(distorted, alone):
+    if is_endless or alone.verdict not in (VALID, INVALID) or stalls_only_in_first(distorted, alone):
         return None
-    again = observed_in(alone).faults
-    faults = {name: _timed_as(again.get(name, fault), fault) for name, fault in observed_in(distorted).faults.items()}
-    unexplained = without_processor_waits(distorted)
+    repeated_faults = observed_in(alone).faults
+    faults = {
+        name: _copy_timing(repeated_faults.get(name, fault), fault)
+        for name, fault in observed_in(distorted).faults.items()
+    }
+    without_waits = subtract_cpu_waits(distorted)
     return replace(
-        unexplained,
-        rto_s=longest_interval(alone.rto_s, unexplained.rto_s),
-        consumer_rto_s=longest_interval(alone.consumer_rto_s, unexplained.consumer_rto_s),
+        without_waits,
+        rto_s=longest_interval(alone.rto_s, without_waits.rto_s),
+        consumer_rto_s=longest_interval(alone.consumer_rto_s, without_waits.consumer_rto_s),
         examined=distorted.examined | {"faults": msgspec.to_builtins(faults)},
     )
 
 
-def without_processor_waits(distorted: Outcome) -> Outcome:
-    """Return the outcome with the downtimes that remain if no node had waited for a CPU."""
+def subtract_cpu_waits(distorted: Outcome) -> Outcome:
+    """Return the outcome of a run with the downtimes that remain if no node had waited for a CPU, and without the
+    sentences about those waits."""
     faults = observed_in(distorted).faults
-    of_producers = [(fault.producers_span, _waited_s(fault)) for fault in faults.values()]
-    of_consumers = [(fault.consumers_span, _waited_s(fault)) for fault in faults.values()]
+    producer_outages = [(fault.producers_span, _cpu_wait_s(fault)) for fault in faults.values()]
+    consumer_outages = [(fault.consumers_span, _cpu_wait_s(fault)) for fault in faults.values()]
     without_waits = {name: msgspec.structs.replace(fault, processor_wait=None) for name, fault in faults.items()}
+    sentences = [sentence for sentence in distorted.sentences if sentence.kind is not SentenceKind.CPU_WAIT]
     has_other_gap = unexplained_gap_s(distorted) > 0  # else the longest gap is the outage, including the waits
     return replace(
         distorted,
-        rto_s=_unexplained(distorted.rto_s, of_producers),
-        consumer_rto_s=_unexplained(distorted.consumer_rto_s, of_consumers),
-        why=texts_of([each for each in distorted.sentences if each.kind is not SentenceKind.CPU_WAIT]),
-        records=tuple(each for each in distorted.records if has_other_gap or each.checker != RECOVERY),
+        rto_s=_downtime_minus_waits(distorted.rto_s, producer_outages),
+        consumer_rto_s=_downtime_minus_waits(distorted.consumer_rto_s, consumer_outages),
+        why=texts_of(sentences),
+        records=tuple(record for record in distorted.records if has_other_gap or record.checker != RECOVERY),
         examined=distorted.examined | {"faults": msgspec.to_builtins(without_waits)},
     )
 
 
-def _waited_s(fault: ObservedFault) -> float:
+def _cpu_wait_s(fault: ObservedFault) -> float:
+    """Return how long a node waited for a CPU during the outage of a fault; 0 if none did."""
     return float((fault.processor_wait or {}).get("s", 0.0))
 
 
-def _unexplained(longest: Interval | None, outages: Sequence[tuple[Span | None, float]]) -> Interval | None:
-    """Return the longest downtime without the waits. `outages` has the span and the wait of each fault, since a wait
-    explains only the outage of its own fault."""
+def _downtime_minus_waits(longest: Interval | None, outages: Sequence[tuple[Span | None, float]]) -> Interval | None:
+    """Return the bounds of a run's `longest` downtime, less the longest wait for a CPU.
+
+    `outages` has the span and the wait of each fault. A wait explains only the outage of its own fault, so the result
+    is never below what remains of any of those.
+    """
     if longest is None:
         return None
-    lower, upper = longest
-    waited_s = max((waited_s for _, waited_s in outages), default=0.0)
-    certain_s = max([0.0, *(span[1] - span[0] - own_s for span, own_s in outages if span)])
-    least_s = min(certain_s, lower)
-    return max(lower - waited_s, least_s), None if upper is None else max(upper - waited_s, least_s)
+    lower_s, upper_s = longest
+    longest_wait_s = max((wait_s for _, wait_s in outages), default=0.0)
+    remainders_s = [span[1] - span[0] - wait_s for span, wait_s in outages if span]
+    floor_s = min(max([0.0, *remainders_s]), lower_s)
+    new_upper_s = None if upper_s is None else max(upper_s - longest_wait_s, floor_s)
+    return max(lower_s - longest_wait_s, floor_s), new_upper_s
 
 
-def _timed_as(alone: ObservedFault, distorted: ObservedFault) -> ObservedFault:
-    """Return the fault with the length and the outages of its repetition, counted from its own beginning."""
+def _copy_timing(alone: ObservedFault, distorted: ObservedFault) -> ObservedFault:
+    """Return the fault of a `distorted` run with the length and the outages that it had in the repetition `alone`. The
+    spans are shifted to the distorted fault's beginning."""
     shift_s = distorted.span[0] - alone.span[0] if distorted.span and alone.span else 0.0
 
     def shifted(span: tuple[float, float] | None) -> tuple[float, float] | None:
+        """Return a span of the repetition on the clock of the distorted run."""
         return span and (span[0] + shift_s, span[1] + shift_s)
 
     return msgspec.structs.replace(

@@ -8,7 +8,7 @@ import msgspec
 
 from checkers.safe_files import replace_file
 from lab.assessment.cluster_variant import SEED, Variant
-from lab.assessment.trials.costs import expected_s
+from lab.assessment.trials.costs import expected_run_s
 from lab.batch.suite_cells import Cell
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.errors import SetupError
@@ -20,7 +20,8 @@ from lab.recording.phases import Phase
 
 @dataclass(frozen=True, slots=True)
 class EventCell:
-    """Without a plan the cell's obstacle says why it cannot be tried."""
+    """An event on a cluster with some settings, with its `cell` in the batch of runs, its plan and its plan file.
+    Without a plan, the cell's obstacle says why it cannot be tried."""
 
     event: Event
     variant: Variant
@@ -33,7 +34,7 @@ class EventCell:
     @property
     def expected_s(self) -> float:
         """How long one run is expected to take."""
-        return 0.0 if self.plan is None else expected_s(self.variant, self.plan)
+        return 0.0 if self.plan is None else expected_run_s(self.variant, self.plan)
 
     @property
     def alone(self) -> "EventCell":
@@ -41,8 +42,9 @@ class EventCell:
         cell = replace(self.cell, configuration=f"{self.cell.configuration}, alone", more_runs=0)
         return replace(self, cell=replace(cell, is_alone=True, alone_through=Phase.RECOVERY))
 
-    def key_of_further(self, name: str) -> tuple[str, str]:
-        """Return the key of the cell for the row's further run of this name."""
+    def further_run_key(self, name: str) -> tuple[str, str]:
+        """Return the key under which the batch stores a further run of this event, such as one for more samples. `name`
+        tells it from the others."""
         return self.cell.scenario, f"{self.cell.configuration}, {name}"
 
     def seeded_plan(self, seed: int) -> Plan:
@@ -52,10 +54,11 @@ class EventCell:
 
     def command(self, seed: int) -> str:
         """Return the command that repeats the run with this seed."""
-        return shlex.join(lab_command("run", str(self.file), *(() if seed == SEED else ("--seed", str(seed)))))
+        seed_option = () if seed == SEED else ("--seed", str(seed))
+        return shlex.join(lab_command("run", str(self.file), *seed_option))
 
     def write_plan(self) -> None:
-        """Store the plan that `command` names. Raises SetupError."""
+        """Write the plan file with which the user can repeat the run, if there is a plan. Raises SetupError."""
         if self.plan is None or self.file is None:
             return
         try:

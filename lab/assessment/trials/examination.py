@@ -7,10 +7,10 @@ from pathlib import Path
 import msgspec
 
 from checkers.safe_files import read_regular
-from lab.assessment.trials.latency_cost import CALM_SENDS, calm_sends_in
-from lab.assessment.trials.rows import with_evidence
-from lab.assessment.trials.sample_cells import REPEATED, with_samples
-from lab.assessment.trials.shared_clusters import with_parts
+from lab.assessment.trials.latency_cost import CALM_SENDS, latency_before_faults
+from lab.assessment.trials.rows import examine_evidence
+from lab.assessment.trials.sample_cells import REPEATED, examine_repeated_run
+from lab.assessment.trials.shared_clusters import examine_shared_run
 from lab.events.evidence import Proof
 from lab.finished_runs.outcome import REFUSAL, Outcome
 from lab.plans.node_values import NO_FAILOVER
@@ -22,12 +22,17 @@ from lab.systems.registry import product_named
 
 @dataclass(frozen=True, slots=True)
 class Examination:
-    """The `Examine` of an assessment."""
+    """The step that follows each run of an assessment. It implements `lab.batch.suite.Examine`."""
 
     evidence: Mapping[str, Sequence[Proof]]  # by event
     shared: Mapping[str, Mapping[str, str]]  # by the name of each plan with several events: its `own_ids`
 
     def __call__(self, outcome: Outcome) -> Outcome:
+        """Return the outcome of a run with what its folder tells beyond the verdict: what each fault put at risk, the
+        latency before the faults, and the log line of a refused failover.
+
+        A run with several events or a repeated fault is split into one part for each fault.
+        """
         if not outcome.ran or outcome.folder is None:
             return outcome
         folder = RunDir(Path(outcome.folder))
@@ -36,12 +41,12 @@ class Examination:
             return outcome
         verdict = msgspec.json.decode(read_regular(folder.verdict, folder.path))
         if own_ids := self.shared.get(plan["name"]):
-            outcome = with_parts(outcome, verdict, own_ids, self.evidence)
+            outcome = examine_shared_run(outcome, verdict, own_ids, self.evidence)
         elif plan["name"].endswith(REPEATED):
-            outcome = with_samples(outcome, verdict, self.evidence[plan["name"].removesuffix(REPEATED)])
+            outcome = examine_repeated_run(outcome, verdict, self.evidence[plan["name"].removesuffix(REPEATED)])
         else:
-            outcome = with_evidence(outcome, verdict, self.evidence[plan["name"]])
-        examined = outcome.examined | {CALM_SENDS: calm_sends_in(verdict)}
+            outcome = examine_evidence(outcome, verdict, self.evidence[plan["name"]])
+        examined = outcome.examined | {CALM_SENDS: latency_before_faults(verdict)}
         cluster = plan.get("cluster", {})
         if NO_FAILOVER in cluster.get("node_values", ()):
             examined[REFUSAL] = refusal_in(folder.nodes, product_named(cluster["system"]).refusal_lines.at_failover)

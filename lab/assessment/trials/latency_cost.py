@@ -26,7 +26,7 @@ ROUGH: Final = "Parallel runs slow each other down, which may hide a cost; --tho
 TURNS: Final = (False, True, True, False) * (ENOUGH_RUNS // 2)
 """For each run, whether it has the advice. In this order a machine that gets steadily slower affects both alike."""
 CALM_SENDS: Final = "calm sends"
-"""Under this key an examined outcome has the result of `calm_sends_in`."""
+"""Under this key an examined outcome has the result of `latency_before_faults`."""
 ENOUGH_SENDS: Final = 20
 
 
@@ -39,17 +39,19 @@ class LatencyCost:
 
     @property
     def summary(self) -> str:
-        """The cost as a clause for a sentence about the advice."""
+        """The cost in latency as a clause: a figure that got slower, else one that got faster, else why none is
+        given."""
         median = self.differences[0]
         if median.finding == "too few runs" and median.is_rough and median.first.values and median.second.values:
             return "the runs were too few to tell the cost in latency from the noise; --thorough measures it"
         if median.finding == "too few runs":
             return "the cost in latency could not be measured"
-        found = [each for each in self.differences if each.finding in ("slower", "faster")]
-        if not found:
+        changed = [figure for figure in self.differences if figure.finding in ("slower", "faster")]
+        if not changed:
             return f"the cost in latency is within the noise of {self.machine}"
-        shown = min(found, key=lambda each: each.finding != "slower")
-        before, after = milliseconds(shown.first.median), milliseconds(shown.second.median)
+        shown = next((figure for figure in changed if figure.finding == "slower"), changed[0])
+        before = milliseconds(shown.first.median)
+        after = milliseconds(shown.second.median)
         return f"on {self.machine} a send takes {after} ms instead of {before} ms ({shown.label})"
 
     @property
@@ -66,66 +68,85 @@ class LatencyCost:
 
     def to_json(self) -> dict[str, Any]:
         """Return the cost as plain JSON values."""
-        return {"machine": self.machine, "text": self.summary, "sends": [each.to_json() for each in self.differences]}
+        return {
+            "machine": self.machine,
+            "text": self.summary,
+            "sends": [figure.to_json() for figure in self.differences],
+        }
 
 
-def calm_sends_in(verdict: Mapping[str, Any]) -> list[float]:
-    """Return the `SEND_FIGURES` of the sends before the first fault, from verdict.json; none if they were too few."""
+def latency_before_faults(verdict: Mapping[str, Any]) -> list[float]:
+    """Return the median and the 99th percentile of the sends before a run's first fault, in milliseconds; nothing if
+    those sends were too few. `verdict` is the content of its verdict.json."""
     details: Mapping[str, Any] = next(
         (record["details"] for record in verdict["records"] if record["checker"] == LATENCY), {}
     )
-    for row in details.get("quantiles ms", ()):
-        if (row["what"], row["phase"]) == ("send", "before") and row["count"] >= ENOUGH_SENDS:
-            return [row["p50"], row["p99"]]
+    for quantiles in details.get("quantiles ms", ()):
+        if (quantiles["what"], quantiles["phase"]) == ("send", "before") and quantiles["count"] >= ENOUGH_SENDS:
+            return [quantiles["p50"], quantiles["p99"]]
     return []
 
 
-def latency_in(outcomes: Sequence[Outcome]) -> tuple[Spread, ...]:
-    """Return the figures of examined runs of events, the median first."""
-    runs = [figures for each in outcomes if not each.simulated and (figures := each.examined.get(CALM_SENDS))]
-    return tuple(Spread(tuple(figures[at] for figures in runs)) for at in range(len(SEND_FIGURES)))
+def estimate_latency(outcomes: Sequence[Outcome]) -> tuple[Spread, ...]:
+    """Return the median and the 99th percentile of the send latency, each with one value for each run. They are from
+    the sends before the faults in these runs of events. Simulated runs do not count."""
+    real_runs = [outcome for outcome in outcomes if not outcome.simulated]
+    figures_by_run = [figures for outcome in real_runs if (figures := outcome.examined.get(CALM_SENDS))]
+    return tuple(Spread(tuple(figures[index] for figures in figures_by_run)) for index in range(len(SEND_FIGURES)))
 
 
-def latency_cost_in(users: Sequence[Outcome], advised: Sequence[Outcome], machine: str) -> LatencyCost:
-    """Return the cost of the advice from the runs of events without it and with it."""
-    figures = zip(SEND_FIGURES.values(), latency_in(users), latency_in(advised), strict=True)
-    return LatencyCost(tuple(Difference(*each, is_rough=True) for each in figures), machine)
+def estimate_latency_cost(baseline: Sequence[Outcome], advised: Sequence[Outcome], machine: str) -> LatencyCost:
+    """Return a rough cost of the advice in send latency, from the runs of events without it and with it."""
+    figures = zip(SEND_FIGURES.values(), estimate_latency(baseline), estimate_latency(advised), strict=True)
+    differences = tuple(Difference(label, before, after, is_rough=True) for label, before, after in figures)
+    return LatencyCost(differences, machine)
 
 
 def measure_latency_cost(runs: TableRuns, name: str, plan_of: Callable[[bool, int], Plan]) -> LatencyCost:
-    """Carry out the runs one at a time, whatever --jobs says, and return the cost of the advice.
+    """Return the cost of the advice in send latency, from runs without faults that alternate with and without it.
 
-    `plan_of(is_advised, seed)` returns a short plan without faults. `name` is the candidate's.
-    An interrupted call continues like the other cells of `runs`.
+    They go one at a time, whatever --jobs says. `plan_of(is_advised, seed)` returns the plan of such a run, and `name`
+    is the candidate's. An interrupted call continues like the other cells of `runs`.
     """
-    return LatencyCost(_differences(runs, name, plan_of, TURNS), runs.machine)
+    return LatencyCost(_run_latency_turns(runs, name, plan_of, TURNS), runs.machine)
 
 
 def measure_latency(runs: TableRuns, name: str, plan_of: Callable[[int], Plan]) -> tuple[Spread, ...]:
-    """Return the figures of a candidate without advice, the median first, so that it can be compared with others."""
-    differences = _differences(runs, name, lambda _, seed: plan_of(seed), (False,) * ENOUGH_RUNS)
-    return tuple(each.first for each in differences)
+    """Return the median and the 99th percentile of the send latency of a cluster without advice, so that it can be
+    compared with others. `plan_of(seed)` returns a short plan without faults."""
+    differences = _run_latency_turns(runs, name, lambda _, seed: plan_of(seed), (False,) * ENOUGH_RUNS)
+    return tuple(difference.first for difference in differences)
 
 
-def _differences(
+def _run_latency_turns(
     runs: TableRuns, name: str, plan_of: Callable[[bool, int], Plan], turns: Sequence[bool]
 ) -> tuple[Difference, ...]:
+    """Carry out one run without faults for each of the `turns`, which says whether it has the advice. Return how the
+    send latency differs between the runs without and with it."""
     outcomes: dict[bool, list[Outcome]] = {False: [], True: []}
     for number, is_advised in enumerate(turns, 1):
-        plan = plan_of(is_advised, len(outcomes[is_advised]) + 1)
-        text = f"latency run {number} of {len(turns)}, with {'the advice' if is_advised else 'your settings'}"
-        fingerprint = hashlib.sha256(write_plan(plan).encode()).hexdigest()  # the files may change between two calls
+        seed = len(outcomes[is_advised]) + 1
+        plan = plan_of(is_advised, seed)
         cell = Cell(
-            f"latency-{number}", text, name, None, plan.seed or 0, plan.load.rate, more_runs=0, fingerprint=fingerprint
+            scenario=f"latency-{number}",
+            text=f"latency run {number} of {len(turns)}, with {'the advice' if is_advised else 'your settings'}",
+            configuration=name,
+            expected=None,
+            seed=plan.seed or 0,
+            rate=plan.load.rate,
+            more_runs=0,
+            # the user's files may change between two calls
+            fingerprint=hashlib.sha256(write_plan(plan).encode()).hexdigest(),
         )
-        runs.carry_out([cell], lambda *_, plan=plan: plan, describe=_described)
+        runs.carry_out([cell], lambda *_, plan=plan: plan, describe=_progress_line)
         outcomes[is_advised] += [run.outcome for run in runs.of(cell)]
         if not all(map(has_latency, outcomes[is_advised])):
             break  # the remaining runs would be too few
     return send_differences(outcomes[False], outcomes[True])
 
 
-def _described(cell: Cell, outcome: Outcome) -> str:
+def _progress_line(cell: Cell, outcome: Outcome) -> str:
+    """Return the line that is printed when a latency run has ended: its median, or why it cannot be used."""
     if not has_latency(outcome):
         return f"{cell.text}: not usable, since it has no acknowledgement for some sends ({outcome.reason})"
     return f"{cell.text}: median {milliseconds(outcome.check(LATENCY).figure('send p50 ms'))} ms"

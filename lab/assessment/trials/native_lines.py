@@ -17,8 +17,11 @@ _OWNERS: Final = {Scope.SERVER: "the servers", Scope.CLIENT: "the clients"}
 def native_hunks(
     configuration: Configuration, plan: Plan, values: Resolved, setting: str, value: str
 ) -> tuple[Hunk, ...]:
-    """Return the line of a setting and where it belongs. Nothing if the lab does not know the system's syntax, or if
-    the setting stands in a plan."""
+    """Return an advised setting as a line in the syntax of the system's own files, with a phrase that says where it
+    belongs. `values` are the present settings.
+
+    Return nothing if the lab does not know that syntax, or if the user's settings stand in a plan.
+    """
     editing = product_of(plan).editing()
     if editing is None or (configuration.form is None and configuration.origins):
         return ()

@@ -11,23 +11,28 @@ from lab.finished_runs.outcome import Outcome
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 
-_OF_PROMOTION: Final = ("taken-over", "position-reused")
+_PROMOTION_CAUSES: Final = ("taken-over", "position-reused")
 
 
-def promoted_in(faults: Mapping[str, ObservedFault]) -> tuple[str, ...]:
-    """Return the nodes that the lab has promoted."""
+def promoted_nodes(faults: Mapping[str, ObservedFault]) -> tuple[str, ...]:
+    """Return the followers that the lab has made leaders during a run, as an operator would."""
     return faults[OPERATOR].targets if OPERATOR in faults else ()
 
 
-def lost_by_promotion(outcome: Outcome, faults: Mapping[str, ObservedFault], claims: Claims) -> int:
-    """Return how many messages the promoted node lacked, and the old leader would still have had on its return.
-    With them count the new messages at their offsets, which consumers skip."""
-    if not promoted_in(faults) or any(_may_damage_store(fault, claims) for fault in faults.values()):
+def count_lost_by_promotion(outcome: Outcome, faults: Mapping[str, ObservedFault], claims: Claims) -> int:
+    """Return how many messages were lost only because the lab promoted a follower: the old leader would still have had
+    them on its return. The new messages at their offsets, which consumers skip, count too.
+
+    It is 0 if a fault may have damaged the old leader's store.
+    """
+    if not promoted_nodes(faults) or any(_may_damage_store(fault, claims) for fault in faults.values()):
         return 0
-    return sum(cause.messages for cause in outcome.causes if cause.name in _OF_PROMOTION)
+    return sum(cause.messages for cause in outcome.causes if cause.name in _PROMOTION_CAUSES)
 
 
 def _may_damage_store(fault: ObservedFault, claims: Claims) -> bool:
+    """Return whether a fault may remove acknowledged messages from a node's store, given when the settings have them
+    written and synced."""
     effects = effects_of(fault.kind)
     return (
         effects.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE, Effect.FAILS_DISK)
@@ -37,11 +42,14 @@ def _may_damage_store(fault: ObservedFault, claims: Claims) -> bool:
 
 
 def operator_text(faults: Mapping[str, ObservedFault], claims: Claims, operated: Mapping[str, str], lost: int) -> str:
-    """Return sentences about the operator's steps; empty if there were none. `operated` has those of the event by the
-    kind of a fault, and `lost` is from `lost_by_promotion`."""
+    """Return sentences about what the lab did as an operator during a run; empty if it did nothing.
+
+    `operated` has a sentence for each kind of fault that needs an operator. `lost` is the number of messages that were
+    lost only by the promotion of a follower.
+    """
     kinds = [fault.kind for fault in faults.values() if fault.targets]
     sentences = [text for kind, text in operated.items() if kind in kinds]
-    if promoted := promoted_in(faults):
+    if promoted := promoted_nodes(faults):
         promotion = (
             f"No node takes over by itself, so the lab promoted {promoted[0]} after a few seconds, as an operator "
             "would. Add your operator's time to the stall."

@@ -25,30 +25,29 @@ _WAITED: Final = "A program went on only when the lab had ended the fault; a lon
 
 
 def program_row(event: Event, trial: Trial, downtime_s: float | None) -> ProgramRow:
-    """Return the row of one run. Its result is at best `UNPROMISED`, since only the cluster's row tells the promise."""
-    figures, observed = trial.figures, _observed(trial)
-    findings = [finding for finding in trial.findings if not finding.is_about_start]
+    """Return what one run of an event (`trial`) did to the user's programs. `downtime_s` is the limit of --downtime.
+
+    The result is at best `UNPROMISED`, since only the run with the lab's clients tells what the cluster promises.
+    """
+    figures = trial.figures
+    observed = _observed_faults(trial)
     lost = len(figures.lost) + len(figures.never_handled)
+    findings = [finding for finding in trial.findings if not finding.is_about_start]
     stuck = tuple(dict.fromkeys(name for finding in findings for name in finding.stuck))
-    reasons = [finding.text for finding in findings if _leaves_doubt(finding)]
-    if figures.lost:
-        reasons.insert(0, f"{many(len(figures.lost), 'key is', 'keys are')} missing: {keys_text(figures.lost)}")
-    if not reasons and (no_risk := missing_proof_of(event, trial)) is not None:
-        reasons.append(no_risk.text)
-    is_prepared = any(_is_preparation(event, fault_id) for fault_id in list(observed.faults)[:1])
+    reasons = _reasons_not_to_pass(event, trial, findings)
+
     producer_s = figures.producer_stall_s
-    consumers_s = None if stuck else figures.stall_after_first_fault_s if is_prepared else figures.stall_s
-    has_waited = any(
-        _has_waited(fault, is_served=fault_id in figures.served_during)
-        for fault_id, fault in observed.faults.items()
-        if fault_id in (LEADER, *OF_SPARED_NODES)
-    )
-    is_too_slow = downtime_s is not None and (has_waited or max(producer_s or 0, consumers_s or 0) > downtime_s)
+    consumers_s = None if stuck else _consumers_down_s(event, trial, observed)
     away_s = min(_consumer_away_s(event, observed), consumers_s or 0.0)
-    notes = [*_notes(event, trial, reasons), *([_WAITED] if has_waited and not stuck else [])]
+    has_waited = _waited_for_leader(trial, observed)
+    is_too_slow = downtime_s is not None and (has_waited or max(producer_s or 0, consumers_s or 0) > downtime_s)
+
+    notes = [*_setup_notes(event, trial, reasons)]
+    if has_waited and not stuck:
+        notes.append(_WAITED)
     if away_s:
         notes.append(f"The consumers' downtime includes up to {away_s:.1f} s for which the lab kept the consumer down.")
-    conditions = {
+    conditions_worst_first = {
         ProgramResult.LOSS: lost,
         ProgramResult.LONG_DOWNTIME: is_too_slow and not stuck,
         ProgramResult.STUCK: stuck,
@@ -56,22 +55,50 @@ def program_row(event: Event, trial: Trial, downtime_s: float | None) -> Program
         ProgramResult.STALL: has_waited,
         ProgramResult.AT_RISK: weak_acknowledgements(trial),
     }
-    result = next((result for result, holds in conditions.items() if holds), ProgramResult.UNPROMISED)
     return ProgramRow(
-        result,
-        " ".join(map(as_sentences, reasons)),
-        figures.acknowledged,
-        lost if lost or not reasons else None,
-        len(figures.never_handled),
-        figures.stored_twice,
-        figures.handled_twice,
-        stuck,
-        producer_s,
-        consumers_s,
-        tuple(notes),
+        result=next((result for result, holds in conditions_worst_first.items() if holds), ProgramResult.UNPROMISED),
+        reason=" ".join(map(finding_paragraph, reasons)),
+        acknowledged=figures.acknowledged,
+        lost=lost if lost or not reasons else None,
+        never_handled=len(figures.never_handled),
+        stored_twice=figures.stored_twice,
+        handled_twice=figures.handled_twice,
+        stuck=stuck,
+        producer_down_s=producer_s,
+        consumers_down_s=consumers_s,
+        notes=tuple(notes),
         report=trial.report,
         waited_for_healing=has_waited,
         consumer_away_s=away_s,
+    )
+
+
+def _reasons_not_to_pass(event: Event, trial: Trial, findings: Sequence[Finding]) -> list[str]:
+    """Return why a run with the user's programs does not pass: its lost keys and its doubtful `findings`, or else that
+    the event put nothing at risk. Empty if it passes."""
+    reasons = [finding.text for finding in findings if _leaves_doubt(finding)]
+    if lost_keys := trial.figures.lost:
+        reasons.insert(0, f"{many(len(lost_keys), 'key is', 'keys are')} missing: {keys_text(lost_keys)}")
+    if not reasons and (no_risk := missing_risk_proof(event, trial)) is not None:
+        reasons.append(no_risk.text)
+    return reasons
+
+
+def _consumers_down_s(event: Event, trial: Trial, observed: Observed) -> float | None:
+    """Return the longest stall of the user's consumers. If the first fault only prepared the event, as by freezing a
+    consumer to make a backlog, the stall counts from the end of that."""
+    first_fault = next(iter(observed.faults), None)
+    is_prepared = first_fault is not None and _is_preparation(event, first_fault)
+    return trial.figures.stall_after_first_fault_s if is_prepared else trial.figures.stall_s
+
+
+def _waited_for_leader(trial: Trial, observed: Observed) -> bool:
+    """Return whether a user's program went on only when the lab had ended a fault of the leader, or of another node
+    that the program used."""
+    return any(
+        _waited_for_healing(fault, is_served=fault_id in trial.figures.served_during)
+        for fault_id, fault in observed.faults.items()
+        if fault_id in (LEADER, *OF_SPARED_NODES)
     )
 
 
@@ -81,28 +108,34 @@ def _consumer_away_s(event: Event, observed: Observed) -> float:
     return max((fault.lasted_s for fault in kills), default=0.0) if event.victim is Victim.CONSUMER else 0.0
 
 
-def row_of_samples(samples: Sequence[ProgramRow]) -> ProgramRow:
-    """Return the row of the worst of several runs, with the longest downtimes of all."""
+def merge_samples(samples: Sequence[ProgramRow]) -> ProgramRow:
+    """Return one result for several runs of an event with the user's programs: that of the worst run, with the longest
+    downtimes of all."""
     worst = min(samples, key=lambda row: (list(ProgramResult).index(row.result), -row.longest_down_s))
-    of_producer = max(samples, key=lambda row: row.producer_down_s or 0.0)
-    of_consumers = max(samples, key=lambda row: row.consumers_down_s or 0.0)
+    slowest_producer = max(samples, key=lambda row: row.producer_down_s or 0.0)
+    slowest_consumers = max(samples, key=lambda row: row.consumers_down_s or 0.0)
     decided = [row for row in samples if row.result not in (ProgramResult.NOT_TRIED, ProgramResult.UNDECIDED)]
     return replace(
         worst,
-        producer_down_s=of_producer.producer_down_s,
-        consumers_down_s=of_consumers.consumers_down_s,
-        consumer_away_s=of_consumers.consumer_away_s,
+        producer_down_s=slowest_producer.producer_down_s,
+        consumers_down_s=slowest_consumers.consumers_down_s,
+        consumer_away_s=slowest_consumers.consumer_away_s,
         downtime_samples=max(1, len(decided)),
     )
 
 
 def _leaves_doubt(finding: Finding) -> bool:
-    """With shared keys `lab try` only warns that a loss may be hidden. A row has no colour for that."""
+    """Return whether a finding of `lab try` keeps an event from passing.
+
+    Notes do not, except the one that a loss may be hidden behind shared keys. `lab try` only warns of that, but a
+    result of the assessment cannot pass with a warning.
+    """
     return finding.severity is not Severity.NOTE or finding.kind == UNPROVEN
 
 
-def _notes(event: Event, trial: Trial, reasons: Sequence[str]) -> Iterator[str]:
-    """Yield what the lab has done beyond the event, and what it has not put at risk."""
+def _setup_notes(event: Event, trial: Trial, reasons: Sequence[str]) -> Iterator[str]:
+    """Yield sentences about what the lab did to the user's programs beyond the event, and what it did not put at risk.
+    Those that are among the `reasons` of the result are not repeated."""
     remarks = (
         finding.text for finding in trial.findings if finding.kind in (RESTARTED, NOTHING_AT_RISK, STANDBY_CONSUMER)
     )
@@ -121,27 +154,34 @@ def weak_acknowledgements(trial: Trial) -> list[str]:
     return [finding.text for finding in trial.findings if finding.kind == WEAK_ACKNOWLEDGEMENT]
 
 
-def as_sentences(text: str) -> str:
+def finding_paragraph(text: str) -> str:
     """Return the lines of a finding as one paragraph, without the indented ones, which quote a program's output."""
     lines = (line.removesuffix("; its last lines:") for line in text.split("\n") if line[:1].strip())
     return masked_text(" ".join(line if line.endswith(".") else f"{line}." for line in lines))
 
 
-def missing_proof_of(event: Event, trial: Trial) -> NoRisk | None:
-    """Return the first proof of the event that a run with programs lacks."""
-    examined = msgspec.to_builtins(_without_preparations(event, _observed(trial)))
-    no_risk = missing_proof(event.evidence, replace(decode_outcome(trial.verdict_json), examined=examined))
+def missing_risk_proof(event: Event, trial: Trial) -> NoRisk | None:
+    """Return why a run with the user's programs does not prove that its event put messages at risk; None if it does.
+
+    The proofs are those of the lab's own runs. For an empty queue, the text is that of `lab try`, if it has one.
+    """
+    examined = msgspec.to_builtins(_drop_preparations(event, _observed_faults(trial)))
+    outcome = replace(decode_outcome(trial.verdict_json), examined=examined)
+    no_risk = missing_proof(event.evidence, outcome)
+    if no_risk is None or no_risk.gap is not Gap.EMPTY_QUEUE:
+        return no_risk
     texts = (finding.text for finding in trial.findings if finding.kind == NOTHING_AT_RISK)
-    is_empty = no_risk is not None and no_risk.gap is Gap.EMPTY_QUEUE
-    return replace(no_risk, text=next(texts, no_risk.text)) if no_risk and is_empty else no_risk
+    return replace(no_risk, text=next(texts, no_risk.text))
 
 
-def _observed(trial: Trial) -> Observed:
+def _observed_faults(trial: Trial) -> Observed:
+    """Return what the lab saw of the cluster at each fault of a run with the user's programs."""
     return observed_from(msgspec.json.decode(trial.verdict_json))
 
 
-def _without_preparations(event: Event, observed: Observed) -> Observed:
-    """Return the faults as proofs take them. Those of the event get the state from before their preparation."""
+def _drop_preparations(event: Event, observed: Observed) -> Observed:
+    """Return the observed faults without those that only prepare the event, such as making a backlog. The others get
+    the cluster's state from before the preparation, as the proofs of risk expect it."""
     before = next((fault.before for fault in observed.faults.values() if fault.before is not None), None)
     faults = {
         fault_id: msgspec.structs.replace(fault, before=before)
@@ -152,19 +192,24 @@ def _without_preparations(event: Event, observed: Observed) -> Observed:
 
 
 def _is_preparation(event: Event, fault_id: str) -> bool:
+    """Return whether a fault only prepares the event, as by making a backlog of messages."""
     return fault_id in (BACKLOG, *FURTHER_BACKLOGS, *event.preparations)
 
 
-def _has_waited(fault: ObservedFault, *, is_served: bool) -> bool:
-    """Return whether the producer or the consumers were not seen to be served again while the leader was away.
-    ``is_served`` says whether a key came in the first half of the fault, and decides if the lab has not watched."""
+def _waited_for_healing(fault: ObservedFault, *, is_served: bool) -> bool:
+    """Return whether the user's producer or consumers were not seen to be served again during a fault.
+
+    If the lab has not watched their reaction, `is_served` decides: whether a message came in the first half of the
+    fault.
+    """
     if fault.reaction.producers is None:
         return not is_served
     return not fault.reaction.producers or fault.reaction.consumers is False
 
 
 def lacks_only_risk(event: Event, trial: Trial) -> bool:
-    """Return whether a run is undecided for no other reason than that its event put nothing at risk."""
+    """Return whether a run with the user's programs is undecided only because its event put nothing at risk, so that a
+    repetition may decide it."""
     findings = (finding for finding in trial.findings if finding.severity is not Severity.VIOLATION)
     doubts = {finding.kind for finding in findings if _leaves_doubt(finding)}
-    return doubts <= {NOTHING_AT_RISK} and (bool(doubts) or missing_proof_of(event, trial) is not None)
+    return doubts <= {NOTHING_AT_RISK} and (bool(doubts) or missing_risk_proof(event, trial) is not None)

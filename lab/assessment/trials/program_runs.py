@@ -13,10 +13,10 @@ from lab.assessment.program_result import CONSUMER_START, ProgramResult, Program
 from lab.assessment.result import VALID, Candidate, Result, Row
 from lab.assessment.trials.candidate_runs import INTERRUPTED, SAMPLE_SEED, CandidateRuns, Gate
 from lab.assessment.trials.program_rows import (
-    as_sentences,
+    finding_paragraph,
     lacks_only_risk,
+    merge_samples,
     program_row,
-    row_of_samples,
     weak_acknowledgements,
 )
 from lab.assessment.trials.samples import samples_wanted
@@ -41,50 +41,67 @@ class ProgramRuns:
     lab cannot know whether the programs are still the same. Raises PlanError if no event could be tried."""
 
     def __init__(self, candidate: CandidateRuns, application: Application, folder: Path, gate: Gate) -> None:
-        self._variant, self._folder, self._gate = candidate.users, folder, gate
-        self._application, self._settings = application, candidate.configuration.inventory.for_programs
-        self._target = replace(candidate.users.target, no_consumers="" if application.handled else NO_CONSUMER)
+        """Select the events of the candidate that the user's programs can take part in."""
         self.name = candidate.name
-        self.events = [event for event in candidate.events if event.name in FOR_PROGRAMS and self._applies(event)]
+        self._variant = candidate.baseline
+        self._settings = candidate.configuration.inventory.for_programs
+        self._application = application
+        self._folder = folder
+        self._gate = gate
+        self._target = replace(candidate.baseline.target, no_consumers="" if application.handled else NO_CONSUMER)
+        self._rows: dict[str, ProgramRow] = {}
+        self._finished_trials: list[Trial] = []
+        self.events = [event for event in candidate.events if event.name in FOR_PROGRAMS and self._is_applicable(event)]
         if not self.events:
             raise PlanError(f"{candidate.name}: programs take part in {', '.join(FOR_PROGRAMS)}; none of them is tried")
-        self._rows: dict[str, ProgramRow] = {}
-        self._trials: list[Trial] = []
 
     def carry_out(self) -> Iterator[tuple[Event, ProgramRow]]:
-        """Try each event, and yield its row. Programs that never get to work are not started a second time."""
+        """Run the user's programs through each event, and yield the event with its result. Programs that never got to
+        work in one run are not started again."""
         for event in self.events:
-            if idle := next((trial for trial in self._trials if not trial.has_begun), None):
-                row = ProgramRow(ProgramResult.NOT_TRIED, as_sentences(idle.findings[0].text))
+            if idle := next((trial for trial in self._finished_trials if not trial.has_begun), None):
+                row = ProgramRow(ProgramResult.NOT_TRIED, finding_paragraph(idle.findings[0].text))
             else:
-                row = self._row_of_samples(event)
+                row = self._run_samples(event)
             self._rows[event.name] = row
             yield event, row
 
-    def added_to(self, candidate: Candidate) -> Candidate:
-        """Return the candidate with the programs' column, as far as their runs have come."""
+    def add_results(self, candidate: Candidate) -> Candidate:
+        """Return the assessment of a cluster with the results of the user's programs, as far as their runs have
+        come."""
         events = {event.name: event for event in self.events}
-        rows = [self._with_programs(row, events[row.event]) if row.event in events else row for row in candidate.rows]
-        skipping = max(self._trials, key=lambda trial: len(trial.figures.skipped_at_start), default=Trial("", ""))
+        rows = [self._add_result(row, events[row.event]) if row.event in events else row for row in candidate.rows]
+        trials = self._finished_trials
+        most_skipping = max(trials, key=lambda trial: len(trial.figures.skipped_at_start), default=Trial("", ""))
+        start_reasons = (
+            finding_paragraph(finding.text) for finding in most_skipping.findings if finding.is_about_start
+        )
         programs = Programs(
-            tuple(dict.fromkeys(text for trial in self._trials for text in weak_acknowledgements(trial))),
-            len(skipping.figures.skipped_at_start),
-            next((as_sentences(finding.text) for finding in skipping.findings if finding.is_about_start), ""),
-            CONSUMER_START in self._gate.accepted,
-            tuple(row.event for row in rows if row.programs is None and row.is_applicable),
-            (OWN_TOPIC,) if self._application.creates_topic else (),
+            weak_acknowledgements=tuple(
+                dict.fromkeys(text for trial in trials for text in weak_acknowledgements(trial))
+            ),
+            skipped_at_start=len(most_skipping.figures.skipped_at_start),
+            start_reason=next(start_reasons, ""),
+            is_start_accepted=CONSUMER_START in self._gate.accepted,
+            left_out=tuple(row.event for row in rows if row.programs is None and row.is_applicable),
+            notes=(OWN_TOPIC,) if self._application.creates_topic else (),
         )
         return replace(candidate, rows=tuple(rows), programs=programs)
 
-    def _with_programs(self, row: Row, event: Event) -> Row:
-        """The cluster's promise holds for the programs only on the topic of the user's files."""
-        found = self._rows.get(event.name, ProgramRow(ProgramResult.NOT_TRIED, INTERRUPTED))
-        is_promised = row.result is Result.PROMISED and not self._application.creates_topic
-        if found.result is ProgramResult.UNPROMISED and is_promised:
-            found = replace(found, result=ProgramResult.NO_LOSS)
-        return replace(row, programs=replace(found, is_accepted=self._gate.accepts(event)))
+    def _add_result(self, row: Row, event: Event) -> Row:
+        """Return the result of an event with the lab's clients, with that of the user's programs attached.
 
-    def _applies(self, event: Event) -> bool:
+        If the programs lost nothing, they share the cluster's promise, unless they have created the topic themselves:
+        the promise holds only for the topic of the user's files.
+        """
+        programs = self._rows.get(event.name, ProgramRow(ProgramResult.NOT_TRIED, INTERRUPTED))
+        is_promised = row.result is Result.PROMISED and not self._application.creates_topic
+        if programs.result is ProgramResult.UNPROMISED and is_promised:
+            programs = replace(programs, result=ProgramResult.NO_LOSS)
+        return replace(row, programs=replace(programs, is_accepted=self._gate.accepts(event)))
+
+    def _is_applicable(self, event: Event) -> bool:
+        """Return whether this cluster can have an event with the user's programs, even if the lab cannot build it."""
         try:
             program_steps(event, self._target)
         except NotApplicableError:
@@ -93,32 +110,41 @@ class ProgramRuns:
             return True
         return True
 
-    def _row_of_samples(self, event: Event) -> ProgramRow:
-        """With --downtime, a row passes only with enough samples. The first one that does not pass decides."""
-        samples, allowed_s = [self._row_of_runs(event, 0)], self._gate.downtime_s
-        while allowed_s is not None and samples[-1].result.gate == VALID:
-            if len(samples) >= samples_wanted(event, max(row.longest_down_s for row in samples), allowed_s):
-                break
-            samples.append(self._row_of_runs(event, len(samples)))
-        return row_of_samples(samples)
+    def _run_samples(self, event: Event) -> ProgramRow:
+        """Run an event with the user's programs, and return its result.
 
-    def _row_of_runs(self, event: Event, sample: int) -> ProgramRow:
-        """Only a run that has put nothing at risk is repeated, so no repetition removes a finding. The kill of a
-        consumer is repeated within one run."""
+        With --downtime it passes only with enough samples, so it is run again until it has those, or one does not pass.
+        """
+        allowed_s = self._gate.downtime_s
+        samples = [self._run_sample(event, 0)]
+        while allowed_s is not None and samples[-1].result.gate == VALID:
+            longest_s = max(row.longest_down_s for row in samples)
+            if len(samples) >= samples_wanted(event, longest_s, allowed_s):
+                break
+            samples.append(self._run_sample(event, len(samples)))
+        return merge_samples(samples)
+
+    def _run_sample(self, event: Event, sample: int) -> ProgramRow:
+        """Run an event with the user's programs for the sample with this number, and return the result.
+
+        Only a run that has put nothing at risk is repeated, so no repetition removes a finding. The kill of a consumer
+        is repeated within one run instead.
+        """
         repeats = 0 if event.victim is Victim.CONSUMER else event.repeats
         first_seed = sample * SAMPLE_SEED if sample else SEED
         for seed in range(first_seed, first_seed + 1 + repeats):
             try:
-                trial, command = self._trial(event, seed, sample)
+                trial, command = self._run_once(event, seed, sample)
             except (PlanError, SetupError) as error:
-                return ProgramRow(ProgramResult.NOT_TRIED, as_sentences(str(error)))
+                return ProgramRow(ProgramResult.NOT_TRIED, finding_paragraph(str(error)))
             row = replace(program_row(event, trial, self._gate.downtime_s), command=command)
             if row.result is not ProgramResult.UNDECIDED or not lacks_only_risk(event, trial):
                 break
         return row
 
-    def _trial(self, event: Event, seed: int, sample: int) -> tuple[Trial, str]:
-        """Return the result of one run, and the command that repeats it. Raises PlanError and SetupError."""
+    def _run_once(self, event: Event, seed: int, sample: int) -> tuple[Trial, str]:
+        """Write the plan of an event, and run the user's programs through it once on a new cluster. Return the result,
+        and the command that repeats the run. Raises PlanError and SetupError."""
         steps = program_steps(event, self._target)
         if event.victim is not Victim.CONSUMER:  # its kills have different phases already, and fill the time limit
             steps = delayed_steps(steps, phase_delay_s(self._target, sample))
@@ -134,12 +160,12 @@ class ProgramRuns:
         except OSError as error:
             raise SetupError(f"cannot write {file}: {error.strerror}") from None
         trial = try_program(checked, self._application, self._folder, Silent(), written)
-        self._trials.append(trial)
+        self._finished_trials.append(trial)
         self._application = replace(self._application, creates_topic=trial.has_created_topic)
-        return trial, masked_command(lab_command("try", "--plan", str(file), *_arguments(self._application)))
+        return trial, masked_command(lab_command("try", "--plan", str(file), *_lab_try_arguments(self._application)))
 
 
-def _arguments(application: Application) -> Iterator[str]:
+def _lab_try_arguments(application: Application) -> Iterator[str]:
     """Yield the arguments with which `lab try` takes these programs."""
     options: list[tuple[str, str | None]] = [
         ("--topic", application.topic),

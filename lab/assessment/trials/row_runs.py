@@ -1,7 +1,7 @@
 """Which runs count for a row, and which one it needs next: on a shared cluster, on its own, alone on the machine, or
 for further samples of its downtime."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Final
@@ -9,20 +9,21 @@ from typing import Final
 import msgspec
 
 from lab.assessment.result import INVALID, VALID
-from lab.assessment.trials.advice import Trial
-from lab.assessment.trials.cpu_waits import is_distorted, lacks_stall_of, with_downtimes_of, without_processor_waits
+from lab.assessment.trials.advice import VariantRun
+from lab.assessment.trials.cpu_waits import correct_downtimes, is_distorted, stalls_only_in_first, subtract_cpu_waits
 from lab.assessment.trials.event_cells import EventCell
-from lab.assessment.trials.rows import lost_in, row_of
-from lab.assessment.trials.sample_cells import SampleRun, can_repeat_in_one_run, samples_in
+from lab.assessment.trials.outcomes import lost_count
+from lab.assessment.trials.rows import build_row
+from lab.assessment.trials.sample_cells import SampleRun, can_repeat_in_one_run, extract_samples
 from lab.assessment.trials.samples import MOST_FAILED_RUNS, longest_down_s, samples_wanted
 from lab.assessment.trials.shared_clusters import (
+    carry_over_consumer_stall,
+    carry_over_early_acknowledgements,
+    carry_over_producer_stall,
+    drop_sends_of_other_events,
     duplicates_text,
-    keepers_of_findings,
-    part_for,
-    with_early_acknowledgements_of,
-    with_gap_of,
-    with_sends_only_of,
-    with_standstill_of,
+    events_blamed_for_shared_failure,
+    extract_part,
 )
 from lab.batch.suite import TableRuns
 from lab.batch.suite_cells import CellRun, suggests_failure, worst_run
@@ -63,12 +64,13 @@ class RowRun:
 
     @property
     def is_sample(self) -> bool:
-        """Whether it counts as one sample of the downtime."""
+        """Whether the run counts as one sample of the downtime: it has a result, and its downtime is that of one fault,
+        as it was measured."""
         return self.has_result and self.is_whole_downtime
 
-    def with_outcome(self, outcome: Outcome, note: str, *, is_whole: bool = True) -> "RowRun":
-        """Return the run with another outcome, and perhaps a sentence about that. Unless the downtime of that outcome
-        `is_whole`, the run is no sample."""
+    def replace_outcome(self, outcome: Outcome, note: str, *, is_whole: bool = True) -> "RowRun":
+        """Return the run with another outcome, and with a `note` about that unless it is empty. With `is_whole` false,
+        the run no longer counts as a sample of the downtime."""
         run = msgspec.structs.replace(self.run, outcome=outcome)
         notes = tuple(filter(None, (*self.notes, note)))
         return replace(self, run=run, notes=notes, is_whole_downtime=self.is_whole_downtime and is_whole)
@@ -78,171 +80,233 @@ class RowRun:
 class _EndedSampleRun:
     """What a `SampleRun` has given to its row."""
 
-    found: Sequence[RowRun]
+    row_runs: Sequence[RowRun]
     is_complete: bool  # each of its faults gave a sample
 
 
 @dataclass(frozen=True)
 class RowRuns:
-    """The runs of the row of `own`. If it is first tried on a cluster with other events, that run has the cell
-    `shared`, and `sharing` are the own cells of all its events. It holds until the next run ends."""
+    """The runs that count for the result (the row) of `event_cell`. It is valid until the next run ends.
+
+    If the event is first tried on a cluster with other events, that run has the cell `shared`, and `sharing` has the
+    separate cell of each of those events.
+    """
 
     runs: TableRuns
-    own: EventCell
+    event_cell: EventCell
     sample_cell: Callable[[EventCell, SampleRun], EventCell]
     downtime_s: float | None = None  # the limit of --downtime
     shared: EventCell | None = None
     sharing: Sequence[EventCell] = ()
     without_procedure: EventCell | None = None  # its run follows one with the procedure that has lost nothing
 
-    def needed(self) -> EventCell | None:
-        """Return the cell whose next run the row waits for; None if it is complete."""
-        if (cell := self.needed_for_verdict()) is not None:
+    def next_cell(self) -> EventCell | None:
+        """Return the cell of the next run that this event needs; None if its result is complete.
+
+        First come the runs for the verdict, then a repetition alone on the machine if other runs have distorted the
+        downtime, and then further samples of the downtime. A long event gets neither of the last two.
+        """
+        if (cell := self.next_verdict_cell()) is not None:
             return cell
-        if self.own.event.is_long:
-            return self._needed_without_procedure()
-        is_repeated = any(is_distorted(each.run) for each in self._first_runs())
-        if is_repeated and self.runs.lacks(self.own.alone.cell):
-            return self.own.alone
+        if self.event_cell.event.is_long:
+            return self._next_cell_without_procedure()
+        needs_repetition = any(is_distorted(row_run.run) for row_run in self._verdict_runs())
+        if needs_repetition and self.runs.lacks(self.event_cell.alone.cell):
+            return self.event_cell.alone
         return self._next_sample_cell()
 
-    def _needed_without_procedure(self) -> EventCell | None:
-        outcomes, cell = [each.run.outcome for each in self.in_order], self.without_procedure
-        has_survived = any(each.ran for each in outcomes) and not any(map(lost_in, outcomes))
+    def _next_cell_without_procedure(self) -> EventCell | None:
+        """Return the cell that runs the event without the manual's procedure, if it still needs its run. It gets one
+        only after the event has lost nothing with the procedure."""
+        cell = self.without_procedure
+        outcomes = [row_run.run.outcome for row_run in self.all_runs]
+        has_survived = any(outcome.ran for outcome in outcomes) and not any(map(lost_count, outcomes))
         return cell if cell is not None and has_survived and self.runs.lacks(cell.cell) else None
 
     def run_without_procedure(self) -> RowRun | None:
-        """Return the run of that cell, once it has ended."""
-        return None if self.without_procedure is None else next(iter(self._of(self.without_procedure)), None)
+        """Return the run of the event without the manual's procedure for operators; None until one has ended."""
+        return None if self.without_procedure is None else next(iter(self._ended_runs(self.without_procedure)), None)
 
     def missing_samples(self) -> int:
-        """Return how many more samples --downtime needs. It needs none if the row fails or is undecided anyway."""
-        if self.own.event.is_long:
+        """Return how many more samples of the event's downtime --downtime needs. It needs none if the event is long, or
+        if it fails or is undecided anyway."""
+        event = self.event_cell.event
+        if event.is_long or self.downtime_s is None:
             return 0
-        if self.downtime_s is None or not (found := [each for each in self.in_order if each.run.outcome.ran]):
+        ended = [row_run for row_run in self.all_runs if row_run.run.outcome.ran]
+        outcomes = [row_run.run.outcome for row_run in ended]
+        if any(outcome.verdict == INVALID or lost_count(outcome) or suggests_failure(outcome) for outcome in outcomes):
             return 0
-        outcomes = [each.run.outcome for each in found]
-        if any(each.verdict == INVALID or lost_in(each) or suggests_failure(each) for each in outcomes):
+        rows = [
+            build_row(event, self.event_cell.variant.claims, outcome, command="", downtime_s=None)
+            for outcome in outcomes
+        ]
+        if not any(row.verdict == VALID for row in rows) or any(row.stalls for row in rows):
             return 0
-        rows = [row_of(self.own.event, self.own.variant.claims, each, "", None) for each in outcomes]
-        if all(row.verdict != VALID for row in rows) or any(row.stalls for row in rows):
-            return 0
-        wanted = samples_wanted(self.own.event, max(map(longest_down_s, rows)), self.downtime_s)
-        return max(0, wanted - sum(each.is_sample for each in found))
+        wanted = samples_wanted(event, max(map(longest_down_s, rows)), self.downtime_s)
+        return max(0, wanted - sum(row_run.is_sample for row_run in ended))
 
-    def needed_for_verdict(self) -> EventCell | None:
-        """Return the same without the runs that only the downtime needs."""
+    def next_verdict_cell(self) -> EventCell | None:
+        """Return the cell of the next run that this event needs for its verdict; None if it has one.
+
+        A shared cluster comes first. The event gets a cluster of its own only if no shared run stands for it.
+        """
         if self.shared is not None and self.runs.lacks(self.shared.cell):
             return self.shared
-        return self.own if not self._part() and self.runs.lacks(self.own.cell) else None
+        return self.event_cell if not self._shared_parts() and self.runs.lacks(self.event_cell.cell) else None
 
     def worst_first(self) -> list[RowRun]:
-        """Return the runs that took place, beginning with the one that stands for the row; else the last refused."""
-        found = self.in_order
-        if not (ended := [each for each in found if each.run.outcome.ran]):
-            return found[-1:]
-        worst = _worst([each.run for each in ended])
-        return sorted(ended, key=lambda each: each.run is not worst)
+        """Return the runs of the event that took place, beginning with the worst, which decides its result. If none
+        took place, return the last one that was refused, if any."""
+        ended = [row_run for row_run in self.all_runs if row_run.run.outcome.ran]
+        if not ended:
+            return self.all_runs[-1:]
+        worst = _select_worst([row_run.run for row_run in ended])
+        return sorted(ended, key=lambda row_run: row_run.run is not worst)
 
-    def trial(self) -> Trial | None:
-        """Return the run that stands for the row; None if it has none."""
-        found = self.worst_first()
-        return Trial(self.own.variant.changes, found[0].run.outcome, found[0].command) if found else None
+    def deciding_run(self) -> VariantRun | None:
+        """Return the worst run of the event, which decides its result; None if it has no run yet."""
+        if not (row_runs := self.worst_first()):
+            return None
+        return VariantRun(self.event_cell.variant.changes, row_runs[0].run.outcome, row_runs[0].command)
 
     @cached_property
-    def in_order(self) -> list[RowRun]:
-        """All runs of the row, the samples in the order in which they were taken."""
-        first, alone = self._first_runs(), self._of(self.own.alone)
-        own = [*(_corrected(each, alone) for each in first), *alone]
-        further = [each for ended in self._sample_runs for each in ended.found] if own else []
-        return [*map(self._with_shared_findings, own), *self._kept_finding(), *further]
+    def all_runs(self) -> list[RowRun]:
+        """All runs that count for the event: those for its verdict, the repetition alone on the machine, a shared run
+        whose failure no later run has shown, and the further samples in the order in which they were taken."""
+        alone = self._ended_runs(self.event_cell.alone)
+        first_runs = [*(_correct_by_repetition(row_run, alone) for row_run in self._verdict_runs()), *alone]
+        samples = [row_run for ended in self._sample_runs for row_run in ended.row_runs] if first_runs else []
+        return [*map(self._add_shared_findings, first_runs), *self._unreproduced_shared_runs(), *samples]
 
     def _next_sample_cell(self) -> EventCell | None:
-        """After a run that lacks samples, each further one has a new cluster, and the machine to itself."""
-        missing, ended = self.missing_samples(), self._sample_runs
-        failed = sum(not each.is_complete for each in ended)
-        if not missing or failed >= MOST_FAILED_RUNS:
+        """Return the cell of the next run that samples the event's downtime; None if no more are needed or possible.
+
+        One run takes several samples if the fault can be repeated. Once a run has given too few, each further sample
+        gets a new cluster, and the machine to itself.
+        """
+        missing = self.missing_samples()
+        failed_runs = sum(not ended.is_complete for ended in self._sample_runs)
+        if not missing or failed_runs >= MOST_FAILED_RUNS:
             return None
-        in_one_run = not failed and can_repeat_in_one_run(self.own.event, self.own.variant)
+        in_one_run = not failed_runs and can_repeat_in_one_run(self.event_cell.event, self.event_cell.variant)
         faults = min(missing, MOST_SAMPLES - 1) if in_one_run else 1
-        cell = self.sample_cell(self.own, SampleRun(len(ended) + 1, faults))
+        cell = self.sample_cell(self.event_cell, SampleRun(len(self._sample_runs) + 1, faults))
         if cell.plan is None:
             return None
-        return replace(cell, cell=replace(cell.cell, is_alone=True, alone_through=Phase.RECOVERY)) if failed else cell
+        if failed_runs:
+            return replace(cell, cell=replace(cell.cell, is_alone=True, alone_through=Phase.RECOVERY))
+        return cell
 
     @cached_property
     def _sample_runs(self) -> list[_EndedSampleRun]:
-        """Those of an interrupted call count, too, whatever --downtime it had."""
-        keys = {run.key for run in self.runs.ended}
+        """The ended runs that took further samples of the downtime, in their order. Those of an interrupted call count,
+        too, whatever --downtime it had."""
+        stored_keys = {run.key for run in self.runs.ended}
         ended: list[_EndedSampleRun] = []
-        while True:
-            possible = (SampleRun(len(ended) + 1, faults) for faults in range(1, MOST_SAMPLES))
-            stored = (each for each in possible if self.own.key_of_further(each.name) in keys)
-            runs = [(run, each.faults) for each in stored for run in self._of(self.sample_cell(self.own, each))]
-            if not runs:
-                return ended
-            ended.append(_ended_sample_run(*runs[0]))
+        while (next_run := self._find_sample_run(len(ended) + 1, stored_keys)) is not None:
+            ended.append(next_run)
+        return ended
 
-    def _first_runs(self) -> list[RowRun]:
-        return [*self._part(), *self._of(self.own)]
+    def _find_sample_run(self, number: int, stored_keys: Collection[tuple[str, str]]) -> _EndedSampleRun | None:
+        """Return the sampling run with this number if it has ended. Its key includes how many faults it had, which
+        depends on the samples that were missing then, so each possible count is looked up."""
+        for faults in range(1, MOST_SAMPLES):
+            sample_run = SampleRun(number, faults)
+            is_stored = self.event_cell.further_run_key(sample_run.name) in stored_keys
+            if is_stored and (row_runs := self._ended_runs(self.sample_cell(self.event_cell, sample_run))):
+                return _split_into_samples(row_runs[0], faults)
+        return None
 
-    def _with_shared_findings(self, again: RowRun) -> RowRun:
-        """Early acknowledgements count for their event, and a stall that began with no event for the first one."""
-        for shared in (each.run.outcome for each in self._shared_runs()):
-            if (outcome := with_early_acknowledgements_of(shared, self.own.event.name, again.run.outcome)) is not None:
-                again = again.with_outcome(outcome, _SHARED_EVIDENCE)
-            for with_finding in (with_standstill_of, with_gap_of) if self.own is self.sharing[0] else ():
-                if (outcome := with_finding(shared, again.run.outcome)) is not None:
-                    again = again.with_outcome(outcome, _SHARED_STANDSTILL)
-        return again
+    def _verdict_runs(self) -> list[RowRun]:
+        """Return the runs that give the event its verdict: its part of a shared run, and those on a cluster of its
+        own."""
+        return [*self._shared_parts(), *self._ended_runs(self.event_cell)]
 
-    def _of(self, cell: EventCell) -> list[RowRun]:
+    def _add_shared_findings(self, row_run: RowRun) -> RowRun:
+        """Return a run of the event with what an earlier run on a shared cluster has shown beyond it.
+
+        Early acknowledgements count for the event that met them. A stall that began with no event counts for the first
+        event of that cluster.
+        """
+        for shared_run in self._shared_runs():
+            shared = shared_run.run.outcome
+            outcome = carry_over_early_acknowledgements(shared, self.event_cell.event.name, row_run.run.outcome)
+            if outcome is not None:
+                row_run = row_run.replace_outcome(outcome, _SHARED_EVIDENCE)
+            if self.event_cell is not self.sharing[0]:
+                continue
+            for carry_over in (carry_over_consumer_stall, carry_over_producer_stall):
+                if (outcome := carry_over(shared, row_run.run.outcome)) is not None:
+                    row_run = row_run.replace_outcome(outcome, _SHARED_STANDSTILL)
+        return row_run
+
+    def _ended_runs(self, cell: EventCell) -> list[RowRun]:
+        """Return the runs of a cell that have ended, each with the command that repeats it."""
         return [RowRun(run, cell.command(run.seed), self.runs.is_earlier(run)) for run in self.runs.of(cell.cell)]
 
     def _shared_runs(self) -> list[RowRun]:
-        others = tuple(each.event.name for each in self.sharing if each is not self.own)
-        return [] if self.shared is None else [replace(each, shared_with=others) for each in self._of(self.shared)]
+        """Return the runs of the cluster that this event shares with others, each with the names of those others."""
+        if self.shared is None:
+            return []
+        others = tuple(cell.event.name for cell in self.sharing if cell is not self.event_cell)
+        return [replace(row_run, shared_with=others) for row_run in self._ended_runs(self.shared)]
 
-    def _part(self) -> list[RowRun]:
+    def _shared_parts(self) -> list[RowRun]:
+        """Return this event's part of each run that it shared with other events, if that part can stand for it."""
         return [
-            each.with_outcome(part, duplicates_text(each.run.outcome))
-            for each in self._shared_runs()
-            if (part := part_for(self.own.event.name, each.run.outcome)) is not None
+            row_run.replace_outcome(part, duplicates_text(row_run.run.outcome))
+            for row_run in self._shared_runs()
+            if (part := extract_part(self.event_cell.event.name, row_run.run.outcome)) is not None
         ]
 
-    def _kept_finding(self) -> list[RowRun]:
-        repeated = {each.event.name: [run.outcome for run in self.runs.of(each.cell)] for each in self.sharing}
+    def _unreproduced_shared_runs(self) -> list[RowRun]:
+        """Return the failed runs on a shared cluster that count against this event, because the repetitions on new
+        clusters have not shown their failure again. So no finding is dropped."""
+        name = self.event_cell.event.name
+        repetitions = {cell.event.name: [run.outcome for run in self.runs.of(cell.cell)] for cell in self.sharing}
         return [
-            each.with_outcome(with_sends_only_of(self.own.event.name, each.run.outcome), _ONLY_SHARED, is_whole=False)
-            for each in self._shared_runs()
-            if self.own.event.name in keepers_of_findings(each.run.outcome, repeated)
+            shared.replace_outcome(drop_sends_of_other_events(name, shared.run.outcome), _ONLY_SHARED, is_whole=False)
+            for shared in self._shared_runs()
+            if name in events_blamed_for_shared_failure(shared.run.outcome, repetitions)
         ]
 
 
-def _worst(runs: Sequence[CellRun]) -> CellRun:
-    """Among valid runs without a loss, a stall until the healing is worse than any downtime that ended by itself."""
+def _select_worst(runs: Sequence[CellRun]) -> CellRun:
+    """Return the worst of several runs of an event. Among valid runs without a loss, a stall until the end of the fault
+    is worse than any downtime that ended by itself."""
     worst = worst_run(runs)
-    if worst.outcome.verdict != VALID or lost_in(worst.outcome):
+    if worst.outcome.verdict != VALID or lost_count(worst.outcome):
         return worst
     valid = (run for run in runs if run.outcome.verdict == VALID)
-    stalled = (run for run in valid if lacks_stall_of(run.outcome, worst.outcome))
-    return next((run for run in stalled if not lacks_stall_of(worst.outcome, run.outcome)), worst)
+    stalled = (run for run in valid if stalls_only_in_first(run.outcome, worst.outcome))
+    return next((run for run in stalled if not stalls_only_in_first(worst.outcome, run.outcome)), worst)
 
 
-def _corrected(first: RowRun, alone: Sequence[RowRun]) -> RowRun:
-    outcome = with_downtimes_of(alone[0].run.outcome, first.run.outcome) if alone and is_distorted(first.run) else None
-    return first if outcome is None else first.with_outcome(outcome, _REPEATED, is_whole=False)
+def _correct_by_repetition(row_run: RowRun, alone: Sequence[RowRun]) -> RowRun:
+    """Return a run with the downtimes of its repetition `alone` on the machine, if other runs had distorted its own and
+    that repetition can replace them. Else return it as it is."""
+    if not alone or not is_distorted(row_run.run):
+        return row_run
+    outcome = correct_downtimes(alone[0].run.outcome, row_run.run.outcome)
+    return row_run if outcome is None else row_run.replace_outcome(outcome, _REPEATED, is_whole=False)
 
 
-def _ended_sample_run(run: RowRun, faults: int) -> _EndedSampleRun:
-    """If a repeated fault gave too few samples, the whole run counts beside them, so that no finding is dropped."""
-    whole, found = run.run.outcome, [run]
+def _split_into_samples(row_run: RowRun, faults: int) -> _EndedSampleRun:
+    """Return the samples of the downtime in a run that had its fault `faults` times, one for each fault.
+
+    If a repeated fault gave too few samples, the whole run counts beside them, so that no finding is dropped.
+    """
+    whole = row_run.run.outcome
+    parts = [row_run]
     if faults > 1:
-        found = [run.with_outcome(sample, duplicates_text(whole)) for sample in samples_in(whole)]
-        found += [run.with_outcome(whole, _OF_REPEATED_FAULT, is_whole=False)] if len(found) < faults else []
-    found = [_without_waits(each) if is_distorted(each.run) else each for each in found]
-    return _EndedSampleRun(found, sum(each.is_sample for each in found) == faults)
+        parts = [row_run.replace_outcome(sample, duplicates_text(whole)) for sample in extract_samples(whole)]
+        if len(parts) < faults:
+            parts.append(row_run.replace_outcome(whole, _OF_REPEATED_FAULT, is_whole=False))
+    parts = [_discount_cpu_waits(part) if is_distorted(part.run) else part for part in parts]
+    return _EndedSampleRun(parts, is_complete=sum(part.is_sample for part in parts) == faults)
 
 
-def _without_waits(run: RowRun) -> RowRun:
-    return run.with_outcome(without_processor_waits(run.run.outcome), _WITHOUT_WAITS, is_whole=False)
+def _discount_cpu_waits(run: RowRun) -> RowRun:
+    """Return a run with the waits for a CPU subtracted from its downtimes. It then no longer counts as a sample."""
+    return run.replace_outcome(subtract_cpu_waits(run.run.outcome), _WITHOUT_WAITS, is_whole=False)

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from lab.assessment.cluster_variant import Variant
-from lab.assessment.trials.shared_clusters import can_follow_others, part_for, with_parts
+from lab.assessment.trials.shared_clusters import can_follow_others, examine_shared_run, extract_part
 from lab.events import Event, Step, Target
 from lab.events.evidence import Proof
 from lab.events.observed import observed_in
@@ -26,21 +26,23 @@ class SampleRun:
 
     @property
     def name(self) -> str:
-        """Tells its cell and its plan file from the others of the row."""
+        """The name that tells this sampling run from the others of its event, in its key and its plan file."""
         return f"samples-{self.number}x{self.faults}"
 
     def event(self, original: Event) -> Event:
-        """Return the event with the faults of this run."""
+        """Return the `original` event with the faults of this sampling run. A repeated fault also changes its name."""
         name = original.name if self.faults == 1 else original.name + REPEATED
-        return replace(original, name=name, faults=partial(self._steps, original))
+        return replace(original, name=name, faults=partial(self._fault_steps, original))
 
-    def _steps(self, original: Event, target: Target) -> list[Step]:
-        own = original.faults(target)
+    def _fault_steps(self, original: Event, target: Target) -> list[Step]:
+        """Return the faults of this sampling run: the event's fault once for each sample, each after the recovery from
+        the one before. Each has another delay, so that it meets the servers' timers in another phase."""
+        original_steps = original.faults(target)
         if self.faults == 1:
-            return delayed_steps(own, phase_delay_s(target, self.number))
+            return delayed_steps(original_steps, phase_delay_s(target, self.number))
         steps: list[Step] = []
         for index in range(self.faults):
-            (step,) = delayed_steps(own, phase_delay_s(target, self.number + index))
+            (step,) = delayed_steps(original_steps, phase_delay_s(target, self.number + index))
             waits = {"after": steps[-1]["id"], "await_recovery": True} if steps else {}
             steps.append(step | {"id": f"{step['id']}-{index + 1}"} | waits)
         return steps
@@ -52,13 +54,15 @@ def can_repeat_in_one_run(event: Event, variant: Variant) -> bool:
     return not has_lasting_state and can_follow_others(event, variant)
 
 
-def with_samples(outcome: Outcome, verdict: Mapping[str, Any], evidence: Sequence[Proof]) -> Outcome:
-    """Return the examined outcome of a run with a repeated fault. `verdict` is the content of its verdict.json."""
+def examine_repeated_run(outcome: Outcome, verdict: Mapping[str, Any], evidence: Sequence[Proof]) -> Outcome:
+    """Return the outcome of a run that had its fault several times, with one part for each time. `verdict` is the
+    content of its verdict.json, and `evidence` has the proofs of risk that each part needs."""
     own_ids = {fault["id"]: fault["id"].rpartition("-")[0] for fault in verdict["faults"]}
-    return with_parts(outcome, verdict, own_ids, dict.fromkeys(own_ids, evidence))
+    return examine_shared_run(outcome, verdict, own_ids, dict.fromkeys(own_ids, evidence))
 
 
-def samples_in(repeated: Outcome) -> list[Outcome]:
-    """Return an outcome for each fault of such a run that began on a recovered cluster and has all its proofs."""
-    parts = (part_for(fault_id, repeated) for fault_id in observed_in(repeated).faults)
+def extract_samples(repeated: Outcome) -> list[Outcome]:
+    """Return an outcome for each fault of a run that had its fault several times. A fault counts only if it began on a
+    recovered cluster and has all its proofs of risk."""
+    parts = (extract_part(fault_id, repeated) for fault_id in observed_in(repeated).faults)
     return [part for part in parts if part is not None]

@@ -19,7 +19,8 @@ _STOPPING: Final = frozenset({Failure.BROKER_DOWN, Failure.ALL_DOWN, Failure.QUI
 
 
 def samples_wanted(event: Event, longest_s: float, allowed_s: float) -> int:
-    """Return how many samples an event needs in all, if the longest one so far has this downtime."""
+    """Return how many samples of an event's downtime --downtime needs in all, given the longest one so far and the
+    limit. A downtime above half the limit needs the most, and an event that stops nothing needs one."""
     if longest_s > allowed_s / 2:
         return MOST_SAMPLES
     stops_service = longest_s >= NOTABLE_STALL_S or not _STOPPING.isdisjoint(event.failures)
@@ -32,11 +33,11 @@ def longest_down_s(row: Row) -> float:
     return float(max((lower if upper is None else upper for lower, upper in downtimes), default=0.0))
 
 
-def with_longest_downtimes(row: Row, runs: Sequence[Row]) -> Row:
-    """Return the row with the longest downtimes and the most duplicates of its own run and of these."""
+def merge_downtimes(row: Row, runs: Sequence[Row]) -> Row:
+    """Return the result of an event with the longest downtimes and the most duplicates that any of its `runs` had."""
     for other in runs:
         for who in (PRODUCERS, CONSUMERS):
-            row = _with_longer_downtime(row, other, who)
+            row = _take_longer_downtime(row, other, who)
         if other.second_copies:
             row = replace(row, second_copies=max(other.second_copies, row.second_copies or 0))
         if other.redelivered:
@@ -44,7 +45,9 @@ def with_longest_downtimes(row: Row, runs: Sequence[Row]) -> Row:
     return row
 
 
-def _with_longer_downtime(row: Row, other: Row, who: str) -> Row:
+def _take_longer_downtime(row: Row, other: Row, who: str) -> Row:
+    """Return `row` with the downtime of `who`, the producers or the consumers, raised to that of the `other` run where
+    that is longer. If the whole figure is the other's, what explains it is taken over, too."""
     longest = longest_interval(row.down_s(who), other.down_s(who))
     if longest == row.down_s(who):
         return row
@@ -54,14 +57,15 @@ def _with_longer_downtime(row: Row, other: Row, who: str) -> Row:
     waited = {*row.waited_for_healing, *({who} & {*other.waited_for_healing})}
     return replace(
         row,
-        waited_for_healing=tuple(each for each in (PRODUCERS, CONSUMERS) if each in waited),
+        waited_for_healing=tuple(clients for clients in (PRODUCERS, CONSUMERS) if clients in waited),
         until_healing_s={**row.until_healing_s, who: other.until_healing_s.get(who, 0.0)},
         processor_wait_s=max(row.processor_wait_s, other.processor_wait_s),
     )
 
 
-def with_missing_samples(row: Row, missing: int) -> Row:
-    """Return the row, which is unknown if it would pass with fewer samples than it needs."""
+def require_samples(row: Row, missing: int) -> Row:
+    """Return the result of an event as unknown if it would pass although samples of its downtime are `missing`, and
+    else as it is."""
     if not missing or row.result.gate != VALID:
         return row
     taken = len(row.sampled_down_s)

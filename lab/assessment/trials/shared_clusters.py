@@ -15,7 +15,8 @@ from checkers.summary import worst_recovery
 from checkers.text.formatting import many
 from lab.assessment.cluster_variant import Variant
 from lab.assessment.result import INVALID, VALID
-from lab.assessment.trials.rows import lost_in, with_evidence
+from lab.assessment.trials.outcomes import lost_count
+from lab.assessment.trials.rows import examine_evidence
 from lab.assessment.trials.standstills import unexplained_gap_s
 from lab.batch.suite_cells import suggests_failure
 from lab.events import Event, Step, Target
@@ -38,38 +39,52 @@ class SharedCluster:
 
 
 def shared_clusters(variant: Variant, events: Sequence[Event]) -> list[SharedCluster]:
-    """Return clusters of about equal size for those of these events that can share one. All can be tried."""
+    """Return groups of about equal size of those `events` that can follow each other on one cluster, which saves costly
+    starts. All the given events must be runnable."""
     if not variant.has_costly_start or variant.needs_backlog:  # a backlog would grow from event to event
         return []
-    fitting = [event for event in events if can_follow_others(event, variant)]
+    sharable = [event for event in events if can_follow_others(event, variant)]
     clusters = []
     for gates_only_loss in (False, True):  # a finding may go to any row of its cluster, and must count alike in each
-        alike = [event for event in fitting if event.gates_only_loss is gates_only_loss]
-        count = math.ceil(len(alike) / MOST_EVENTS) if len(alike) > 1 else 0
-        clusters += [_shared(alike[first::count], variant.target) for first in range(count)]
+        alike = [event for event in sharable if event.gates_only_loss is gates_only_loss]
+        if len(alike) < 2:
+            continue
+        count = math.ceil(len(alike) / MOST_EVENTS)
+        clusters += [_combine_events(alike[first::count], variant.target) for first in range(count)]
     return clusters
 
 
 def can_follow_others(event: Event, variant: Variant) -> bool:
-    """Return whether an event is a single fault after which the claims promise a cluster as it was before."""
+    """Return whether an event can share a cluster with others: it is a single fault, and the settings promise that the
+    cluster survives it."""
     return event.may_share_cluster and event.is_promised(variant.claims) and len(event.steps(variant.target)) == 1
 
 
-def shared_cluster_named(name: str, events: Sequence[Event], target: Target) -> SharedCluster | None:
-    """Return the cluster whose plan has this name; None unless it consists of several of these events."""
-    by_name, names = {event.name: event for event in events}, name.split(_SEPARATOR)
-    is_shared = len(names) > 1 and by_name.keys() >= set(names)
-    return _shared([by_name[each] for each in names], target) if is_shared else None
+def parse_shared_cluster(name: str, events: Sequence[Event], target: Target) -> SharedCluster | None:
+    """Return the group of events that a plan with this name runs on one cluster, such as "kill-leader_restart". Return
+    None unless the name consists of several of these `events`."""
+    events_by_name = {event.name: event for event in events}
+    names = name.split(_SEPARATOR)
+    if len(names) < 2 or not all(part in events_by_name for part in names):
+        return None
+    return _combine_events([events_by_name[part] for part in names], target)
 
 
-def _shared(events: Sequence[Event], target: Target) -> SharedCluster:
+def _combine_events(events: Sequence[Event], target: Target) -> SharedCluster:
+    """Return several events as a single one, whose faults are theirs in turn."""
     names = [event.name for event in events]
-    title = f"On one cluster: {', '.join(names)}"
-    whole = replace(events[0], name=_SEPARATOR.join(names), title=title, faults=partial(_in_turn, events), repeats=0)
-    return SharedCluster(whole, {event.name: event.steps(target)[0]["id"] for event in events})
+    combined = replace(
+        events[0],
+        name=_SEPARATOR.join(names),
+        title=f"On one cluster: {', '.join(names)}",
+        faults=partial(_chain_faults, events),
+        repeats=0,
+    )
+    return SharedCluster(combined, own_ids={event.name: event.steps(target)[0]["id"] for event in events})
 
 
-def _in_turn(events: Sequence[Event], target: Target) -> list[Step]:
+def _chain_faults(events: Sequence[Event], target: Target) -> list[Step]:
+    """Return the single fault of each event, named after its event. Each waits for the recovery from the one before."""
     steps: list[Step] = []
     for event in events:
         waits = {"after": steps[-1]["id"], "await_recovery": True} if steps else {}
@@ -77,31 +92,37 @@ def _in_turn(events: Sequence[Event], target: Target) -> list[Step]:
     return steps
 
 
-def with_parts(
+def examine_shared_run(
     outcome: Outcome, verdict: Mapping[str, Any], own_ids: Mapping[str, str], evidence: Mapping[str, Sequence[Proof]]
 ) -> Outcome:
-    """Return the examined outcome of a shared run. Unless it has a finding, it keeps a part for each event that began
-    on a recovered cluster and has all its proofs. `verdict` is the content of its verdict.json."""
+    """Return the outcome of a run with several events, with a part for each event that needs no run of its own.
+
+    That is each which began on a recovered cluster and has all its proofs of risk (`evidence`), unless the run has a
+    finding. `verdict` is the content of its verdict.json, and `own_ids` has the id of each fault in a plan of its own.
+    """
     parts = {}
-    for fault in () if _has_finding(outcome, verdict) else verdict["faults"]:
-        name, injection = fault["id"], fault["evidence"].get("inject") or {}
-        alone = {**verdict, "faults": [{**fault, "id": own_ids[name]}]}
-        part = with_evidence(_of_one_fault(outcome, fault), alone, evidence[name])
-        if part.verdict == VALID and injection.get("recovered", True):
-            parts[name] = msgspec.to_builtins(part)
+    if not _has_finding(outcome, verdict):
+        for fault in verdict["faults"]:
+            name = fault["id"]
+            single_verdict = {**verdict, "faults": [{**fault, "id": own_ids[name]}]}
+            part = examine_evidence(_narrow_to_fault(outcome, fault), single_verdict, evidence[name])
+            injection = fault["evidence"].get("inject") or {}
+            if part.verdict == VALID and injection.get("recovered", True):
+                parts[name] = msgspec.to_builtins(part)
     return replace(outcome, examined={**msgspec.to_builtins(observed_from(verdict)), _PARTS: parts})
 
 
-def part_for(event: str, shared: Outcome) -> Outcome | None:
-    """Return what a shared run has shown of one event; None if that has to be repeated on a new cluster."""
+def extract_part(event: str, shared: Outcome) -> Outcome | None:
+    """Return the outcome of one event in a run that it shared with others; None if it has to be repeated on a new
+    cluster."""
     part = shared.examined.get(_PARTS, {}).get(event)
     return None if part is None else msgspec.convert(part, Outcome)
 
 
 def _has_finding(outcome: Outcome, verdict: Mapping[str, Any]) -> bool:
-    """Return whether a shared run cannot stand for its events: it is not valid, has lost messages, or has a stall
-    that one of the events may have caused, although no single fault explains it."""
-    if outcome.verdict != VALID or lost_in(outcome):
+    """Return whether a run with several events cannot stand for them: it is not valid, has lost messages, or has a
+    stall that one of the events may have caused, although no single fault explains it."""
+    if outcome.verdict != VALID or lost_count(outcome):
         return True
     if outcome.consumer_standstill_s and not _stalled_before_faults(verdict):
         return True
@@ -110,8 +131,11 @@ def _has_finding(outcome: Outcome, verdict: Mapping[str, Any]) -> bool:
 
 
 def _stalled_before_faults(verdict: Mapping[str, Any]) -> bool:
-    """Return whether the consumers' longest stall without a fault had ended when the first fault began. New JVMs cause
-    such stalls. No event can be its cause, and every part of the run shows it."""
+    """Return whether the consumers' longest unexplained stall in a run had ended before its first fault, so that no
+    event has caused it. `verdict` is the content of its verdict.json.
+
+    New JVMs cause such stalls, and the part of every event in the run shows it.
+    """
     details = {record["checker"]: record.get("details", {}) for record in verdict["records"]}
     standstill = details.get(RECOVERY, {}).get("standstill")
     if standstill is None or standstill["seconds"][1] is None:
@@ -119,8 +143,11 @@ def _stalled_before_faults(verdict: Mapping[str, Any]) -> bool:
     return all(standstill["to"] <= fault["from"][0] for fault in verdict["faults"])
 
 
-def _of_one_fault(outcome: Outcome, fault: Mapping[str, Any]) -> Outcome:
-    """Duplicates are counted for the whole run, so an event has a figure for them only if there are none."""
+def _narrow_to_fault(outcome: Outcome, fault: Mapping[str, Any]) -> Outcome:
+    """Return the outcome of a run with several faults as if it had only this one, with the downtimes of that fault.
+
+    Duplicates are counted for the whole run, so the result has a figure for them only if there are none.
+    """
     return replace(
         outcome,
         rto_s=worst_recovery([fault]),
@@ -134,64 +161,81 @@ def _of_one_fault(outcome: Outcome, fault: Mapping[str, Any]) -> Outcome:
 
 
 def duplicates_text(shared: Outcome) -> str:
-    """Return a sentence with the figures that the parts of a shared run lack; empty if they lack none."""
+    """Return a sentence with the duplicates of a whole run with several events, which cannot be attributed to any one
+    of them; empty if it had none."""
     counts = {"stored twice": shared.second_copies, "delivered again": shared.redelivered}
     figures = " and ".join(f"{many(count, 'message')} {what}" for what, count in counts.items() if count)
     return figures and f"The events on this row's cluster had {figures} in all."
 
 
-def keepers_of_findings(shared: Outcome, repeated: Mapping[str, Sequence[Outcome]]) -> set[str]:
-    """Return the events whose rows show the failure of a shared run, since the runs on new clusters lack it. They are
-    the first event of `repeated` that each cause names, or else its first one."""
-    by_cause = [[name for name in repeated if name in cause.faults] for cause in shared.causes]
-    keepers = set()
-    for blamed in [*filter(None, by_cause)] or [list(repeated)]:
-        worst_again = max((_harm(again) for name in blamed for again in repeated[name]), default=(False, False, False))
-        if _harm(shared) > worst_again:
-            keepers.add(blamed[0])
-    return keepers
+def events_blamed_for_shared_failure(shared: Outcome, repetitions: Mapping[str, Sequence[Outcome]]) -> set[str]:
+    """Return the events whose results must show the failure of a run that they shared, since their `repetitions` on new
+    clusters did better.
+
+    Each cause of a loss blames the first event that it names. If no cause names one, the first event is blamed.
+    """
+    suspects_by_cause = [[name for name in repetitions if name in cause.faults] for cause in shared.causes]
+    suspect_groups = [suspects for suspects in suspects_by_cause if suspects] or [list(repetitions)]
+    blamed = set()
+    for suspects in suspect_groups:
+        repeated_harms = [_harm_rank(outcome) for name in suspects for outcome in repetitions[name]]
+        if _harm_rank(shared) > max(repeated_harms, default=(False, False, False)):
+            blamed.add(suspects[0])
+    return blamed
 
 
-def with_standstill_of(shared: Outcome, again: Outcome) -> Outcome | None:
-    """Return the outcome of a repetition with the stall that the consumers of a valid shared run had without a
-    fault; None if they had none, or a shorter one."""
-    longer, own = shared.consumer_standstill_s, again.consumer_standstill_s
-    if shared.verdict != VALID or longer is None or (own is not None and own[0] >= longer[0]):
+def carry_over_consumer_stall(shared: Outcome, repetition: Outcome) -> Outcome | None:
+    """Return the `repetition` of an event with the stall that consumers had without a fault in an earlier, valid run
+    with several events. Return None if that run had no longer such stall."""
+    shared_stall = shared.consumer_standstill_s
+    if shared.verdict != VALID or shared_stall is None:
         return None
-    return replace(again, consumer_standstill_s=longer)
-
-
-def with_gap_of(shared: Outcome, again: Outcome) -> Outcome | None:
-    """Return the same for a time without acknowledgements."""
-    if shared.verdict != VALID or unexplained_gap_s(shared) <= unexplained_gap_s(again):
+    repeated_stall = repetition.consumer_standstill_s
+    if repeated_stall is not None and repeated_stall[0] >= shared_stall[0]:
         return None
-    others = (each for each in again.records if each.checker != RECOVERY)
-    return replace(again, records=(shared.check(RECOVERY), *others))
+    return replace(repetition, consumer_standstill_s=shared_stall)
 
 
-def with_early_acknowledgements_of(shared: Outcome, event: str, again: Outcome) -> Outcome | None:
-    """Return a repetition without a loss with the sends that its event met in a shared run, if some were acknowledged
-    in the window only there; else None."""
-    first, faults = observed_in(shared).faults.get(event), observed_in(again).faults
-    if first is None or not _is_early(first) or lost_in(again) or any(map(_is_early, faults.values())):
+def carry_over_producer_stall(shared: Outcome, repetition: Outcome) -> Outcome | None:
+    """Return the `repetition` of an event with the time without acknowledgements that no fault explains in an earlier,
+    valid run with several events. Return None if that run had no longer such time."""
+    if shared.verdict != VALID or unexplained_gap_s(shared) <= unexplained_gap_s(repetition):
         return None
-    return _with_faults(again, {name: msgspec.structs.replace(one, sends=first.sends) for name, one in faults.items()})
+    others = (record for record in repetition.records if record.checker != RECOVERY)
+    return replace(repetition, records=(shared.check(RECOVERY), *others))
 
 
-def with_sends_only_of(event: str, shared: Outcome) -> Outcome:
-    """Return a shared run without the sends that its other events met, which are no evidence for this one."""
+def carry_over_early_acknowledgements(shared: Outcome, event: str, repetition: Outcome) -> Outcome | None:
+    """Return the `repetition` of an event with the early acknowledgements that the event met in an earlier run with
+    several events. Return None if it met none there, or the repetition has a loss or such acknowledgements itself."""
+    shared_fault = observed_in(shared).faults.get(event)
+    faults = observed_in(repetition).faults
+    if shared_fault is None or not _acknowledged_early(shared_fault):
+        return None
+    if lost_count(repetition) or any(map(_acknowledged_early, faults.values())):
+        return None
+    changed = {name: msgspec.structs.replace(fault, sends=shared_fault.sends) for name, fault in faults.items()}
+    return _replace_faults(repetition, changed)
+
+
+def drop_sends_of_other_events(event: str, shared: Outcome) -> Outcome:
+    """Return a run with several events without what it recorded about the sends at the faults of the other events,
+    since those are no evidence for this `event`."""
     faults = observed_in(shared).faults
     others = {name: msgspec.structs.replace(fault, sends=None) for name, fault in faults.items() if name != event}
-    return _with_faults(shared, faults | others)
+    return _replace_faults(shared, faults | others)
 
 
-def _is_early(fault: ObservedFault) -> bool:
+def _acknowledged_early(fault: ObservedFault) -> bool:
+    """Return whether sends were acknowledged in the window before a fault, in which they could not be made safe."""
     return bool(fault.sends and fault.sends.window and fault.sends.window.acknowledged)
 
 
-def _with_faults(outcome: Outcome, faults: Mapping[str, ObservedFault]) -> Outcome:
+def _replace_faults(outcome: Outcome, faults: Mapping[str, ObservedFault]) -> Outcome:
+    """Return the outcome of a run with these observations of its faults in place of its own."""
     return replace(outcome, examined=outcome.examined | {"faults": msgspec.to_builtins(faults)})
 
 
-def _harm(outcome: Outcome) -> tuple[bool, bool, bool]:
-    return bool(lost_in(outcome)), outcome.verdict == INVALID, suggests_failure(outcome)
+def _harm_rank(outcome: Outcome) -> tuple[bool, bool, bool]:
+    """Return a key by which a worse run compares as greater: a loss, then an invalid verdict, then a suspicion."""
+    return bool(lost_count(outcome)), outcome.verdict == INVALID, suggests_failure(outcome)

@@ -6,19 +6,21 @@ from typing import cast
 from checkers.claims import ReturnProcedure
 from checkers.text.formatting import listed
 from lab.assessment.result import INVALID, VALID, RowVerdict, WithoutProcedure
+from lab.assessment.trials.outcomes import lost_count
 from lab.assessment.trials.row_runs import RowRun
-from lab.assessment.trials.rows import lost_in
 
 
-def without_procedure(procedure: ReturnProcedure, found: RowRun | None) -> WithoutProcedure:
-    """Return the result of the run without the procedure, if there was one. A run without a loss may be luck, so the
-    known risk is then told, too."""
-    if found is None or not found.run.outcome.ran:
+def result_without_procedure(procedure: ReturnProcedure, row_run: RowRun | None) -> WithoutProcedure:
+    """Return what an event does if operators skip the manual's `procedure`, from the run that skipped it, if any.
+
+    A run without a loss may be luck, so the text then tells the known risk, too.
+    """
+    if row_run is None or not row_run.run.outcome.ran:
         return WithoutProcedure(
             f"Only the manual's procedure was run; --only or --thorough also tries it without. {procedure.risk}"
         )
-    outcome = found.run.outcome
-    if lost := lost_in(outcome):
+    outcome = row_run.run.outcome
+    if lost := lost_count(outcome):
         defects = listed([f"`{name}`" for name in outcome.known_losses])
         result = f"{lost:,} of {outcome.acknowledged:,} messages were lost{defects and f' (known defect {defects})'}."
     elif outcome.verdict == VALID:
@@ -32,5 +34,5 @@ def without_procedure(procedure: ReturnProcedure, found: RowRun | None) -> Witho
         lost=lost or outcome.lost,
         known_losses=outcome.known_losses,
         report=None if outcome.report is None else Path(outcome.report),
-        command=found.command,
+        command=row_run.command,
     )

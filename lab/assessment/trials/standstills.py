@@ -16,14 +16,16 @@ SAME_OUTAGE_S: Final = 1.0
 """A time without acknowledgements that exceeds the outage of a fault by less than this may be that outage."""
 
 
-def producers_standstill(event: Event, outcome: Outcome) -> Interval | None:
-    """Return the bounds of the longest stall of the producers; None if none was measured."""
+def longest_producer_stall(event: Event, outcome: Outcome) -> Interval | None:
+    """Return the bounds of the longest stall of the producers in a run, whether or not it began with the event; None if
+    none was measured."""
     gap_s = _gap_without_fault_s(event, outcome)
     return longest_interval(outcome.rto_s, (0.0, gap_s) if gap_s else None)
 
 
-def consumers_standstill(outcome: Outcome, observed: Observed) -> Interval | None:
-    """Return the same for the consumers. Messages that they never got are a loss, and no endless stall."""
+def longest_consumer_stall(outcome: Outcome, observed: Observed) -> Interval | None:
+    """Return the bounds of the longest stall of the consumers in a run, whether or not it began with the event; None if
+    none was measured. Messages that they never got count as a loss, and not as an endless stall."""
     unrelated = outcome.consumer_standstill_s
     if unrelated and unrelated[1] is None and outcome.never_handled:
         unrelated = None
@@ -31,25 +33,35 @@ def consumers_standstill(outcome: Outcome, observed: Observed) -> Interval | Non
     return longest_interval(outcome.consumer_rto_s, unrelated, *earlier)
 
 
-def groups_down(event: Event, observed: Observed) -> tuple[GroupOutage, ...]:
-    """Return the longest outage of each group that was down while others served. There are none if the longest
-    stall of the producers was one of the whole cluster, as in a step of a roll."""
+def group_outages(event: Event, observed: Observed) -> tuple[GroupOutage, ...]:
+    """Return the longest outage of each group of brokers that was down while other groups served.
+
+    Return none if the longest stall of the producers was one of the whole cluster, as in a step of a rolling restart.
+    """
     faults = [fault for name, fault in observed.faults.items() if name not in (*event.preparations, OPERATOR)]
     longest = max(faults, key=_producers_down_s, default=None)
     if longest is None or (_producers_down_s(longest) > SAME_OUTAGE_S and not longest.groups_down):
         return ()
-    outages = sorted((one for fault in faults for one in fault.groups_down), key=lambda one: (one.group, one.seconds))
-    return tuple({outage.group: outage for outage in outages}.values())
+    outages = [outage for fault in faults for outage in fault.groups_down]
+    outages.sort(key=lambda outage: (outage.group, outage.seconds))
+    longest_by_group = {outage.group: outage for outage in outages}
+    return tuple(longest_by_group.values())
 
 
 def _producers_down_s(fault: ObservedFault) -> float:
+    """Return for how many seconds producers were certainly down after a fault."""
     begin, end = fault.producers_span or (0.0, 0.0)
     return end - begin
 
 
 def times_until_healing(row: Row, observed: Observed, lasting: Sequence[ObservedFault]) -> dict[str, float]:
-    """Return for producers and consumers how much of their stall only the end of the `lasting` faults could end."""
-    unserved = {Victim.ALL_BROKERS: (PRODUCERS, CONSUMERS), Victim.CONSUMER: (CONSUMERS,)}.get(row.victim, ())
+    """Return for producers and consumers how many seconds of their stall they only waited for the lab to end the
+    `lasting` faults. Clients that resumed by themselves have no entry."""
+    waiting = set(row.waited_for_healing)
+    if row.victim is Victim.ALL_BROKERS:
+        waiting |= {PRODUCERS, CONSUMERS}
+    elif row.victim is Victim.CONSUMER:
+        waiting.add(CONSUMERS)
     spans = {
         PRODUCERS: [fault.producers_span for fault in observed.faults.values() if fault.producers_span],
         CONSUMERS: [fault.consumers_span for fault in observed.faults.values() if fault.consumers_span],
@@ -57,15 +69,18 @@ def times_until_healing(row: Row, observed: Observed, lasting: Sequence[Observed
     return {
         who: _time_until_healing_s(stall, spans[who], lasting)
         for who in (PRODUCERS, CONSUMERS)
-        if (stall := row.down_s(who)) and lasting and who in (*row.waited_for_healing, *unserved)
+        if (stall := row.down_s(who)) and lasting and who in waiting
     }
 
 
 def _time_until_healing_s(
     stall: Interval, spans: Sequence[tuple[float, float]], lasting: Sequence[ObservedFault]
 ) -> float:
-    """`spans` are the certain parts of the outages that began with a fault. Without one, the stall may have begun as
-    early as the fault."""
+    """Return how many seconds of a `stall` passed before the last of the `lasting` faults was healed.
+
+    `spans` are the certain parts of the outages that began with a fault. Without one, the stall may have begun as early
+    as the fault.
+    """
     lower_s, upper_s = stall
     healings = [fault.span[1] for fault in lasting if fault.span]
     if not (spans and healings and lower_s):
@@ -85,7 +100,10 @@ def standstill_notes(event: Event, outcome: Outcome) -> Iterator[str]:
 
 
 def _gap_without_fault_s(event: Event, outcome: Outcome) -> float:
-    """The fault of a consumer may stop all producers, since they share its host."""
+    """Return the longest time without an acknowledgement that the event does not explain; 0 if there is none.
+
+    The fault of a consumer explains any, since the producers share its host and may all stop with it.
+    """
     return 0.0 if event.victim.is_consumer else unexplained_gap_s(outcome)
 
 

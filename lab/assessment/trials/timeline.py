@@ -1,6 +1,6 @@
 """When the faults, the outages and the losses of one row took place."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from checkers.summary import Cause
 from lab.assessment.result import Span, Timeline
@@ -8,25 +8,34 @@ from lab.events.observed import observed_in
 from lab.finished_runs.outcome import Outcome
 
 
-def timeline_of(outcome: Outcome) -> Timeline | None:
-    """Return the timeline of a run; None if the times of its faults were not kept."""
+def build_timeline(outcome: Outcome) -> Timeline | None:
+    """Return when the faults, the outages and the losses of a run took place, in seconds from its first fault. Return
+    None if the times of its faults were not kept."""
     faults = observed_in(outcome).faults
-    spans = {name: fault.span for name, fault in faults.items() if fault.span}
-    if not spans:
+    fault_spans = {name: fault.span for name, fault in faults.items() if fault.span}
+    if not fault_spans:
         return None
-    zero = min(begin for begin, _ in spans.values())
-    during = [span for fault in outcome.faults if fault.rpo and (span := fault.rpo.get("acked_during"))]
-    lanes = (
-        spans.values(),
-        [fault.producers_span for fault in faults.values() if fault.producers_span],
-        [fault.consumers_span for fault in faults.values() if fault.consumers_span],
-        [*(span for cause in outcome.causes if (span := _lost_before_fault(cause, spans))), *during],
+    first_fault_s = min(begin for begin, _ in fault_spans.values())
+
+    def from_first_fault(spans: Iterable[Span | None]) -> tuple[Span, ...]:
+        """Return the spans that are known, counted from the beginning of the first fault."""
+        return tuple((begin - first_fault_s, end - first_fault_s) for begin, end in filter(None, spans))
+
+    lost_before = [_lost_before_fault(cause, fault_spans) for cause in outcome.causes]
+    lost_during = [fault.rpo.get("acked_during") for fault in outcome.faults if fault.rpo]
+    return Timeline(
+        faults=from_first_fault(fault_spans.values()),
+        producers_down=from_first_fault(fault.producers_span for fault in faults.values()),
+        consumers_down=from_first_fault(fault.consumers_span for fault in faults.values()),
+        lost=from_first_fault([*lost_before, *lost_during]),
     )
-    return Timeline(*(tuple((begin - zero, end - zero) for begin, end in lane) for lane in lanes))
 
 
-def _lost_before_fault(cause: Cause, faults: Mapping[str, Span]) -> Span | None:
-    if cause.age_s is None or not cause.faults or cause.faults[-1] not in faults:
+def _lost_before_fault(cause: Cause, fault_spans: Mapping[str, Span]) -> Span | None:
+    """Return when the messages that one cause has lost were acknowledged, from their ages at the beginning of its last
+    fault. Return None if those ages or that fault are not known."""
+    if cause.age_s is None or not cause.faults or cause.faults[-1] not in fault_spans:
         return None
-    (newest_s, oldest_s), began = cause.age_s, faults[cause.faults[-1]][0]
-    return began - oldest_s, began - newest_s
+    newest_s, oldest_s = cause.age_s
+    began_s, _ = fault_spans[cause.faults[-1]]
+    return began_s - oldest_s, began_s - newest_s

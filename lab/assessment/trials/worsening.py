@@ -16,14 +16,16 @@ WORSE_MARGIN_S: Final = 2.0
 """A stall is worse only if it is longer by this factor and this margin, and by more than the spread of the timers."""
 
 
-def worsenings_of(rows: Sequence[Row], advised_rows: Sequence[Row]) -> dict[str, Worsening]:
-    """Return by event how the rows with advice, if there are any, are worse than the user's."""
+def find_worsenings(rows: Sequence[Row], advised_rows: Sequence[Row]) -> dict[str, Worsening]:
+    """Return, by event, how its result with the advice is worse than with the user's settings. Both lists have the
+    events in the same order, and `advised_rows` is empty without advice."""
     pairs = zip(rows, advised_rows, strict=False)
     return {before.event: worse for before, after in pairs if (worse := what_got_worse(before, after))}
 
 
 def what_got_worse(before: Row, after: Row) -> Worsening | None:
-    """Return how the row with the advice is worse than the user's; None if it is not."""
+    """Return how the result of an event with the advice (`after`) is worse than with the user's settings (`before`);
+    None if it is not."""
     if NOT_TRIED in (before.verdict, after.verdict):
         return None
     if after.lost and not before.lost:
@@ -33,17 +35,22 @@ def what_got_worse(before: Row, after: Row) -> Worsening | None:
     if after.stalls and not before.stalls:
         return Worsening(Worse.STALL, "sends stop for as long as the fault lasts")
     for who in (PRODUCERS, CONSUMERS):
-        first, second = before.down_s(who), after.down_s(who)
+        down_before = before.down_s(who)
+        down_after = after.down_s(who)
+        if not down_before or not down_after:
+            continue
         spread_s = max(row.timer_spread_s.get(who, 0.0) for row in (before, after))
-        if first and second and _is_much_longer(second[0] - after.processor_wait_s, first, spread_s):
-            clause = f"{who} stalled for {outage_text(second, 1)} instead of {outage_text(first, 1)}"
+        if _is_much_longer(down_after[0] - after.processor_wait_s, down_before, spread_s):
+            clause = f"{who} stalled for {outage_text(down_after, 1)} instead of {outage_text(down_before, 1)}"
             return Worsening(Worse.LONGER_DOWNTIME, clause)
     return None
 
 
-def _is_much_longer(standstill_s: float, other: Interval, spread_s: float) -> bool:
+def _is_much_longer(stall_s: float, other: Interval, spread_s: float) -> bool:
+    """Return whether a stall exceeds the upper bound of an `other` one by more than chance explains: by a factor and a
+    margin, and by more than `spread_s`, the spread that the servers' timers cause between runs."""
     _, other_s = other
-    return other_s is not None and standstill_s > max(WORSE_FACTOR * other_s + WORSE_MARGIN_S, other_s + spread_s)
+    return other_s is not None and stall_s > max(WORSE_FACTOR * other_s + WORSE_MARGIN_S, other_s + spread_s)
 
 
 def expected_cost(event: Event, before: Claims, advised: Claims) -> ExpectedCost | None:

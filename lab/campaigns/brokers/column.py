@@ -8,7 +8,7 @@ import msgspec
 
 from checkers.safe_files import replace_file
 from checkers.text.formatting import sentence
-from lab.assessment.conclusions.table import Result, Table, result_of
+from lab.assessment.conclusions.table import Result, Table, row_result
 from lab.assessment.rendering import phrases, steps
 from lab.assessment.result import AdviceStep, Assessment, Candidate, Goal, Row, Worse
 from lab.campaigns.brokers.older_columns import add_typed_values
@@ -68,7 +68,7 @@ def column_of(assessment: Assessment, circumstances: str, wall_s: float | None =
     unhelped = Table(candidate.rows).unhelped
     return Column(
         candidate.version,
-        f"Tested: {phrases.heading(candidate)}, under {assessment.load}. {circumstances}",
+        f"Tested: {phrases.system_phrase(candidate)}, under {assessment.load}. {circumstances}",
         _cells(candidate.rows),
         _cells(candidate.advised_rows),
         [(str(change), change.vendor) for change in (*candidate.topology, *candidate.changes)],
@@ -93,8 +93,8 @@ def with_repeated_cells(column: Column, newer: Column) -> Column:
 
 
 def _step(candidate: Candidate, step: AdviceStep) -> Step:
-    effect = " ".join((steps.effect_text(candidate, step), *steps.remarks(candidate, step)))
-    return Step(step.goal, steps.title(candidate, step), [*map(str, step.changes)], effect)
+    effect = " ".join((steps.effect_paragraph(candidate, step), *steps.step_remarks(candidate, step)))
+    return Step(step.goal, steps.step_title(candidate, step), [*map(str, step.changes)], effect)
 
 
 def _cells(rows: Iterable[Row]) -> dict[str, Cell]:
@@ -107,7 +107,7 @@ def _cell(row: Row) -> Cell:
     reason, operator = sentence(row.reason), sentence(row.operator)
     return Cell(
         row.title,
-        result_of(row),
+        row_result(row),
         shown.headline,
         row.lost or 0,
         producers_down,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from lab.assessment.assess import fetch_servers
+from lab.assessment.chosen_candidates import fetch_servers
 from lab.batch.suite import Execution
 from lab.batch.termination import sigterm_as_interrupt
 from lab.campaigns.forecasts.deployments import choices_of, systems

@@ -45,7 +45,7 @@ def comparisons_of(draws: Sequence[Draw], out: Path, execution: Execution, show:
 
     def described(cell: Cell, outcome: Outcome) -> str:
         trial = trials[cell.configuration]
-        return progress_line(Comparison(trial.draw, trial.candidate.row(trial.event_cell, outcome)))
+        return progress_line(Comparison(trial.draw, trial.candidate.single_run_row(trial.event_cell, outcome)))
 
     with TableRuns(out / FILE, "forecasts", out / "runs", execution, show, examination) as runs:
         runs.carry_out([trial.event_cell.cell for trial in trials.values()], plan_of, describe=described)
@@ -60,6 +60,6 @@ def _trial_of(draw: Draw) -> _Trial:
     event = next((event for event in candidate.events if event.name == draw.forecast.event), None)
     if event is None:
         raise PlanError(f"{draw.name}: the audit forecasts {draw.forecast.event}, which the assessment does not have")
-    event_cell = candidate.cell(event.as_named(), candidate.users)
+    event_cell = candidate.cell(event.as_named(), candidate.baseline)
     event_cell.write_plan()
     return _Trial(draw, candidate, event_cell)

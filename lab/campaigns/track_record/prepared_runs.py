@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from lab.assessment.trials.costs import demand_of_plan
+from lab.assessment.trials.costs import plan_demand
 from lab.batch.admission import Demand
 from lab.commands.run_and_judge import tables_to_run
 from lab.commands.run_commands import run
@@ -56,7 +56,7 @@ class PreparedRun:
     def demand(self) -> Demand:
         """What the run is expected to need of the machine."""
         try:
-            return demand_of_plan(check_plan(self.plan))
+            return plan_demand(check_plan(self.plan))
         except (PlanError, SetupError):
             return Demand()
 

@@ -9,7 +9,7 @@ from msgspec import structs
 from checkers.loss_bounds import Outlook
 from checkers.remedy import SPREAD, ChangeKind, Remedy
 from lab.assessment.cluster_variant import Variant
-from lab.assessment.conclusions.advice import Remainder, effect_of_advice, remainders_of
+from lab.assessment.conclusions.advice import RemainingProblem, remaining_problems, step_effect
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.result import AdviceStep, Goal
 from lab.audit.audit import audit_cluster
@@ -75,7 +75,7 @@ def test_a_pair_that_only_stalls_gets_a_third_node(runs):
     (candidate,) = result.candidates
     (step,) = candidate.steps
     assert (step.remedy.changes, candidate.changes, step.stops_sends) == (THREE, (), False)
-    assert effect_of_advice(candidate, step).resumed_within_s == 4.2
+    assert step_effect(candidate, step).resumed_within_s == 4.2
     assert candidate.to_json()["steps"][0]["changes"][0]["kind"] == "topology"
     for shown in (render_text(result), render_markdown(result), render_html(result).decode()):
         assert "Run 3 broker nodes instead of 2" in shown
@@ -101,20 +101,23 @@ def test_what_a_step_leaves_is_named_and_no_service_is_claimed(runs):
     runs.outcome_of = outcome_of
     (candidate,) = assess(only="kill-leader,destroy-leader").candidates
     (step,) = candidate.steps
-    remainders = {row.event: remainder for row, remainder in remainders_of(candidate, step)}
-    assert remainders == {"kill-leader": Remainder.UNEXPLAINED_STALL, "destroy-leader": Remainder.UNAVOIDABLE_LOSS}
-    assert effect_of_advice(candidate, step).resumed_within_s is None
+    remainders = {row.event: remainder for row, remainder in remaining_problems(candidate, step)}
+    assert remainders == {
+        "kill-leader": RemainingProblem.UNEXPLAINED_STALL,
+        "destroy-leader": RemainingProblem.UNAVOIDABLE_LOSS,
+    }
+    assert step_effect(candidate, step).resumed_within_s is None
 
 
 def test_an_undecided_event_that_only_the_advised_cluster_has_is_not_confirmed():
     absent = replace(UNDECIDED, verdict="not tried", is_applicable=False)
-    step = AdviceStep(Goal.ONE_NODE, (ACKS,), (cured(LOSING), UNDECIDED))
-    assert effect_of_advice(candidate_of(LOSING, absent), step).unconfirmed == [absent]
+    step = AdviceStep(Goal.ONE_NODE, (ACKS,), rows=(cured(LOSING), UNDECIDED))
+    assert step_effect(candidate_of(LOSING, absent), step).unconfirmed == [absent]
 
 
 def test_a_change_of_the_application_comes_with_the_best_of_the_servers(runs, monkeypatch):
     Path("mine.py").write_text(Path("mine.py").read_text().replace(', "min": "2", "unclean": "false"}', "}"))
-    monkeypatch.setattr(Variant, "kind_of", lambda _, key: ChangeKind("application" if key == "acks" else "server"))
+    monkeypatch.setattr(Variant, "change_kind", lambda _, key: ChangeKind("application" if key == "acks" else "server"))
     stated = UsersFile.stated_claims
     outlook = Outlook(to_bound=Remedy({"min": "2"}))
     monkeypatch.setattr(UsersFile, "stated_claims", lambda *given: structs.replace(stated(*given), outlook=outlook))

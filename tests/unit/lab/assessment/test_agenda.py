@@ -12,13 +12,15 @@ import brokerlab
 from checkers.claims import Claims
 from checkers.remedy import Remedy
 from checkers.summary import Cause, RecoveryState
-from lab.assessment.assess import Request, carry_out_assessment, read_candidates
+from lab.assessment.assess import carry_out_assessment
+from lab.assessment.chosen_candidates import read_candidates
 from lab.assessment.cluster_variant import common_load
-from lab.assessment.conclusions.verdict import headline_of
+from lab.assessment.conclusions.verdict import headline_facts
 from lab.assessment.progress import Stage
+from lab.assessment.request import Request
 from lab.assessment.result import Goal, Result
 from lab.assessment.trials.latency_cost import CALM_SENDS
-from lab.assessment.trials.shared_clusters import part_for, with_parts
+from lab.assessment.trials.shared_clusters import examine_shared_run, extract_part
 from lab.batch.machine_load import CpuBudget, MachineLoad
 from lab.batch.suite import Execution
 from lab.discovery.reading import read_configuration
@@ -67,7 +69,7 @@ def test_each_step_runs_only_on_its_losing_rows_and_on_those_that_show_its_cost(
 def test_the_first_estimate_has_the_rows_and_the_time_of_the_advice(runs):
     def progress_of(with_advice):
         seen = []
-        request = Request(("kill-leader", "power-all", "slow-disk"), with_advice=with_advice)
+        request = Request(only=("kill-leader", "power-all", "slow-disk"), with_advice=with_advice)
         candidates = read_candidates([Path("now.toml")], None, None, [], None)
         carry_out_assessment(candidates, request, Silent(), seen.append)
         return seen[0], seen[-1]
@@ -108,7 +110,7 @@ def test_the_longest_row_starts_first_and_the_advice_does_not_wait_for_it(runs):
         return slow if len(runs.plans) == 1 else done
 
     runs.slots, runs.submit = 2, with_slow_first
-    request = Request(("power-all", "lag-then-lose-leader"), execution=Execution(2))
+    request = Request(only=("power-all", "lag-then-lose-leader"), execution=Execution(2))
     carry_out_assessment(read_candidates([Path("now.toml")], None, None, [], None), request, Silent(), seen.append)
     assert [plan.name for plan in runs.plans] == ["lag-then-lose-leader", "power-all", "power-all"]
     stages = [[row.stage for row in progress.rows] for progress in seen]
@@ -267,8 +269,8 @@ def parts_of_shared_run(*, recovered=True, gap_s=8.0, records=(), **changes):
     verdict = {"records": records, "faults": [fault("first", 8.0), fault("second", 2.0, recovered=recovered)]}
     whole = replace(SURVIVED, rto_s=(8.0, 8.0), records=(Check(RECOVERY, metrics={"largest gap s": gap_s}),), **changes)
     names = ("first", "second")
-    examined = with_parts(whole, verdict, dict.fromkeys(names, "leader"), dict.fromkeys(names, ()))
-    return [part_for(name, examined) for name in names]
+    examined = examine_shared_run(whole, verdict, dict.fromkeys(names, "leader"), dict.fromkeys(names, ()))
+    return [extract_part(name, examined) for name in names]
 
 
 def downtimes_of_parts(**shared_run):
@@ -340,4 +342,4 @@ def test_only_a_known_loss_without_a_remedy_is_not_run_with_advice(
     )
     assert (users.lost, users.advice.is_unavoidable) == (9, True)
     assert with_advice.lost if is_repeated else (with_advice.is_skipped and not with_advice.is_promised)
-    assert not headline_of(assessment).safe_only_with_advice
+    assert not headline_facts(assessment).safe_only_with_advice

@@ -13,9 +13,9 @@ import pytest
 import brokerlab
 from checkers.remedy import Remedy
 from checkers.summary import Cause
-from lab.assessment.assess import read_candidates
+from lab.assessment.chosen_candidates import read_candidates
 from lab.assessment.rendering.screen import render_text
-from lab.assessment.rendering.tradeoffs import tradeoffs
+from lab.assessment.rendering.tradeoffs import tradeoff_lines
 from lab.errors import PlanError, SetupError
 from lab.finished_runs.outcome import Outcome
 from lab.plans.planfile import build_plan, read_plan
@@ -321,7 +321,7 @@ def test_side_by_side_a_candidate_without_advice_has_a_latency_too(runs):
     runs.outcome_of = outcome_of
     Path("safe.toml").write_text(Path("now.toml").read_text() + 'flush = "true"\n')
     result = brokerlab.assess("now.toml", "safe.toml", only="power-all", thorough=True)
-    assert [(*line[:2], line[3]) for line in tradeoffs(result.candidates)] == [
+    assert [(*line[:2], line[3]) for line in tradeoff_lines(result.candidates)] == [
         ("now", "a loss in power-all", "1.0 ms (1.0–1.0)"),
         ("now with the advice", "no loss in power-all", "4.0 ms (4.0–4.0)"),
         ("safe", "no loss but no promise in power-all", "4.0 ms (4.0–4.0)"),

@@ -7,7 +7,8 @@ import pytest
 from lab.assessment.cluster_variant import COMMON_LOAD
 from lab.assessment.result import Goal
 from lab.assessment.trials.advice import AdviceSearch
-from lab.assessment.trials.candidate_runs import CandidateRuns, Gate, Method
+from lab.assessment.trials.candidate_result import candidate_result
+from lab.assessment.trials.candidate_runs import CandidateRuns, Gate, RunOptions
 from lab.events.catalogue import EVENTS
 from lab.events.claimed_advice import stops_sends
 from lab.finished_runs.outcome import Outcome
@@ -37,7 +38,7 @@ def candidate(tmp_path, monkeypatch):
 
 def test_the_timer_wheel_is_switched_off_and_the_result_says_so(candidate):
     runs = candidate()
-    for variant in (runs.users, runs.users.changed({"flushDiskType": "SYNC_FLUSH"})):
+    for variant in (runs.baseline, runs.baseline.changed({"flushDiskType": "SYNC_FLUSH"})):
         assert not variant.lacking({"timerWheelEnable": "false"})
     assert "--set timerWheelEnable=true" in runs.configuration.assumed[-1]
 
@@ -54,29 +55,29 @@ def test_the_timer_wheel_is_switched_off_and_the_result_says_so(candidate):
 )
 def test_the_timer_wheel_is_left_alone_where_it_matters_or_does_not_exist(candidate, reason):
     runs = candidate(**reason)
-    assert runs.users.lacking({"timerWheelEnable": "false"})
+    assert runs.baseline.lacking({"timerWheelEnable": "false"})
     assert not any("timerWheelEnable" in sentence for sentence in runs.configuration.assumed)
 
 
 def test_timers_may_fire_late_in_the_runs_of_events_and_never_in_those_that_measure_latency(candidate):
     runs = candidate()
-    assert runs.users.plan.cluster.timer_slack == Duration.parse("40ms")
+    assert runs.baseline.plan.cluster.timer_slack == Duration.parse("40ms")
     assert any("cluster.timer_slack" in sentence for sentence in runs.configuration.assumed)
-    assert runs.users.calm_plan(1).cluster.timer_slack is None
+    assert runs.baseline.latency_plan(1).cluster.timer_slack is None
 
 
 def test_consumers_poll_in_batches_unless_the_plan_has_its_own_pace(candidate):
-    assert candidate().users.plan.load.poll_batch == 32
-    assert candidate(load={"poll_batch": 2}).users.plan.load.poll_batch == 2
+    assert candidate().baseline.plan.load.poll_batch == 32
+    assert candidate(load={"poll_batch": 2}).baseline.plan.load.poll_batch == 2
 
 
 @pytest.mark.parametrize("is_thorough", [False, True])
 def test_a_start_of_all_jvms_runs_alone_and_with_the_advice_only_if_thorough(candidate, is_thorough):
     runs = candidate()
-    runs.prepare(Method(is_thorough=is_thorough, cpus=2))
+    runs.prepare(RunOptions(is_thorough=is_thorough, cpus=2))
     event = next(event for event in EVENTS if event.name == "restart-all")
-    assert runs.cell(event, runs.users).cell.is_alone
-    assert runs.cell(event, runs.users.changed({"flushDiskType": "SYNC_FLUSH"})).cell.is_alone == is_thorough
+    assert runs.cell(event, runs.baseline).cell.is_alone
+    assert runs.cell(event, runs.baseline.changed({"flushDiskType": "SYNC_FLUSH"})).cell.is_alone == is_thorough
 
 
 def test_only_a_broker_with_a_timer_wheel_gets_the_second_compiler():
@@ -87,15 +88,17 @@ def test_only_a_broker_with_a_timer_wheel_gets_the_second_compiler():
 
 @pytest.mark.parametrize("mode", ["dledger", "controller"])
 def test_only_dledger_is_called_deprecated(candidate, mode):
-    result = candidate(mode=mode).result(SimpleNamespace(of=lambda cell: []))
+    result = candidate_result(candidate(mode=mode), SimpleNamespace(of=lambda cell: []))
     assert any("deprecated" in note for note in result.notes) == result.is_deprecated == (mode == "dledger")
 
 
 @pytest.mark.parametrize("copies", [1, 2])
 def test_advice_that_waits_for_the_only_slave_needs_all_replicas(candidate, copies):
     runs = candidate(mode="master-slave")
-    runs.advice.steps[Goal.ONE_NODE] = runs.users.changed({"brokerRole": "SYNC_MASTER", "inSyncReplicas": str(copies)})
-    assert runs.result(SimpleNamespace(of=lambda cell: [])).advice_needs_all_replicas is (copies == 2)
+    runs.advice.steps[Goal.ONE_NODE] = runs.baseline.changed(
+        {"brokerRole": "SYNC_MASTER", "inSyncReplicas": str(copies)}
+    )
+    assert candidate_result(runs, SimpleNamespace(of=lambda cell: [])).advice_needs_all_replicas is (copies == 2)
 
 
 ALL_IN_SYNC = {"allAckInSyncStateSet": "true", "minInSyncReplicas": "2"}
@@ -110,7 +113,7 @@ def first_advice(name, users):
 
 
 def test_with_controllers_only_waiting_for_every_replica_promises_to_outlast_a_lag(candidate):
-    users, lag = candidate(mode="controller", broker=ALL_IN_SYNC).users, event_named("lag-then-lose-leader")
+    users, lag = candidate(mode="controller", broker=ALL_IN_SYNC).baseline, event_named("lag-then-lose-leader")
     assert not lag.is_promised(users.claims)
     assert event_named("destroy-leader").is_promised(users.claims)
     every_replica = {"allAckInSyncStateSet": "false", "inSyncReplicas": str(users.claims.replicas)}
@@ -120,6 +123,6 @@ def test_with_controllers_only_waiting_for_every_replica_promises_to_outlast_a_l
 
 
 def test_other_events_keep_the_advice_that_survives_a_failed_broker(candidate):
-    advice = first_advice("isolate-leader", candidate(mode="controller").users)
+    advice = first_advice("isolate-leader", candidate(mode="controller").baseline)
     assert advice["allAckInSyncStateSet"] == "true"
     assert "inSyncReplicas" not in advice

@@ -24,21 +24,21 @@ def variant(*, consuming_removes, **load):
 @pytest.mark.parametrize("consuming_removes", [True, False])
 @pytest.mark.parametrize(("event", "rate"), [("destroy-leader", 50), ("restart", 400)])
 def test_consumers_fall_behind_only_where_they_would_empty_the_queue(event, rate, consuming_removes):
-    load = variant(consuming_removes=consuming_removes, rate=rate).plan_of(EVENT[event]).load
+    load = variant(consuming_removes=consuming_removes, rate=rate).event_plan(EVENT[event]).load
     assert (load.consumers / load.handling.s < 0.7 * rate) is consuming_removes
 
 
 def test_the_slow_pace_of_a_user_and_that_of_an_event_and_of_a_latency_run_is_kept():
-    assert variant(consuming_removes=True, handling="5ms").plan_of(EVENT["restart"]).load.handling.s > 0.05
-    assert variant(consuming_removes=True, handling="1s").plan_of(EVENT["restart"]).load.handling.s == 1
-    assert variant(consuming_removes=True).plan_of(EVENT["kill-consumer"]).load.handling.s == 0.01
-    assert variant(consuming_removes=True).calm_plan(1).load.handling.s == 0.001
+    assert variant(consuming_removes=True, handling="5ms").event_plan(EVENT["restart"]).load.handling.s > 0.05
+    assert variant(consuming_removes=True, handling="1s").event_plan(EVENT["restart"]).load.handling.s == 1
+    assert variant(consuming_removes=True).event_plan(EVENT["kill-consumer"]).load.handling.s == 0.01
+    assert variant(consuming_removes=True).latency_plan(1).load.handling.s == 0.001
 
 
 def limited_plan(**claims):
     cluster = variant(consuming_removes=True)
     cluster.claims = replace(cluster.claims, **claims)
-    return cluster.plan_of(EVENT["destroy-leader"])
+    return cluster.event_plan(EVENT["destroy-leader"])
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ import pytest
 
 from checkers.claims import Claims
 from lab.assessment.result import Result
-from lab.assessment.trials.rows import row_of
+from lab.assessment.trials.rows import build_row
 from lab.errors import SetupError
 from lab.finished_runs.outcome import REFUSAL, Outcome
 from lab.plans.node_values import first_with_same_id, number_of
@@ -52,7 +52,7 @@ def test_a_start_ends_at_a_refusal_and_only_then(tmp_path):
 
 @pytest.mark.parametrize(("examined", "result"), [({REFUSAL: LINE}, Result.NO_START), ({}, Result.NOT_TRIED)])
 def test_a_failed_start_is_a_result_only_with_a_servers_refusal(examined, result):
-    row = row_of(EVENT["kill-leader"], Claims(), Outcome(why=("no start",), examined=examined), "", None)
+    row = build_row(EVENT["kill-leader"], Claims(), Outcome(why=("no start",), examined=examined), "", None)
     assert (row.result, LINE in row.reason, row.gate == "invalid") == (result, bool(examined), bool(examined))
 
 
@@ -61,5 +61,5 @@ def test_a_missing_failover_is_a_result_only_with_a_built_mistake(has_failed_ove
     reaction = {"failover": has_failed_over, "producers": has_failed_over}
     fault = FAULT | {"reaction": reaction, "producers": "recovered" if has_failed_over else "after heal"}
     outcome = replace(SURVIVED, examined={"faults": {"leader": fault}, REFUSAL: refusal})
-    row = row_of(EVENT["kill-leader"], Claims(), outcome, "", None)
+    row = build_row(EVENT["kill-leader"], Claims(), outcome, "", None)
     assert (row.result is Result.NO_FAILOVER) == (row.gate == "invalid") == bool(refusal and not has_failed_over)

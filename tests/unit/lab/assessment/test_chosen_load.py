@@ -5,7 +5,7 @@ import contextlib
 
 import pytest
 
-from lab.assessment.chosen_load import with_load
+from lab.assessment.chosen_load import apply_load_options
 from lab.assessment.cluster_variant import common_load
 from lab.errors import PlanError
 from lab.systems.config_parsing.configuration import Configuration
@@ -15,15 +15,15 @@ PLAN = [Configuration("plan", {"load": {"rate": 70}})]
 
 
 def test_the_options_overrule_a_plan_and_bring_enough_producers():
-    load = common_load(with_load(PLAN, 3000, "2KiB"))
+    load = common_load(apply_load_options(PLAN, 3000, "2KiB"))
     assert (load["rate"], load["clients"], load["message_bytes"]) == (3000, 120, 2048)
-    assert common_load(with_load(PLAN, None, 1000))["rate"] == 70
+    assert common_load(apply_load_options(PLAN, None, 1000))["rate"] == 70
 
 
 @pytest.mark.parametrize("size", ["47", "5MB", "large", "-100"])
 def test_an_impossible_size_is_refused(size):
     with pytest.raises(PlanError, match="--size"):
-        with_load(PLAN, None, size)
+        apply_load_options(PLAN, None, size)
 
 
 def test_a_call_that_ignores_its_cancellation_is_no_acknowledgement():

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from lab.assessment.conclusions.comparison import Alternative, differences, recommendation
-from lab.assessment.conclusions.verdict import headline_of
+from lab.assessment.conclusions.verdict import headline_facts
 from lab.assessment.rendering import render_html, render_markdown, render_text
-from lab.assessment.rendering.comparison import CHOICE, comparisons
+from lab.assessment.rendering.comparison import CHOICE, comparison_lists
 from lab.assessment.rendering.summary import closing_lists, headline
 from lab.assessment.result import REACHES_BACK, Advice
 from tests.assessments import ACKS, LOSING, LUCKY, UNDECIDED, UNSYNCED, assessment, candidate, cured, exposure
@@ -20,7 +20,7 @@ FULL_DISK = exposure("rocketmq", "rocketmq/full-disk")
 
 
 def text_below(heading, *candidates):
-    lists = comparisons(assessment(*candidates))
+    lists = comparison_lists(assessment(*candidates))
     return " ".join(point for title, points in lists.items() if heading in title for point in points)
 
 
@@ -71,7 +71,7 @@ def test_staying_has_its_price():
 
 def test_the_first_candidate_is_blamed_like_the_others():
     rows = (replace(LOSING, needs_promotion=True, reaches_back=True), replace(LUCKY, exceeds_downtime=True))
-    first, other = comparisons(assessment(candidate(*rows), candidate(*rows, name="new"))).values()
+    first, other = comparison_lists(assessment(candidate(*rows), candidate(*rows, name="new"))).values()
     assert first == other
     assert first[0].endswith(f"an operator promotes a replica, it lost 412 acknowledged messages. {REACHES_BACK}")
     assert first[1] == "It exceeds the allowed downtime when the leader is killed."
@@ -113,7 +113,7 @@ def test_the_headline_names_the_only_safe_candidate_and_the_untried_events():
     assert "1 event was not tried" in headline(assessment(NOW, NEW, omitted_events=("restart",)))
     lucky = candidate(KEPT[0], replace(KEPT[1], is_promised=False))
     assert headline(assessment(NOW, lucky)).endswith("lost none, without a guarantee")
-    assert not headline_of(assessment(NOW, candidate(*KEPT))).safe_only_with_advice
+    assert not headline_facts(assessment(NOW, candidate(*KEPT))).safe_only_with_advice
 
 
 def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_losses():

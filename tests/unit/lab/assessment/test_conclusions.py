@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from checkers.claims import Claims
-from lab.assessment.conclusions.advice import AdviceState, advice_state, effect_of_advice, steps_of
-from lab.assessment.conclusions.downtime import Downtime, downtime_of
-from lab.assessment.conclusions.table import Harm, Result, Table, harm_of, result_of
-from lab.assessment.conclusions.verdict import Ground, Standing, headline_of, standing_of
+from lab.assessment.conclusions.advice import AdviceState, advice_state, advice_steps, step_effect
+from lab.assessment.conclusions.downtime import Downtime, summarize_downtime
+from lab.assessment.conclusions.table import Harm, Result, Table, classify_harm, row_result
+from lab.assessment.conclusions.verdict import Standing, VerdictReason, candidate_standing, headline_facts
 from lab.assessment.result import PRODUCERS, Advice, Change
 from tests.assessments import FLUSH, LOSING, LUCKY, SAFE, UNDECIDED, UNSYNCED, UNTRIED, assessment, candidate, cured
 from tests.unit.lab.assessment.test_rows import row
@@ -20,20 +20,24 @@ QUORUM = Claims(replicas=3, copies=2, written=True, successor="majority")
 @pytest.mark.parametrize(
     ("stored", "claims", "expected"),
     [
-        ("[a,b]", QUORUM, (Result.PROMISED, Standing.SAFE, Ground.VALID, AdviceState.NOT_NEEDED)),
-        ("[a,b]", Claims(), (Result.UNPROMISED, Standing.LUCKY, Ground.VALID, AdviceState.NOT_NEEDED)),
-        ("[a]", QUORUM, (Result.LOSS, Standing.LOSES, Ground.LOSS, AdviceState.NOT_SOUGHT)),
-        ("[b,a]", QUORUM, (Result.FAILED_CHECK, Standing.FAILS, Ground.FAILED_CHECK, AdviceState.NO_LOSS_TO_AVOID)),
-        (None, QUORUM, (Result.UNDECIDED, Standing.OPEN, Ground.INCOMPLETE, AdviceState.INCOMPLETE)),
+        ("[a,b]", QUORUM, (Result.PROMISED, Standing.SAFE, VerdictReason.VALID, AdviceState.NOT_NEEDED)),
+        ("[a,b]", Claims(), (Result.UNPROMISED, Standing.LUCKY, VerdictReason.VALID, AdviceState.NOT_NEEDED)),
+        ("[a]", QUORUM, (Result.LOSS, Standing.LOSES, VerdictReason.LOSS, AdviceState.NOT_SOUGHT)),
+        (
+            "[b,a]",
+            QUORUM,
+            (Result.FAILED_CHECK, Standing.FAILS, VerdictReason.FAILED_CHECK, AdviceState.NO_LOSS_TO_AVOID),
+        ),
+        (None, QUORUM, (Result.UNDECIDED, Standing.OPEN, VerdictReason.INCOMPLETE, AdviceState.INCOMPLETE)),
     ],
 )
 def test_all_conclusions_follow_the_verdict_of_the_checks(stored, claims, expected):
     story = two_sends().drain(stored) if stored else interrupted_run("unknown")
     one = candidate(row(outcome=judged(story), claims=claims))
     assert (
-        result_of(one.rows[0]),
-        standing_of(one),
-        headline_of(assessment(one)).ground,
+        row_result(one.rows[0]),
+        candidate_standing(one),
+        headline_facts(assessment(one)).reason,
         advice_state(one),
     ) == expected
 
@@ -41,7 +45,7 @@ def test_all_conclusions_follow_the_verdict_of_the_checks(stored, claims, expect
 def test_a_failed_check_beside_an_unfinished_drain_leaves_a_loss_open():
     story = two_sends().drain("[b,a]")
     story.step("D8", ok=False)
-    assert harm_of(row(outcome=judged(story))) is Harm.LOSS_UNDECIDED
+    assert classify_harm(row(outcome=judged(story))) is Harm.LOSS_UNDECIDED
 
 
 @pytest.mark.parametrize(
@@ -78,11 +82,13 @@ def test_why_a_loss_has_no_tried_advice(advice, state):
 @pytest.mark.parametrize(("other", "only"), [(SAFE, UNSYNCED), (LUCKY, None), (LOSING, None)])
 def test_advice_serves_a_single_event_only_if_all_others_are_promised(other, only):
     one = candidate(other, UNSYNCED, changes=(FLUSH,), advised_rows=(cured(other), cured(UNSYNCED)))
-    assert effect_of_advice(one, *steps_of(one)).only_needed_for == only
-    assert effect_of_advice(one, *steps_of(replace(one, advised_rows=one.rows))).only_needed_for is None
+    assert step_effect(one, *advice_steps(one)).only_needed_for == only
+    assert step_effect(one, *advice_steps(replace(one, advised_rows=one.rows))).only_needed_for is None
 
 
 def test_the_longest_downtime_is_one_that_ended_by_itself():
     endless = replace(SAFE, producers_down_s=(70.0, None))
     healed = replace(SAFE, producers_down_s=(60.0, 60.0), waited_for_healing=(PRODUCERS,))
-    assert downtime_of([endless, healed, LUCKY, SAFE], PRODUCERS) == Downtime(True, [endless], [healed], (9.3, LUCKY))
+    assert summarize_downtime([endless, healed, LUCKY, SAFE], PRODUCERS) == Downtime(
+        True, [endless], [healed], (9.3, LUCKY)
+    )

@@ -9,9 +9,10 @@ from types import SimpleNamespace
 import pytest
 
 from lab.assessment.cluster_variant import COMMON_LOAD
-from lab.assessment.conclusions.known_losses import added_by_move
+from lab.assessment.conclusions.known_losses import defects_added_by_move
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.result import Goal
+from lab.assessment.trials.candidate_result import candidate_result
 from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.systems.config_parsing.configuration import Configuration
 from lab.systems.product import Review
@@ -35,8 +36,8 @@ def assessed(tmp_path, monkeypatch):
         cluster = {"system": system, "mode": mode} | ({"version": version} if version else {})
         configuration = Configuration(mode, {"cluster": cluster})
         runs = CandidateRuns(configuration, mode, COMMON_LOAD, tmp_path, Gate(), is_local=False, upgrade_to=upgrade_to)
-        runs.advice.steps |= {goal: runs.users.changed(changes) for goal, changes in (steps or {}).items()}
-        return runs.result(SimpleNamespace(of=lambda cell: []))
+        runs.advice.steps |= {goal: runs.baseline.changed(changes) for goal, changes in (steps or {}).items()}
+        return candidate_result(runs, SimpleNamespace(of=lambda cell: []))
 
     return candidate
 
@@ -70,9 +71,9 @@ def test_the_hint_at_another_mode_names_its_defects(assessed):
 
 def test_a_comparison_names_what_a_move_adds_and_not_what_both_have(assessed):
     pair, controllers = assessed("master-slave"), assessed("controller")
-    assert {loss.mode for loss in added_by_move(controllers, pair)} == {"controller"}
+    assert {loss.mode for loss in defects_added_by_move(controllers, pair)} == {"controller"}
     of_pairs = ["returning-slave-ahead", "emptied-slave-lacks-files"]
-    assert [loss.id for loss in added_by_move(pair, controllers)] == of_pairs
+    assert [loss.id for loss in defects_added_by_move(pair, controllers)] == of_pairs
     assert all("A move to “controller” adds" in text and SHRINK in text for text in forms(pair, controllers))
     assert all("A move to “master-slave” adds" in text and of_pairs[0] in text for text in forms(controllers, pair))
 

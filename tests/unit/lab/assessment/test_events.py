@@ -7,7 +7,7 @@ import pytest
 
 from lab.assessment.cluster_variant import Variant
 from lab.assessment.trials.examination import Examination
-from lab.assessment.trials.rows import row_of
+from lab.assessment.trials.rows import build_row
 from lab.events import CATALOGUE, EVENTS, events_of
 from lab.events.evidence import Gap, consumer_held_messages, missing_proof
 from lab.finished_runs.outcome import read_outcome
@@ -86,11 +86,11 @@ def test_the_row_of_a_whole_run_has_its_handover_and_needs_its_evidence(handover
     if handover is Handover.FAILED:
         monkeypatch.setattr(NodeRestarts, "hand_over", refuse)
     cluster, event = Variant({**SMALL, "simulated": True}), EVENT["restart"]
-    folder = simulate(cluster.plan_of(event), tmp_path).folder
+    folder = simulate(cluster.event_plan(event), tmp_path).folder
     outcome = replace(read_outcome(folder.verdict), folder=str(folder.path))
-    row = row_of(event, cluster.claims, Examination({"restart": event.evidence}, {})(outcome), "", None)
+    row = build_row(event, cluster.claims, Examination({"restart": event.evidence}, {})(outcome), "", None)
     assert (row.verdict, row.handover, row.to_json()["handover"]) == ("valid", handover, handover.value)
     unproven = Examination({"restart": [consumer_held_messages]}, {})(replace(outcome, redelivered=0))
-    row = row_of(event, cluster.claims, unproven, "", None)
+    row = build_row(event, cluster.claims, unproven, "", None)
     assert row.verdict == "unknown"
     assert row.reason.startswith(missing_proof([consumer_held_messages], unproven).text)

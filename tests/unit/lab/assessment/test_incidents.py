@@ -11,9 +11,9 @@ import pytest
 from checkers.claims import Claims
 from checkers.history.meta import Gates
 from lab.assessment.cluster_variant import LIGHT_LOAD, Variant
-from lab.assessment.conclusions.verdict import Ground, headline_of
+from lab.assessment.conclusions.verdict import VerdictReason, headline_facts
 from lab.assessment.result import Assessment, Candidate, Row
-from lab.assessment.trials.rows import row_of
+from lab.assessment.trials.rows import build_row
 from lab.events.evidence import Gap, missing_proof
 from lab.events.forecasts import forecast_of
 from lab.findings.forecast import Loss, Service
@@ -74,7 +74,7 @@ def test_a_run_counts_only_if_its_fault_has_met_the_cluster(event, fault_id, fau
 
 
 def test_sends_that_wait_for_a_quick_restart_do_not_exceed_every_downtime():
-    row = row_of(EVENT["bounce-leader"], REPLICATED, outcome_with("leader", producers="after heal"), "", 5.0)
+    row = build_row(EVENT["bounce-leader"], REPLICATED, outcome_with("leader", producers="after heal"), "", 5.0)
     assert (row.stalls, row.exceeds_downtime) == (False, False)
 
 
@@ -91,11 +91,25 @@ def test_sends_that_wait_for_a_quick_restart_do_not_exceed_every_downtime():
 def test_a_new_event_fails_a_job_only_by_a_loss_unless_it_is_named(verdict, figures, code_if_named, code):
     def assessment(*, gates_only_loss):
         rows = (Row("old", "Old", "valid"), Row("new", "New", verdict, gates_only_loss=gates_only_loss, **figures))
-        return Assessment((Candidate(Configuration("conf", {}), "conf", "nats", "NATS", "", "", rows),))
+        return Assessment(
+            (
+                Candidate(
+                    configuration=Configuration("conf", {}),
+                    name="conf",
+                    system="nats",
+                    title="NATS",
+                    version="",
+                    shape="",
+                    rows=rows,
+                ),
+            )
+        )
 
     assert assessment(gates_only_loss=False).exit_code == code_if_named
     assert assessment(gates_only_loss=True).exit_code == code
-    assert headline_of(assessment(gates_only_loss=True)).ground is (Ground.LOSS if code else Ground.VALID_BUT_EXCUSED)
+    assert headline_facts(assessment(gates_only_loss=True)).reason is (
+        VerdictReason.LOSS if code else VerdictReason.VALID_BUT_EXCUSED
+    )
 
 
 @pytest.mark.parametrize(
@@ -134,7 +148,7 @@ class FullDisk:
 )
 def test_a_full_disk_that_clients_do_not_notice_lasts_until_each_queue_has_needed_room(each_second, lasts_s, is_proven):
     disk, system = FullDisk(each_second), SimpleNamespace(abilities=SimpleNamespace(checkpoint=None))
-    plan = Variant({"load": LIGHT_LOAD}).plan_of(EVENT["disk-full"])
+    plan = Variant({"load": LIGHT_LOAD}).event_plan(EVENT["disk-full"])
     cluster = SimpleNamespace(plan=plan, system=system, infrastructure=SimpleNamespace(failing_disks=disk))
     watch = DiskWatch(cluster, ["a"], lambda: Counter(fast=50 * disk.seconds, slow=8 * disk.seconds))
 
@@ -148,5 +162,7 @@ def test_a_full_disk_that_clients_do_not_notice_lasts_until_each_queue_has_neede
 
 
 def test_a_quick_restart_meets_the_gate_of_sends_during_a_fault_even_under_the_light_load():
-    plan = Variant({"cluster": {"mode": "dledger", "replicas": 3}, "load": LIGHT_LOAD}).plan_of(EVENT["bounce-leader"])
+    plan = Variant({"cluster": {"mode": "dledger", "replicas": 3}, "load": LIGHT_LOAD}).event_plan(
+        EVENT["bounce-leader"]
+    )
     assert min(plan.load.clients, plan.load.rate * plan.fault[0].lasting.s) > Gates().attempts_per_fault

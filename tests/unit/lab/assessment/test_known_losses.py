@@ -6,6 +6,7 @@ import pytest
 
 from checkers.summary import Cause
 from lab.assessment.cluster_variant import COMMON_LOAD, Variant
+from lab.assessment.trials.candidate_result import candidate_result
 from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.events.exposures import exposures_of, unavoidable_loss
 from lab.plans.system_names import ENTRIES
@@ -89,9 +90,9 @@ def test_a_remedy_counts_only_on_the_node_that_acknowledges(table):
 def test_a_setting_that_the_lab_adds_for_its_runs_is_no_remedy_of_the_user(tmp_path):
     tables = {"cluster": {"system": "kafka", "version": "4.1.0"}, "client": {"auto.offset.reset": "latest"}}
     runs = CandidateRuns(Configuration("conf", tables), "conf", COMMON_LOAD, tmp_path, Gate(), is_local=False)
-    assert not runs.users.lacking({"auto.offset.reset": "earliest"})
+    assert not runs.baseline.lacking({"auto.offset.reset": "earliest"})
     runs.events = []
-    found = runs.result(SimpleNamespace()).exposures
+    found = candidate_result(runs, SimpleNamespace()).exposures
     assert [each.is_remedied for each in found if each.loss.run == "kafka-offset-reset"] == [False]
 
 
@@ -99,7 +100,7 @@ def test_a_defect_that_loses_nothing_is_named_and_is_no_exposure(tmp_path):
     tables = {"cluster": {"system": "nats", "version": "2.12.1"}}
     runs = CandidateRuns(Configuration("conf", tables), "conf", COMMON_LOAD, tmp_path, Gate(), is_local=False)
     runs.events = []
-    result = runs.result(SimpleNamespace())
+    result = candidate_result(runs, SimpleNamespace())
     named, exposed = ({each.loss.id for each in found} for found in (result.known_defects, result.exposures))
     assert ("nats-hidden-stream" in named - exposed, "nats-power" in exposed - named) == (True, True)
 

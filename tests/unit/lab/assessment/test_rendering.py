@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.assessment.assess import read_candidates
+from lab.assessment.chosen_candidates import read_candidates
 from lab.assessment.rendering import render_html, render_markdown, render_text, write_page
 from lab.assessment.rendering.phrases import shown_row
-from lab.assessment.rendering.summary import open_questions, three_answers, verdict_text
-from lab.assessment.rendering.tradeoffs import tradeoffs
+from lab.assessment.rendering.summary import loss_stall_and_advice_texts, open_questions, verdict_text
+from lab.assessment.rendering.tradeoffs import tradeoff_lines
 from lab.assessment.result import Advice, Change, Worse, Worsening
 from lab.finished_runs.spread import Spread
 from lab.systems.config_parsing.configuration import Location
@@ -110,7 +110,7 @@ def test_the_verdict_names_the_candidates_that_lost_and_the_downtime_that_was_ke
 def test_an_accepted_loss_is_still_told():
     result = assessment(candidate(SAFE, replace(LOSING, is_accepted=True)))
     assert verdict_text(result) == "valid, apart from 1 accepted event"
-    assert "412 messages" in three_answers(result.candidates[0])[0]
+    assert "412 messages" in loss_stall_and_advice_texts(result.candidates[0])[0]
 
 
 @pytest.mark.parametrize(
@@ -130,24 +130,26 @@ def test_an_accepted_loss_is_still_told():
     ],
 )
 def test_the_first_sentence_claims_no_more_than_the_rows(rows, expected):
-    assert expected in three_answers(candidate(*rows))[0]
+    assert expected in loss_stall_and_advice_texts(candidate(*rows))[0]
 
 
 def test_a_standstill_without_an_end_is_worse_than_any_other():
     endless = replace(SAFE, producers_down_s=(2.0, None))
-    assert three_answers(candidate(LOSING, endless))[1].startswith("Producers stalled until the run ended when a")
+    assert loss_stall_and_advice_texts(candidate(LOSING, endless))[1].startswith(
+        "Producers stalled until the run ended when a"
+    )
 
 
 def test_a_standstill_that_ended_with_the_fault_is_not_told_as_a_recovery():
     healed = replace(UNSYNCED, producers_down_s=(60.0, 60.0), waited_for_healing=("producers",))
     assert shown_row(healed).figures[3] == "60.0 s, until healed"
-    assert three_answers(candidate(LUCKY, healed))[1].startswith(
+    assert loss_stall_and_advice_texts(candidate(LUCKY, healed))[1].startswith(
         "When all nodes lose power (a stall of 60.0 s), producers resume only after the fault has ended. "
         "In the other events they stalled for at most 9.3"
     )
-    assert "60.0 s for a fault of 5 s)" in three_answers(candidate(replace(healed, fault_s=5.0)))[1]
+    assert "60.0 s for a fault of 5 s)" in loss_stall_and_advice_texts(candidate(replace(healed, fault_s=5.0)))[1]
     longest = replace(healed, consumers_down_s=(70.0, 70.0))
-    assert "Consumers stalled for at most 70.0 s" in three_answers(candidate(LUCKY, longest))[1]
+    assert "Consumers stalled for at most 70.0 s" in loss_stall_and_advice_texts(candidate(LUCKY, longest))[1]
 
 
 @every_form
@@ -174,13 +176,15 @@ def test_an_interrupted_search_for_advice_is_not_told_as_a_failed_one(render):
     ],
 )
 def test_advice_is_praised_only_as_far_as_its_table_goes(advised_rows, expected):
-    assert three_answers(candidate(LOSING, UNSYNCED, changes=(ACKS,), advised_rows=advised_rows))[2].endswith(expected)
+    assert loss_stall_and_advice_texts(candidate(LOSING, UNSYNCED, changes=(ACKS,), advised_rows=advised_rows))[
+        2
+    ].endswith(expected)
 
 
 @pytest.mark.parametrize("text", ["<img src=x>\x1b[2J", "`<img src=x>", "a|b\n# <img src=x>"])
 def test_text_from_files_stays_text(text):
-    change = Change(text, text, text, (Location(Path(text), 1, text),), text, text)
-    row = replace(LOSING, title=text, reason=text, command=text, notes=(text,), advice=Advice((change,), text))
+    change = Change(text, text, current=text, places=(Location(Path(text), 1, text),), edit=text, vendor=text)
+    row = replace(LOSING, title=text, reason=text, command=text, notes=(text,), advice=Advice((change,), text=text))
     hostile = candidate(
         row,
         name=text,
@@ -212,7 +216,7 @@ def test_files_to_forward_have_no_absolute_path_and_no_password(tmp_path, monkey
     )
     change = replace(ACKS, places=(Location(Path("/home/alice/my files/app.yml"), 3, "acks"),))
     result = assessment(
-        candidate(row, changes=(change, Change("requirepass", "hunter2", "hunter2"))),
+        candidate(row, changes=(change, Change("requirepass", "hunter2", current="hunter2"))),
         command="lab assess '/home/alice/my files' --set 'ssl.key.password=a hunter2'",
     )
     page = write_page(result, tmp_path / "assessment" / "page.html")
@@ -260,10 +264,10 @@ def test_a_page_begins_with_the_loss_and_says_a_promise_once(render):
 
 def test_advice_with_a_drawback_names_the_only_event_that_needs_it():
     older = candidate(SAFE, UNSYNCED, changes=(FLUSH,), advised_rows=(SAFE, cured(UNSYNCED)))
-    one = three_answers(older)[2]
+    one = loss_stall_and_advice_texts(older)[2]
     assert "needed the change only when all nodes lose power" in one
     older = replace(older, exposures=(exposure("kafka", "kafka-power", is_remedied_by_advice=True),))
-    assert "when the last in-sync replica loses power”." in three_answers(older)[2]
+    assert "when the last in-sync replica loses power”." in loss_stall_and_advice_texts(older)[2]
 
 
 def test_the_first_lines_say_how_several_events_got_worse():
@@ -271,23 +275,23 @@ def test_the_first_lines_say_how_several_events_got_worse():
     result = candidate(
         LOSING, UNSYNCED, changes=(ACKS,), advised_rows=(cured(LOSING), cured(UNSYNCED)), worsenings=worse
     )
-    assert three_answers(result)[2].endswith(": sends stop (one run each).")
+    assert loss_stall_and_advice_texts(result)[2].endswith(": sends stop (one run each).")
 
 
 def test_the_first_table_has_the_standstill_that_the_advice_costs():
     rows = (replace(LOSING, producers_down_s=(3.0, 4.0)), replace(SAFE, producers_down_s=(1.0, 2.0)))
     stalled = replace(cured(LOSING), producers_down_s=(53.0, 53.0), waited_for_healing=("producers",))
-    table = tradeoffs([candidate(*rows, advised_rows=(stalled, rows[1]))])
+    table = tradeoff_lines([candidate(*rows, advised_rows=(stalled, rows[1]))])
     with_advice = f"until the fault ends in {LOSING.event}; otherwise up to 2.0 s"
     assert [line[2] for line in table] == ["up to 4.0 s", with_advice]
 
 
 def test_the_first_lines_have_the_damage_and_the_share_of_the_machine():
     damaged = replace(SAFE, verdict="invalid", findings=("a log has a gap",), processor_wait_s=9.0)
-    losses, standstills, _ = three_answers(candidate(damaged))
+    losses, standstills, _ = loss_stall_and_advice_texts(candidate(damaged))
     assert losses.endswith("(a log has a gap).")
     assert "lack of CPUs" in standstills
-    assert "lack of CPUs" not in three_answers(candidate(SAFE))[1]
+    assert "lack of CPUs" not in loss_stall_and_advice_texts(candidate(SAFE))[1]
 
 
 @every_form

@@ -9,8 +9,8 @@ from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_s
 from checkers.summary import Cause
 from lab.assessment.rendering.phrases import shown_row
 from lab.assessment.result import Worse
-from lab.assessment.trials.advice import Trial
-from lab.assessment.trials.rows import row_of
+from lab.assessment.trials.advice import VariantRun
+from lab.assessment.trials.rows import build_row
 from lab.assessment.trials.worsening import what_got_worse
 from lab.errors import PlanError
 from lab.events import EVENTS, Target
@@ -38,7 +38,7 @@ SURVIVED = Outcome("valid", True, 900, 0, 0, (4.0, 4.2))
 def row(fault_id="leader", outcome=SURVIVED, claims=None, downtime_s=None, **fault):
     outcome = replace(outcome, examined={"faults": {fault_id: FAULT | fault}})
     event = {"all": "power-all", "consumer": "kill-consumer", "disk": "disk-full"}.get(fault_id, "kill-leader")
-    return row_of(EVENT[event], claims or Claims(), outcome, "", downtime_s)
+    return build_row(EVENT[event], claims or Claims(), outcome, "", downtime_s)
 
 
 def saying(*parts):
@@ -124,7 +124,7 @@ def test_only_a_loss_of_nearly_all_messages_before_the_last_fault_may_reach_furt
     losing = replace(SURVIVED, verdict="invalid", lost=160, causes=(Cause("taken-over", "lost", 160, (), (0.0, 4.0)),))
     assert row(outcome=losing).reaches_back
     faults = {"lag": FAULT, "leader": FAULT | {"before": {"acknowledged": 310}}}
-    assert not row_of(EVENT["kill-leader"], Claims(), replace(losing, examined={"faults": faults}), "", None).notes
+    assert not build_row(EVENT["kill-leader"], Claims(), replace(losing, examined={"faults": faults}), "", None).notes
 
 
 def test_a_fault_that_the_lab_cannot_give_a_system_is_refused_unless_it_plays_the_operator():
@@ -158,7 +158,7 @@ def test_a_run_that_cannot_tell_whether_it_lost_messages_confirms_no_advice(conf
     story.step("D8", ok=confirms)
     outcome = judged(story)
     assert (outcome.verdict, outcome.lost, outcome.undecided) == ("invalid", 0, 0)
-    assert Trial({}, outcome, "").avoids_loss is confirms
+    assert VariantRun({}, outcome, "").avoids_loss is confirms
 
 
 def test_a_row_tells_how_many_of_its_lost_messages_consumers_missed():
@@ -184,7 +184,7 @@ def test_a_restart_says_how_the_nodes_were_stopped():
     assert row("roll.1", roll="roll").notes[0].endswith("Leaders came last.")
     assert "moved the leadership" in row("roll.1", roll="roll", handover="done").notes[0]
     outcome = replace(SURVIVED, examined={"faults": {"roll.1": FAULT | {"roll": "roll"}}, "failed sends": 21})
-    assert row_of(EVENT["restart"], Claims(), outcome, "", None).notes[1].startswith("21 sends failed")
+    assert build_row(EVENT["restart"], Claims(), outcome, "", None).notes[1].startswith("21 sends failed")
     assert not row().notes
 
 
@@ -223,4 +223,4 @@ def test_a_loss_is_due_to_the_promotion_only_if_the_old_leader_kept_the_messages
     faults = {"leader": FAULT | {"kind": kind}, OPERATOR: FAULT | {"kind": "promote"}}
     causes = (Cause("taken-over", "lost", 4), Cause("position-reused", "never handled", 3), Cause("unknown", "lost", 2))
     outcome = replace(SURVIVED, verdict="invalid", lost=9, causes=causes, examined={"faults": faults})
-    assert row_of(EVENT["kill-leader"], Claims(written=is_written), outcome, "", None).lost_by_promotion == expected
+    assert build_row(EVENT["kill-leader"], Claims(written=is_written), outcome, "", None).lost_by_promotion == expected

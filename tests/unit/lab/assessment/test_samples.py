@@ -6,18 +6,18 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from lab.assessment.assess import read_candidates
+from lab.assessment.chosen_candidates import read_candidates
 from lab.assessment.cluster_variant import COMMON_LOAD
 from lab.assessment.conclusions.downtime import longest_wait
 from lab.assessment.conclusions.programs import program_table
-from lab.assessment.conclusions.tradeoff import cost_of
+from lab.assessment.conclusions.tradeoff import advice_cost
 from lab.assessment.program_result import ProgramResult, ProgramRow
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.rendering.risk_change_cost import three_lines
 from lab.assessment.result import CONSUMERS, PRODUCERS, Result
 from lab.assessment.trials.candidate_runs import CandidateRuns, Gate
-from lab.assessment.trials.cpu_waits import without_processor_waits
-from lab.assessment.trials.program_rows import row_of_samples
+from lab.assessment.trials.cpu_waits import subtract_cpu_waits
+from lab.assessment.trials.program_rows import merge_samples
 from lab.assessment.trials.sample_cells import SampleRun, can_repeat_in_one_run
 from lab.findings.forecast import Service
 from tests.assessments import SAFE, assessment, candidate
@@ -142,9 +142,9 @@ def test_a_call_that_resumes_without_the_limit_keeps_the_samples(runs):
 def test_every_event_has_plans_for_its_samples(runs):
     (configuration,) = read_candidates([Path("now.toml")], None, None, [f"{k}={v}" for k, v in TO_COPY.items()], None)
     own = CandidateRuns(configuration, "now", COMMON_LOAD, Path("out"), Gate(), is_local=False)
-    for event in (cell.event for cell in own.cells(own.users) if cell.plan):
-        run = SampleRun(1, 4) if can_repeat_in_one_run(event, own.users) else SampleRun(4)
-        assert own.users.plan_of(run.event(event)).fault[0].at.s > 0
+    for event in (cell.event for cell in own.cells(own.baseline) if cell.plan):
+        run = SampleRun(1, 4) if can_repeat_in_one_run(event, own.baseline) else SampleRun(4)
+        assert own.baseline.event_plan(run.event(event)).fault[0].at.s > 0
 
 
 @pytest.mark.parametrize(
@@ -165,7 +165,7 @@ def test_a_repetition_keeps_what_waits_for_a_cpu_do_not_explain(runs, samples, l
 def test_a_wait_explains_only_the_outage_of_its_own_fault():
     starved = FAULT | {"producers_span": (0, 12), "processor_wait": {"node": "broker-a-1", "s": 9.0}}
     faults = {"first": starved, "second": FAULT | {"producers_span": (20, 31)}}
-    assert without_processor_waits(replace(down(12.0), examined={"faults": faults})).rto_s == (11.0, 11.0)
+    assert subtract_cpu_waits(replace(down(12.0), examined={"faults": faults})).rto_s == (11.0, 11.0)
 
 
 @pytest.mark.parametrize(("for_cpu_s", "code"), [(9.0, 3), (1.5, 1)])
@@ -188,7 +188,7 @@ def test_an_outage_is_longer_with_the_advice_only_beyond_the_spread_of_the_timer
 def test_the_cost_has_the_forecast_of_an_event_that_was_not_run(runs, only, expected):
     result = assess(only=only)
     (own,) = result.candidates
-    assert [cost.service for cost in cost_of(own, own.steps).expected] == expected
+    assert [cost.service for cost in advice_cost(own, own.steps).expected] == expected
     assert ("disk is slow, sends slow down or stop" in three_lines(result, own)[2].text) is bool(expected)
 
 
@@ -226,5 +226,5 @@ def test_the_risk_has_the_wait_of_the_programs(figures, wait_s):
 
 def test_the_programs_have_their_worst_result_and_their_longest_downtimes():
     first = ProgramRow(ProgramResult.AT_RISK, producer_down_s=3.0, consumers_down_s=5.0)
-    found = row_of_samples([first, ProgramRow(ProgramResult.UNPROMISED, producer_down_s=4.0, consumers_down_s=1.0)])
+    found = merge_samples([first, ProgramRow(ProgramResult.UNPROMISED, producer_down_s=4.0, consumers_down_s=1.0)])
     assert found == replace(first, producer_down_s=4.0, downtime_samples=2)

@@ -9,12 +9,12 @@ from checkers.summary import Cause
 from lab.assessment.conclusions.advice import AdviceState, advice_state
 from lab.assessment.progress import Progress, RowProgress, Stage
 from lab.assessment.rendering import first_screen, render_markdown, render_text
-from lab.assessment.rendering.differences import Hunk, differing_settings, hunks_of
+from lab.assessment.rendering.differences import Hunk, change_hunks, differing_settings
 from lab.assessment.rendering.folding import worst_first
 from lab.assessment.rendering.live import LiveTable, progress_lines
 from lab.assessment.rendering.opening import opening_lines
 from lab.assessment.result import Timeline
-from lab.assessment.trials.timeline import timeline_of
+from lab.assessment.trials.timeline import build_timeline
 from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.events.row_evidence import Evidence, EvidenceKind
@@ -54,12 +54,12 @@ def test_the_worst_row_comes_first():
 
 
 def test_the_sentence_does_not_pass_a_result_without_a_guarantee_for_safe():
-    assert first_screen.one_sentence(assessment(candidate(SAFE))) == "No message was lost."
-    assert "1 result is not guaranteed" in first_screen.one_sentence(assessment(candidate(SAFE, LUCKY)))
+    assert first_screen.verdict_sentence(assessment(candidate(SAFE))) == "No message was lost."
+    assert "1 result is not guaranteed" in first_screen.verdict_sentence(assessment(candidate(SAFE, LUCKY)))
 
 
 def test_the_live_table_keeps_the_running_rows_on_a_short_screen():
-    rows = [RowProgress("conf", f"event-{number}", "", False, Stage.DONE, LOSING) for number in range(30)]
+    rows = [RowProgress("conf", f"event-{number}", "", False, Stage.DONE, row=LOSING) for number in range(30)]
     rows.append(RowProgress("conf", "power-all", "", True, Stage.RUNNING))
     lines = progress_lines(Progress(tuple(rows), 170.0), 80, 24)
     assert len(lines) == 23
@@ -70,7 +70,7 @@ def test_the_live_table_keeps_the_running_rows_on_a_short_screen():
 def test_without_a_terminal_each_row_is_printed_once(capsys):
     table = LiveTable(verbose=False)
     for stage in (Stage.RUNNING, Stage.DONE, Stage.DONE):
-        table.update(Progress((RowProgress("conf", LOSING.event, "", False, stage, LOSING),), 25.0))
+        table.update(Progress((RowProgress("conf", LOSING.event, "", False, stage, row=LOSING),), 25.0))
     assert capsys.readouterr().err == "0 of 1 rows done; about 30 s left\nisolate-leader: ✗ loses 412 of 4,020\n"
 
 
@@ -80,15 +80,15 @@ def test_a_timeline_counts_from_the_fault_and_has_the_losses_before_and_during_i
         faults=(Fault("cut", rpo={"acked_during": [6.5, 8.0]}),),
         examined={"faults": {"cut": {"span": [6.0, 16.0], "producers_span": [8.0, 12.0]}}},
     )
-    assert timeline_of(outcome) == Timeline(((0.0, 10.0),), ((2.0, 6.0),), (), ((-2.0, 0.0), (0.5, 2.0)))
-    assert timeline_of(replace(outcome, causes=(Cause("unknown", "lost", 9),))).lost == ((0.5, 2.0),)
-    assert timeline_of(replace(outcome, examined={"faults": {"cut": {}}})) is None
+    assert build_timeline(outcome) == Timeline(((0.0, 10.0),), ((2.0, 6.0),), (), ((-2.0, 0.0), (0.5, 2.0)))
+    assert build_timeline(replace(outcome, causes=(Cause("unknown", "lost", 9),))).lost == ((0.5, 2.0),)
+    assert build_timeline(replace(outcome, examined={"faults": {"cut": {}}})) is None
 
 
 def test_the_diff_has_the_spelling_of_the_file_and_removes_only_a_line_that_exists():
     key = "spring.kafka.producer.acks"
-    assert hunks_of(ACKS) == [Hunk("conf/application.yml, line 14", f"{key}=1", f"{key}=all")]
-    assert hunks_of(replace(FLUSH, current="9")) == [Hunk("conf/server.properties, a new line", "", str(FLUSH))]
+    assert change_hunks(ACKS) == [Hunk("conf/application.yml, line 14", f"{key}=1", f"{key}=all")]
+    assert change_hunks(replace(FLUSH, current="9")) == [Hunk("conf/server.properties, a new line", "", str(FLUSH))]
 
 
 def test_a_comparison_has_only_the_settings_that_differ():

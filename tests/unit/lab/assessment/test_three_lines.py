@@ -9,17 +9,17 @@ import pytest
 
 from checkers.facts.group_outages import GroupOutage
 from checkers.summary import Cause
-from lab.assessment.conclusions.downtime import Stop, stop_of
+from lab.assessment.conclusions.downtime import Stop, service_stop
 from lab.assessment.conclusions.programs import program_table
-from lab.assessment.conclusions.risks import Level, level_of
-from lab.assessment.conclusions.tradeoff import Duplicates, added_duplicates, benefit_of, cost_of
+from lab.assessment.conclusions.risks import RiskLevel, worst_risk_level
+from lab.assessment.conclusions.tradeoff import Duplicates, added_duplicates, advice_benefit, advice_cost
 from lab.assessment.program_result import ProgramResult, ProgramRow
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.rendering.causes import cause_line
 from lab.assessment.rendering.drawings import cluster_tiers
-from lab.assessment.rendering.first_screen import headline_tone, one_sentence
+from lab.assessment.rendering.first_screen import headline_tone, verdict_sentence
 from lab.assessment.rendering.folding import compared_rows, folded_rows
-from lab.assessment.rendering.privacy import forwardable
+from lab.assessment.rendering.privacy import redact
 from lab.assessment.rendering.risk_change_cost import three_lines
 from lab.assessment.result import Advice, AdviceStep, Goal, OtherRun
 from lab.assessment.trials.latency_cost import LatencyCost
@@ -69,31 +69,31 @@ def lines_of(result):
 )
 def test_a_service_that_stays_down_is_not_green_but_keeps_the_exit_code(changed, stop):
     result = assessment(candidate(replace(STOPPED, **changed)))
-    assert (stop_of(result.rows[0]), result.exit_code) == (stop, 0)
-    assert (headline_tone(result) == "valid") == (stop is None) == ("stopped" not in one_sentence(result))
+    assert (service_stop(result.rows[0]), result.exit_code) == (stop, 0)
+    assert (headline_tone(result) == "valid") == (stop is None) == ("stopped" not in verdict_sentence(result))
 
 
 @pytest.mark.parametrize(
     ("row", "more", "level", "words"),
     [
-        (UNTRIED, {}, Level.UNKNOWN, "1 event was not tried, so messages may be lost"),
-        (replace(UNTRIED, gates_only_loss=True), {}, Level.UNKNOWN, "1 event was not tried"),
-        (replace(UNDECIDED, is_accepted=True), {}, Level.UNKNOWN, "1 event is undecided"),
-        (SAFE, {"omitted_events": ("a", "b")}, Level.UNKNOWN, "2 events were not tried"),
-        (LUCKY, {}, Level.UNPROMISED, "may have been luck"),
-        (replace(LOSING, is_accepted=True), {}, Level.FAILS, "(412 of 4,020; accepted)"),
-        (STOPPED, {}, Level.STOPS, "sends stop until"),
+        (UNTRIED, {}, RiskLevel.UNKNOWN, "1 event was not tried, so messages may be lost"),
+        (replace(UNTRIED, gates_only_loss=True), {}, RiskLevel.UNKNOWN, "1 event was not tried"),
+        (replace(UNDECIDED, is_accepted=True), {}, RiskLevel.UNKNOWN, "1 event is undecided"),
+        (SAFE, {"omitted_events": ("a", "b")}, RiskLevel.UNKNOWN, "2 events were not tried"),
+        (LUCKY, {}, RiskLevel.UNPROMISED, "may have been luck"),
+        (replace(LOSING, is_accepted=True), {}, RiskLevel.FAILS, "(412 of 4,020; accepted)"),
+        (STOPPED, {}, RiskLevel.STOPS, "sends stop until"),
     ],
 )
 def test_what_is_unknown_or_excused_never_reads_as_safe(row, more, level, words):
     result = assessment(candidate(*PASSED, row), **more)
     risk, _, cost = lines_of(result)
-    assert (level_of(result), words in risk, cost.startswith("Nothing")) == (level, True, False)
+    assert (worst_risk_level(result), words in risk, cost.startswith("Nothing")) == (level, True, False)
 
 
 def test_a_cluster_that_has_passed_all_its_events_is_green():
     result = assessment(candidate(*PASSED, replace(UNTRIED, is_applicable=False)))
-    assert (level_of(result), lines_of(result)[2]) == (Level.SAFE, "Nothing, since nothing changes.")
+    assert (worst_risk_level(result), lines_of(result)[2]) == (RiskLevel.SAFE, "Nothing, since nothing changes.")
 
 
 def test_the_change_is_praised_only_for_the_events_that_it_was_run_on():
@@ -101,7 +101,7 @@ def test_the_change_is_praised_only_for_the_events_that_it_was_run_on():
     undecided = replace(LOSING, event="pause-leader")
     rows = (replace(cured(LOSING), is_promised=False), UNSYNCED, UNDECIDED, STOPPED)
     one = candidate(LOSING, UNSYNCED, hopeless, undecided, STOPPED, SAFE, changes=(ACKS,), advised_rows=rows)
-    benefit = benefit_of(one)
+    benefit = advice_benefit(one)
     assert (benefit.cured, benefit.unpromised, benefit.still_failing) == ([LOSING], [LOSING], [UNSYNCED])
     assert (benefit.unavoidable, benefit.unconfirmed) == ([hopeless], [undecided])
     assert (benefit.still_stopping, benefit.resuming, benefit.not_repeated) == ([STOPPED], [], 1)
@@ -120,20 +120,20 @@ def test_duplicates_are_a_cost_if_the_advice_raises_their_number(before, after, 
 
 def test_the_cost_has_the_duplicates_and_no_latency_that_may_be_noise():
     rough = LatencyCost((Difference("median", Spread((12.0,)), Spread((44.0,)), is_rough=True),))
-    first = AdviceStep(Goal.ONE_NODE, (ACKS,), (replace(cured(LOSING), second_copies=102),), latency_cost=rough)
+    first = AdviceStep(Goal.ONE_NODE, (ACKS,), rows=(replace(cured(LOSING), second_copies=102),), latency_cost=rough)
     one = candidate(replace(LOSING, second_copies=0), steps=(first,))
     assert "102 messages were stored twice instead of none" in lines_of(assessment(one))[2]
     assert "44 ms" not in render_text(assessment(one), verbose=False)
     slower = replace(first, latency_cost=COST)
-    assert cost_of(one, [slower, AdviceStep(Goal.POWER_CUT, (FLUSH,))]).latency == COST.differences[0]
-    assert cost_of(one, [first, AdviceStep(Goal.POWER_CUT, (FLUSH,))]).latency is None
+    assert advice_cost(one, [slower, AdviceStep(Goal.POWER_CUT, (FLUSH,))]).latency == COST.differences[0]
+    assert advice_cost(one, [first, AdviceStep(Goal.POWER_CUT, (FLUSH,))]).latency is None
 
 
 def test_a_group_that_stops_only_with_the_advice_is_a_cost():
     stopped = replace(cured(LOSING), needs_promotion=True, groups_down=GROUP)
-    step = AdviceStep(Goal.ONE_NODE, (ACKS,), (stopped,))
-    assert cost_of(candidate(LOSING), [step]).new_stops == {Stop.ONE_GROUP: [stopped]}
-    assert not cost_of(candidate(stopped), [step]).new_stops
+    step = AdviceStep(Goal.ONE_NODE, (ACKS,), rows=(stopped,))
+    assert advice_cost(candidate(LOSING), [step]).new_stops == {Stop.ONE_GROUP: [stopped]}
+    assert not advice_cost(candidate(stopped), [step]).new_stops
 
 
 def test_only_rows_with_nothing_to_read_are_folded():
@@ -214,7 +214,7 @@ STALLS, HANGS = ProgramRow(ProgramResult.STALL), ProgramRow(ProgramResult.STUCK,
 def test_the_programs_are_blamed_only_for_what_the_cluster_is_cleared_of(row, programs, is_own, is_unexplained):
     result = assessment(candidate(replace(row, programs=programs)))
     table = program_table(result.candidates[0])
-    assert (bool(table.with_own_failure), bool(table.with_unexplained_loss)) == (is_own, is_unexplained)
+    assert (bool(table.rows_failed_by_programs), bool(table.unexplained_loss_rows)) == (is_own, is_unexplained)
     assert ("Check your programs" in lines_of(result)[1]) is is_own
 
 
@@ -222,14 +222,16 @@ def test_the_programs_are_blamed_only_for_what_the_cluster_is_cleared_of(row, pr
     ("programs", "words"), [(STALLS, "stopped in 1 event"), (ProgramRow(ProgramResult.AT_RISK), "not guaranteed")]
 )
 def test_a_valid_headline_has_the_reservations_about_the_programs(programs, words):
-    assert words in one_sentence(assessment(candidate(replace(CLEAN, programs=programs))))
-    assert words not in one_sentence(assessment(candidate(replace(CLEAN, programs=ProgramRow(ProgramResult.NO_LOSS)))))
+    assert words in verdict_sentence(assessment(candidate(replace(CLEAN, programs=programs))))
+    assert words not in verdict_sentence(
+        assessment(candidate(replace(CLEAN, programs=ProgramRow(ProgramResult.NO_LOSS))))
+    )
 
 
 @pytest.mark.parametrize("joint", [" ", "="])
 def test_the_commands_of_programs_keep_their_words_and_lose_their_folders_and_secrets(joint):
     program = "/home/alice/shop place -I/home/alice/lib --rules file:///home/alice/a.yml --password 'open sesame'"
     command = f"lab assess --producer{joint}{shlex.quote(program)}"
-    shown = forwardable(replace(assessment(candidate(CLEAN)), command=command)).command
+    shown = redact(replace(assessment(candidate(CLEAN)), command=command)).command
     words = shlex.split(shlex.split(shown)[-1].removeprefix("--producer="))
     assert words == ["…/shop", "place", "-I…/lib", "--rules", "file://…/a.yml", "--password", "***"]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.assessment.assess import read_candidates
+from lab.assessment.chosen_candidates import read_candidates
 from lab.errors import PlanError
 
 

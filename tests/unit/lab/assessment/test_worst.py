@@ -7,7 +7,7 @@ import pytest
 
 from checkers.reasons import Sentence, SentenceKind
 from checkers.summary import Cause
-from lab.assessment.conclusions.verdict import Ground, headline_of
+from lab.assessment.conclusions.verdict import VerdictReason, headline_facts
 from lab.assessment.result import Result
 from lab.finished_runs.outcome import RECOVERY, Check
 from lab.systems.downloads.program_files import digest_of_programs
@@ -44,7 +44,7 @@ def test_a_loss_within_the_bound_of_a_plan_is_a_loss_everywhere(runs):
     result = assess(only="pause-leader", advice=False)
     (shown,) = result.to_json()["rows"]
     assert (shown["verdict"], shown["result"], result.exit_code) == ("invalid", "loss", 1)
-    assert headline_of(result).ground is Ground.LOSS
+    assert headline_facts(result).reason is VerdictReason.LOSS
 
 
 def test_a_broken_history_proves_no_loss():

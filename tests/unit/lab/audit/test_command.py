@@ -126,7 +126,15 @@ def test_a_finding_takes_the_promise_from_its_rows_only(event, kind, edits, tmp_
     row = row_of(folder, event)
     assert (row.is_promised, [one.kind for one in row.contradicted_by]) == (False, [kind])
     assert row_of(folder, "late-requests").is_promised
-    candidate = Candidate(Configuration("conf", {}), "conf", "nats", "NATS", "", "", (row,))
+    candidate = Candidate(
+        configuration=Configuration("conf", {}),
+        name="conf",
+        system="nats",
+        title="NATS",
+        version="",
+        shape="",
+        rows=(row,),
+    )
     assert row.contradicted_by[0].sentence in cautions(Assessment((candidate,)))[0]
     assert row.contradicted_by[0].problem in split_cautions(Assessment((candidate,)))[0][0]
     assert row_of(edited(tmp_path / "sound", "nats", ALWAYS), event).is_promised

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.assessment.patching import patch_of_audit
+from lab.assessment.patching import write_audit_patch
 from tests.unit.lab.audit.clusters import added_by, audit_of_folder, consumer, edited, forecast_in, stream
 from tests.unit.lab.audit.test_false_passes import kinds_in, written
 
@@ -68,7 +68,9 @@ def test_partitions_in_three_racks_and_in_sync_pass(tmp_path, partition):
 def test_a_value_that_was_set_at_run_time_needs_a_command(tmp_path, origin, entities):
     line = f"log.flush.interval.messages=500 sensitive=false synonyms={{{origin}:log.flush.interval.messages=500}}"
     text = (DUMPS / "kafka" / "brokers.txt").read_text().replace(" are:\n", f" are:\n  {line}\n")
-    patch = patch_of_audit(audit_of_folder(written(tmp_path / "dump", {"brokers.txt": text})), tmp_path / "fix.patch")
+    patch = write_audit_patch(
+        audit_of_folder(written(tmp_path / "dump", {"brokers.txt": text})), tmp_path / "fix.patch"
+    )
     endings = [step.command.partition("--entity-type brokers ")[2] for step in patch.steps if step.command]
     assert endings == [f"{entity} --add-config log.flush.interval.messages=1" for entity in entities]
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.remedy import MODE, Remedy
-from lab.assessment.patching import patch_of_audit
+from lab.assessment.patching import write_audit_patch
 from lab.audit.report import audit_text
 from lab.audit.version_rules import is_broken_promise
 from lab.events.added_defects import added_defects
@@ -112,16 +112,16 @@ def test_the_advice_of_a_version_names_the_defects_that_only_that_version_has(mo
 
 def test_a_patch_names_the_defects_that_break_its_new_promise(tmp_path):
     audit = audit_of_folder(edited(tmp_path / "conf", "rocketmq"), "5.5.1")
-    steps = " ".join(step.text for step in patch_of_audit(audit, tmp_path / "fixes.patch").steps)
+    steps = " ".join(step.text for step in write_audit_patch(audit, tmp_path / "fixes.patch").steps)
     assert ("known-defect-failed-sync" in steps, "known-defect-full-disk" in steps) == (True, False)
 
 
 def test_a_patch_has_the_setting_against_a_broken_promise_unless_that_is_accepted(tmp_path):
     (folder := tmp_path / "conf").mkdir()
     audit = audit_of_folder(three_brokers(folder, DLEDGER), "5.5.1")
-    assert "+recheckReputOffsetFromCq=true" in patch_of_audit(audit, tmp_path / "fixes.patch").path.read_text()
+    assert "+recheckReputOffsetFromCq=true" in write_audit_patch(audit, tmp_path / "fixes.patch").path.read_text()
     findings = tuple(replace(finding, is_accepted=is_broken_promise(finding)) for finding in audit.findings)
-    assert patch_of_audit(replace(audit, findings=findings), tmp_path / "other.patch", ["known-defect"]).path is None
+    assert write_audit_patch(replace(audit, findings=findings), tmp_path / "other.patch", ["known-defect"]).path is None
 
 
 def listed_defects(audit):

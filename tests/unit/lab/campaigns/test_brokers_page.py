@@ -138,7 +138,7 @@ def test_a_cautious_forecast_is_not_counted_as_exactly_right():
 
 def test_steps_are_shown_and_the_wall_time_is_stored(tmp_path):
     one = advised()
-    one = replace(one, steps=(AdviceStep(Goal.ONE_NODE, one.changes[:1], one.advised_rows),))
+    one = replace(one, steps=(AdviceStep(Goal.ONE_NODE, one.changes[:1], rows=one.advised_rows),))
     write_columns(tmp_path / "columns.json", {"kafka": column_of(assessment(one), "", 321.0)})
     text = page(read_columns(tmp_path / "columns.json"))
     assert "step 1: `acks=all`" in text

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from checkers.facts.group_outages import GroupOutage
-from lab.assessment.contradictions import Contradiction, contradiction_of, measured_service
+from lab.assessment.contradictions import Contradiction, find_contradiction, measured_service
 from lab.assessment.result import CONSUMERS, Result
 from lab.campaigns.forecasts import draws
 from lab.campaigns.forecasts.deployments import Deployment, Edit, choices_of, drawn_deployment, edited, systems
@@ -51,7 +51,7 @@ def compared(forecast, row):
 )
 def test_a_planted_wrong_forecast_is_reported_with_its_command(forecast, row, contradiction):
     comparisons = [compared(SAFE, LUCKY), compared(forecast, row)]
-    assert contradiction_of(row, forecast) is contradiction
+    assert find_contradiction(row, forecast) is contradiction
     assert [one.agreement for one in comparisons] == [Agreement.SAFE, Agreement.CONTRADICTED]
     assert exit_code_of(comparisons) is ExitCode.INVALID
     assert "  lab assess conf --only kill-leader --no-advice" in report_lines(comparisons)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.assessment.cluster_variant import common_load, users_variant
+from lab.assessment.cluster_variant import baseline_variant, common_load
 from lab.cluster_server.startup import with_spare_hosts
 from lab.commands.cli import main
 from lab.commands.run_and_judge import tables_of
@@ -86,8 +86,8 @@ def test_each_example_gives_a_plan_with_its_settings_that_run_and_up_accept(syst
 def test_settings_topology_and_fault_are_those_of_the_assessment(system, as_if_fetched):
     configuration = read_configuration(example(system))
     tables = written()
-    assessed, _ = users_variant(configuration, common_load([configuration]))
-    of_event = assessed.plan_of(KILL_LEADER)
+    assessed, _ = baseline_variant(configuration, common_load([configuration]))
+    of_event = assessed.event_plan(KILL_LEADER)
     checked = check_tables(*tables_of(PLAN, RunOptions()))
     assert in_force(checked.settings) == in_force(product_of(of_event).resolved_settings(of_event))
     assert checked.topology == topology_of(of_event)

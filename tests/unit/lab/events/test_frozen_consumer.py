@@ -62,7 +62,7 @@ def test_the_forecast_follows_the_acknowledgements(policy, loss):
 
 def test_rocketmq_gets_consumers_that_share_their_queues():
     cluster = Variant({"cluster": {"mode": "dledger"}, "load": {**COMMON_LOAD, **CONSUMERS}})
-    assert cluster.plan_of(PAUSE_CONSUMER.as_named()).load.pushes
+    assert cluster.event_plan(PAUSE_CONSUMER.as_named()).load.pushes
 
 
 def test_an_event_that_is_left_out_is_not_green_and_changes_neither_the_exit_code_nor_the_advice():

@@ -116,4 +116,4 @@ def test_the_forecast_follows_the_copies_and_names_the_procedure(pair, role, los
 def test_nodes_that_repair_their_logs_return_with_their_stores():
     cluster = Variant({"cluster": {"returns": "empty"}, "load": {}})
     assert cluster.claims.return_procedure is None
-    assert cluster.plan_of(OLD_MASTER_RETURNS).cluster.returns == "as-slave"
+    assert cluster.event_plan(OLD_MASTER_RETURNS).cluster.returns == "as-slave"

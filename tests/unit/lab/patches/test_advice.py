@@ -10,7 +10,7 @@ import pytest
 from click.testing import CliRunner
 
 from checkers.remedy import ChangeKind
-from lab.assessment.patching import patch_of_audit, with_patches
+from lab.assessment.patching import write_advice_patches, write_audit_patch
 from lab.assessment.rendering import render_html, render_markdown, render_text
 from lab.assessment.rendering.differences import IN_APPLICATION
 from lab.assessment.result import AdviceStep, Assessment, Candidate, Change, Goal
@@ -83,7 +83,19 @@ spec:
 
 def shown_hunks(source, settings):
     configuration = read_configuration(source, with_server=False)
-    patched = with_patches(Candidate(configuration, "", "", "", "", "", (), steps=(step(settings),)), Path("runs"))
+    patched = write_advice_patches(
+        Candidate(
+            configuration=configuration,
+            name="",
+            system="",
+            title="",
+            version="",
+            shape="",
+            rows=(),
+            steps=(step(settings),),
+        ),
+        Path("runs"),
+    )
     return [hunk for change in patched.steps[0].changes for hunk in change.hunks]
 
 
@@ -162,7 +174,7 @@ def test_a_patch_names_the_other_topic_that_it_harms(version, replicas, topic, k
     Path("server.properties").write_text(KAFKA)
     line = "Topic: {}\tPartitionCount: 1\tReplicationFactor: {}\tConfigs:\n"
     Path("topics.txt").write_text(line.format("orders", 3) + line.format("traces", replicas))
-    patch = patch_of_audit(audit_source(Path(), AuditOptions(version=version, topic=topic)).worst, Path("fix.patch"))
+    patch = write_audit_patch(audit_source(Path(), AuditOptions(version=version, topic=topic)).worst, Path("fix.patch"))
     assert "min.insync.replicas=2" in patch.settings
     assert [one for one in of_kind(patch, StepKind.PREREQUISITE) if f"`{kind}` for traces" in one.text]
     assert not [one for one in of_kind(patch, StepKind.PREREQUISITE) if "for orders" in one.text]
@@ -172,7 +184,7 @@ def test_a_patch_names_the_other_topic_that_it_harms(version, replicas, topic, k
 @pytest.mark.parametrize(("size", "limit"), [("2Gi", "60MB"), ("3Gi", "1GB"), ("50G", "4GB")])
 def test_the_limit_of_free_space_fits_the_volume(manifest, size, limit):
     (file := Path("q.yaml")).write_text(manifest.replace("SIZE", size))
-    if (patch := patch_of_audit(audit(file), Path("fix.patch"))).path:
+    if (patch := write_audit_patch(audit(file), Path("fix.patch"))).path:
         apply(patch)
     assert re.findall(r"disk_free_limit.absolute = (\w+)", file.read_text()) == [limit]
     assert "disk-limit-above-volume" not in {finding.kind for finding in audit(file).findings}
@@ -186,7 +198,7 @@ def test_the_command_that_grows_a_queue_matches_only_that_queue(vhosts):
     queues = [{"name": "shop/orders.eu", "vhost": vhost, "durable": True, "arguments": arguments} for vhost in vhosts]
     folder = edited(Path("conf"), "rabbitmq")
     (folder / "definitions.json").write_text(json.dumps({"queues": queues}))
-    commands = [shlex.split(one.command) for one in patch_of_audit(audit(folder), Path("fix.patch")).steps]
+    commands = [shlex.split(one.command) for one in write_audit_patch(audit(folder), Path("fix.patch")).steps]
     expected = [["--vhost-pattern", f"^{vhost}$", "--queue-pattern", r"^shop/orders\.eu$"] for vhost in vhosts]
     assert sorted(words[-4:] for words in commands if "grow" in words) == sorted(expected)
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from checkers.remedy import ChangeKind
-from lab.assessment.patching import patch_of_audit, with_patches
+from lab.assessment.patching import write_advice_patches, write_audit_patch
 from lab.assessment.result import AdviceStep, Candidate, Change, Goal
 from lab.audit.sources import AuditOptions, audit_source
 from lab.discovery.reading import read_configuration
@@ -160,8 +160,17 @@ def audit(source):
 
 
 def advised(source, *steps, **options):
-    candidate = Candidate(read_configuration(source, with_server=False, **options), "", "", "", "", "", (), steps=steps)
-    return with_patches(candidate, Path("runs")).patches
+    candidate = Candidate(
+        configuration=read_configuration(source, with_server=False, **options),
+        name="",
+        system="",
+        title="",
+        version="",
+        shape="",
+        rows=(),
+        steps=steps,
+    )
+    return write_advice_patches(candidate, Path("runs")).patches
 
 
 def step(settings, *topology, goal=Goal.ONE_NODE):
@@ -220,7 +229,7 @@ def test_the_audit_no_longer_has_what_its_patch_addressed(system, edit, finding)
 def test_git_takes_any_encoding_without_the_secret(saved, following):
     old, new = both_forms(f"appendonly «no→yes»\n{following}\n«→appendfsync always\n»")
     (file := Path('my "ö".conf')).write_bytes(saved(old))
-    patch = patch_of_audit(audit(file), Path("fix.patch"))
+    patch = write_audit_patch(audit(file), Path("fix.patch"))
     assert SECRET.encode() not in patch.path.read_bytes().replace(b"\0", b"")
     apply(patch)
     assert file.read_bytes() == saved(new)
@@ -320,7 +329,7 @@ def test_a_name_stays_one_word_of_a_command():
 def test_a_patch_replaces_no_other_file():
     folder = edited(Path("conf"), "nats")
     with pytest.raises(PlanError):
-        patch_of_audit(audit(folder), folder / "nats.conf")
+        write_audit_patch(audit(folder), folder / "nats.conf")
 
 
 @pytest.mark.parametrize("is_ephemeral", [True, False])

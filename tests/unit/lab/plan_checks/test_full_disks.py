@@ -73,4 +73,4 @@ def test_a_send_that_waits_for_another_group_does_not_make_a_full_disk_count():
 )
 def test_the_drain_after_a_full_disk_is_brief_unless_much_must_be_read(event, rate, budget_s):
     (tried,) = (each for each in CATALOGUE if getattr(each, "name", "") == event)
-    assert Variant({"load": {"rate": rate}}).plan_of(tried).drain.budget.s == budget_s
+    assert Variant({"load": {"rate": rate}}).event_plan(tried).drain.budget.s == budget_s

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from lab.assessment.assess import read_candidates
+from lab.assessment.chosen_candidates import read_candidates
 from lab.commands.run_and_judge import tables_of
 from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
