@@ -31,6 +31,8 @@ from lab.events.timers import MOST_SAMPLES
 from lab.finished_runs.outcome import Outcome
 from lab.recording.phases import Phase
 
+LONGEST_REPETITION_S: Final = 120.0
+"""A longer run is repeated for its waits for a CPU only if --downtime judges it. Its row tells of those waits."""
 _REPEATED: Final = (
     "A node waited for a CPU while other runs went on, so the downtime is from a second run, made alone, unless the "
     "first one was longer even without those waits."
@@ -110,7 +112,8 @@ class RowRuns:
             return cell
         if self.event_cell.event.is_long:
             return self._next_cell_without_procedure()
-        needs_repetition = any(is_distorted(row_run.run) for row_run in self._verdict_runs())
+        is_worth_repeating = self.downtime_s is not None or self.event_cell.expected_s <= LONGEST_REPETITION_S
+        needs_repetition = is_worth_repeating and any(is_distorted(row_run.run) for row_run in self._verdict_runs())
         if needs_repetition and self.runs.lacks(self.event_cell.alone.cell):
             return self.event_cell.alone
         return self._next_sample_cell()

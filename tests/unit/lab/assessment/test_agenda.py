@@ -144,6 +144,17 @@ def test_a_row_that_waited_for_a_cpu_beside_others_is_repeated_alone_and_keeps_i
     )
 
 
+def test_a_long_run_is_not_repeated_for_a_downtime_that_nobody_judges(runs, monkeypatch):
+    monkeypatch.setattr("lab.assessment.trials.row_runs.LONGEST_REPETITION_S", 1.0)
+    waited = {"faults": {"leader": FAULT | {"processor_wait": {"node": "broker-a-1", "s": 5.0}}}}
+    delayed = replace(SURVIVED, rto_s=(9.0, 9.1), examined=waited)
+    runs.slots, runs.outcome_of = 2, lambda plan: delayed if plan.name == "kill-leader" else SURVIVED
+    row, _ = assess(only="kill-leader,pause-leader", advice=False, jobs=2).rows
+    assert (len(runs.plans), row.producers_down_s[0], row.processor_wait_s) == (2, 9.0, 5.0)
+    assess(only="kill-leader,pause-leader", advice=False, jobs=2, downtime=60.0, fresh=True)
+    assert [plan.name for plan in runs.plans[2:]].count("kill-leader") > 1
+
+
 @pytest.mark.parametrize(("who", "down_s", "not_run"), [("producers", 9.0, 1), ("consumers", 1.0, 0)])
 def test_a_repetition_alone_does_not_hide_a_stall_until_the_healing(runs, who, down_s, not_run):
     stall = {who: RecoveryState.AFTER_HEAL, "reaction": {}, "processor_wait": {"node": "broker-a-1", "s": 1.0}}
