@@ -130,10 +130,11 @@ def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]
         goals = ", ".join(filter(None, (f"{aging.messages:,} messages" if aging.messages else "", aging.until)))
         yield f"{'':>18} load begins, and ages the stores for up to {aging.within}: {goals}"
     yield f"{'0s':>8}           {'the stores have aged' if plan.aging.is_wanted else 'load begins'}"
+    permanent_ids = {fault.id for fault in faults if parse(fault.spec).permanent}
     for fault in faults:
-        is_permanent = parse(fault.spec).permanent
+        is_permanent = fault.id in permanent_ids
         end = "for good" if is_permanent else "to the end" if fault.heal_ns is None else f"to {_seconds(fault.heal_ns)}"
-        waits = _render_wait(fault) + _render_service_waits(fault)
+        waits = _render_wait(fault, permanent_ids) + _render_service_waits(fault)
         yield f"{_seconds(fault.at_ns):>8} {end:<9} {masked_text(fault.spec)} ({fault.id}){waits}"
     if plan.nemesis.adaptive:
         yield f"{'':>18} adaptive faults: {', '.join(plan.nemesis.faults) or 'one to three kinds, by the seed'}"
@@ -142,8 +143,9 @@ def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]
         yield f"Not chosen with this seed, but refused if another seed chooses it: {mistake.words}"
 
 
-def _render_wait(fault: FaultPlan) -> str:
-    event = f"{fault.after} is healed" if fault.after else f"{fault.during} has begun"
+def _render_wait(fault: FaultPlan, permanent_ids: set[str]) -> str:
+    ending = "is done" if fault.after in permanent_ids else "is healed"
+    event = f"{fault.after} {ending}" if fault.after else f"{fault.during} has begun"
     return f", at the earliest: {_seconds(fault.delay_ns)} after {event}" if fault.after or fault.during else ""
 
 
