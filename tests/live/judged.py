@@ -92,7 +92,7 @@ def lab(folder: Path, *arguments: str, shall_be_unknown: bool = False) -> Judged
     shall_be_unknown |= "--lever-flaw" in arguments
     if hidden or (judged.code == UNKNOWN and not shall_be_unknown):
         made_again.append("an overload hid the slow node" if hidden else _why(judged))
-        with _alone():
+        with alone():
             judged = _run(folder, arguments)
     return judged
 
@@ -158,7 +158,8 @@ def with_others() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _alone() -> Iterator[None]:
+def alone() -> Iterator[None]:
+    """Wait until the labs of other tests have ended, and keep new ones from starting meanwhile."""
     with _locked("start", fcntl.LOCK_EX), _locked("running", fcntl.LOCK_EX):
         yield
 

@@ -1,6 +1,7 @@
 """The manual's `lab new` commands are carried out, and its `lab run` and `lab assess` commands are tried as dry runs.
 
-So their plans, files, settings and faults must exist and fit together. test_documents.py parses all other commands.
+So their plans, files, settings and faults must exist and fit together. test_documents.py parses all other commands,
+and tests/live/test_tutorials.py carries out those of the tutorials.
 """
 
 import re
@@ -15,7 +16,8 @@ from click.testing import CliRunner
 from lab.commands.cli import main
 from lab.plans.system_names import ENTRIES
 from lab.systems.registry import product_named
-from tests.unit.lab.reference.test_documents import BLOCK, PAGES, ROOT, typed
+from tests.transcripts import BLOCK, save_files
+from tests.unit.lab.reference.test_documents import PAGES, ROOT, TRANSLATIONS, typed
 
 USERS_FILES = {
     "kafka/server.properties": "process.roles=broker,controller\nnode.id=1\ndefault.replication.factor=3\n"
@@ -40,8 +42,8 @@ USERS_FILES = {
     "build/nats-server": "#!/bin/sh\necho nats-server: v2.12.1\n",
 }
 """Stand-ins for the files that the manual expects its reader to have."""
-NEEDS_MORE = ("compose.yml", "examples/")
-"""Even a dry run of these needs Compose, or the example's own server and client library."""
+NEEDS_MORE = ("compose.yml", "examples/", "runs/search/", "smallest.toml")
+"""Even a dry run of these needs Compose, the example's own server and client library, or the result of a search."""
 
 
 @pytest.fixture
@@ -68,9 +70,10 @@ def failures(lines):
     return failed
 
 
-@pytest.mark.parametrize("page", sorted(set(PAGES) - {ROOT / "README.zh-CN.md"}), ids=lambda path: path.name)
+@pytest.mark.parametrize("page", sorted(set(PAGES) - set(TRANSLATIONS)), ids=lambda path: path.name)
 def test_the_commands_of_a_chapter_pass_as_dry_runs(page: Path, readers_folder):
     lines = list(typed(page.read_text()))
+    save_files(page.read_text(), Path())
     if any(line.startswith("lab new --example") and line.endswith(" conf") for line in lines):
         shutil.rmtree("conf")  # this reader has no files yet
     assert failures(lines) == []

@@ -12,7 +12,7 @@ from checkers.summary import ExitCode
 from lab.commands.cli import main
 from lab.commands.run_and_judge import plan_of
 from lab.plan_checks.options import RunOptions
-from lab.plans.plan_template import new_plan
+from tests.transcripts import BLOCK
 
 ROOT = Path(__file__).resolve().parents[4]
 PAGES = [*ROOT.glob("README*.md"), *(ROOT / "docs").glob("*.md")]
@@ -20,7 +20,8 @@ OTHER_FOLDERS = ("docs/*", "checkers", "nodes", "tests", "examples")
 ALL_PAGES = sorted(
     {*PAGES, *ROOT.glob("*.md"), *(path for name in OTHER_FOLDERS for path in ROOT.glob(f"{name}/**/*.md"))}
 )
-BLOCK = re.compile(r"^```[a-z]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
+TRANSLATIONS = {ROOT / f"{name}.zh-CN.md": ROOT / f"{name}.md" for name in ("README", "docs/tutorial")}
+"""The English original of each Chinese page."""
 TYPED = re.compile(r"(?:^|;) *(?:\$ )?(lab (?:'[^'\n]*'|[^;|\n])+)", re.MULTILINE)
 
 
@@ -56,13 +57,6 @@ def test_a_wrong_line_is_found() -> None:
     text = "```\n$ lab rnu demo\nlab run demo --sed 7    again\nlab check; lab open --all\nlab runs | tail -3\n```"
     assert len(list(typed(text))) == 5
     assert len([line for line in typed(text) if refusal(line)]) == 3
-
-
-def test_the_fault_of_the_tutorial_stands_in_a_new_plan() -> None:
-    """Readers are told to take the # from before it."""
-    fault = re.findall(r"^```toml\n(.*?)^```", (ROOT / "docs/tutorial.md").read_text(), re.MULTILINE | re.DOTALL)
-    assert len(fault) == 1
-    assert "".join(f"#{line}" for line in fault[0].splitlines(keepends=True)) in new_plan("mine.toml", "mine")
 
 
 def test_the_plan_of_the_experiment_is_a_plan(tmp_path: Path) -> None:
@@ -131,14 +125,19 @@ def test_there_are_lines_to_try() -> None:
 
 
 def facts(text: str) -> tuple[set[str], set[str], list[str]]:
-    """What a page has in any language: long figures and words of programs, its links, and its commands."""
+    """What a page has in any language: long figures and words of programs, its links, and its blocks of code.
+
+    Comments at the ends of lines are translated, and the two pages link to each other.
+    """
     plain = re.sub(r"(?<=\d),(?=\d)", "", text)
-    links = {link for link in re.findall(r"\]\(([^)]+)\)", text) if not link.startswith("README")}
-    commands = [line.split("  ")[0] for block in BLOCK.findall(text) for line in block.splitlines()]
-    return {*re.findall(r"\d{3,}|`[^`\n]+`", plain)}, links, commands
+    names = {page.name for pair in TRANSLATIONS.items() for page in pair}
+    links = set(re.findall(r"\]\(([^)]+)\)", text)) - names
+    blocks = [re.sub(r"  +# .*", "", block) for block in BLOCK.findall(text)]
+    return {*re.findall(r"\d{3,}|`[^`\n]+`", plain)}, links, blocks
 
 
-def test_the_readme_says_the_same_in_chinese() -> None:
-    ours, theirs = (facts((ROOT / name).read_text()) for name in ("README.md", "README.zh-CN.md"))
+@pytest.mark.parametrize("page", TRANSLATIONS, ids=lambda path: path.name)
+def test_a_chinese_page_says_the_same(page: Path) -> None:
+    ours, theirs = facts(TRANSLATIONS[page].read_text()), facts(page.read_text())
     assert theirs == ours
     assert all(len(kind) > 5 for kind in ours)
