@@ -80,7 +80,7 @@ from checkers.linearizability.minimize import WALL_S, Minimal, minimize
 from checkers.linearizability.models import NAMES, Model
 from checkers.linearizability.operations import HistoryError, Operation, Operations, columns, with_integer_times
 from checkers.linearizability.partitions import decide_partitions, partition_by_key, with_object_count
-from checkers.linearizability.refusals import with_refusals
+from checkers.linearizability.refusals import mark_refused_operations
 from checkers.linearizability.subhistory import hashable
 from checkers.linearizability.vacuous import unknown_without_success, with_vacuity_note
 from checkers.verdict import Validity
@@ -309,7 +309,7 @@ def loaded_history(history: HistoryLike, model: ModelLike, init: Any = DEFAULT) 
     loaded = history if isinstance(history, History) else History.of(history)
     if loaded.path or not isinstance(model, str):  # the reader of a file has found its refusals
         return loaded
-    operations = with_refusals(loaded.operations, model, init)
+    operations = mark_refused_operations(loaded.operations, model, init)
     return loaded if operations is loaded.operations else replace(loaded, operations=operations)
 
 

@@ -24,7 +24,7 @@ from checkers.facts.fault_windows import phases
 from checkers.facts.leaderships import failovers_s
 from checkers.history.columns import History
 from checkers.history.meta import APPLICATION, ODD_SETTING
-from checkers.programs.result import result_in
+from checkers.programs.result import parse_programs_result
 from checkers.reasons import Sentence, SentenceKind, check_sentence, distinct_sentences
 from checkers.verdict import Record, Validity, Verdict, worst
 from checkers.words import Words
@@ -51,7 +51,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
     that of the run; the advice may name its plan."""
     history = facts.history
     ran = {record.checker for record in records}
-    programs = result_in(_details_of(records, CheckCode.PROGRAMS_GO_ON))
+    programs = parse_programs_result(_details_of(records, CheckCode.PROGRAMS_GO_ON))
     missing = [name for name in required if name not in ran]
     valid = worst(record.valid for record in records)
     if missing or differences_of(history) or facts.restart is not None:
@@ -210,7 +210,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
     met = fault_sends(facts)
     gaps = {fault: risk.gap.value for fault, risk in fault_risks(facts).items() if risk.gap}
     if facts.history.meta.workload == APPLICATION:
-        flows = result_in(_details_of(records, CheckCode.PROGRAMS_GO_ON)).flows
+        flows = parse_programs_result(_details_of(records, CheckCode.PROGRAMS_GO_ON)).flows
         gaps = {fault: gap.value for flow in flows for fault, gap in flow.gaps.items() if gap}
     failovers = failovers_s(facts)
     return [

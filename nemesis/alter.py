@@ -38,13 +38,17 @@ class Alter:
         self._proof = Proof.of(False, reason="nothing was requested")
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Make the change. Raises MissedError if no leader answers, or if there is nothing to change."""
+        """Request the change of the topic, and read it back from the brokers, which gives the proof.
+
+        Raises MissedError if no leader answers, or if there is nothing to change.
+        """
         del fault_id
         if (admin := world.topics) is None:
             raise UnsupportedError(f"{ALTER}: the topics of this system cannot be changed")
         async with admin.lock:
-            brokers = await _brokers(world, admin)
-            requests, begun_ns = await admin.requests(self._change), world.now_ns()
+            brokers = await _await_brokers(world, admin)
+            requests = await admin.requests(self._change)
+            begun_ns = world.now_ns()
             watch = _InterferenceWatch(world)
             watching = asyncio.ensure_future(watch.run())
             try:
@@ -61,25 +65,27 @@ class Alter:
         return Done(tuple(brokers), what, attempt.answered_ns, {"request": recorded}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """The brokers report the change, or something else has kept them from it."""
+        """Return the proof that `inject` has found: the brokers report the change, or something else has kept them from
+        it."""
         del world
         return self._proof
 
     async def heal(self, world: World) -> Done:
-        """Nothing to heal: the change stays."""
+        """Do nothing, since the change of the topic stays."""
         return Done((), "nothing to heal: it is meant to last", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Nothing was to be healed."""
+        """Return a proof that always holds, since nothing was to be healed."""
         del world
         return Proof.of(True)
 
 
-async def _brokers(world: World, admin: TopicAdmin) -> Sequence[str]:
+async def _await_brokers(world: World, admin: TopicAdmin) -> Sequence[str]:
     """Return the brokers of the topic as soon as each group has a leader. Raises MissedError."""
     brokers: list[str] = []
 
     async def have_leaders() -> bool:
+        """Ask for the brokers, keep them, and return whether each group has a leader."""
         brokers[:] = await admin.brokers()
         return bool(brokers)
 
@@ -99,7 +105,7 @@ class _InterferenceWatch:
         self.reason = ""
 
     async def run(self) -> None:
-        """Look until there is a reason, since a fault may begin and end during one request."""
+        """Poll until another fault or the end of a node is seen, since a fault may begin and end during one request."""
         while not self.has_seen():  # noqa: ASYNC110 - neither faults nor exits have an event
             await asyncio.sleep(self._world.patience.poll_s)
 
@@ -109,6 +115,8 @@ class _InterferenceWatch:
         return bool(self.reason)
 
     def _present_reason(self) -> str:
+        """Return what disturbs the cluster now: a node that was paused or has ended, or an active fault; empty if
+        nothing does."""
         processes = self._world.processes
         for node, incarnation in self._incarnations.items():
             if processes.state(node) is NodeState.PAUSED:
@@ -134,8 +142,13 @@ class _Attempt:
     silent: dict[str, str] = field(default_factory=dict)  # the brokers that did not, each with the reason
 
     async def carry_out(self, watch: _InterferenceWatch) -> None:
-        """Send and read back. After an interference, the brokers that still answer get only a short time."""
-        patience, clock = self.world.patience, asyncio.get_running_loop().time
+        """Send the request, and poll the brokers until all report its value or the time is over. A failed request is
+        sent again.
+
+        After an interference, the brokers that still answer get only a short time.
+        """
+        patience = self.world.patience
+        clock = asyncio.get_running_loop().time
         deadline = clock() + max(patience.member_s, patience.start_s)
         await self._send()
         while True:
@@ -152,16 +165,18 @@ class _Attempt:
                 await self._send()
 
     def outcome(self, interference: str) -> tuple[Proof, str]:
-        """Return the proof, and the same in words."""
+        """Return the proof of the request, and the same in words. With an ``interference``, an unconfirmed request has
+        an unknown outcome."""
         if self.is_confirmed:
             return Proof.of(True, reported=self.values), f"read back from {', '.join(self.values)}"
-        doubt = self._doubt()
+        doubt = self._why_unconfirmed()
         if interference:
             proof = Proof.of(True, reported=self.values, reason=doubt, **{UNKNOWN_OUTCOME: interference})
             return proof, f"the outcome is unknown, since {interference}"
         return Proof.of(False, reported=self.values, reason=doubt), doubt
 
-    def _doubt(self) -> str:
+    def _why_unconfirmed(self) -> str:
+        """Return why the request is not confirmed: it failed, or brokers report another value or do not answer."""
         if self.failure:
             return f"the request failed: {self.failure}"
         doubts = [f"{node} reports {value}" for node, value in self.values.items() if value != self.request.value]
@@ -169,6 +184,7 @@ class _Attempt:
         return "; ".join(doubts) or "no broker reports it"
 
     async def _send(self) -> None:
+        """Send the request once, and note when it was answered, and why it failed if it did."""
         try:
             await self.admin.send(self.request)
             self.failure = ""
@@ -177,11 +193,14 @@ class _Attempt:
         self.answered_ns = self.world.now_ns()
 
     async def _read_back(self) -> None:
-        answers = dict(zip(self.brokers, await asyncio.gather(*map(self._answer_of, self.brokers)), strict=True))
+        """Ask all brokers for the request's value, and store their values and the reasons of those that do not tell."""
+        answers = dict(zip(self.brokers, await asyncio.gather(*map(self._ask_broker, self.brokers)), strict=True))
         self.values = {node: answer for node, answer in answers.items() if isinstance(answer, int)}
         self.silent = {node: str(answer) for node, answer in answers.items() if isinstance(answer, LeverError)}
 
-    async def _answer_of(self, node: str) -> int | LeverError | None:
+    async def _ask_broker(self, node: str) -> int | LeverError | None:
+        """Return the value that a broker reports, None if it need not know it, or the error that kept it from
+        answering."""
         if (state := self.world.processes.state(node)) is not NodeState.RUNNING:
             return LeverError(f"it is {state.value}")
         try:
@@ -191,6 +210,7 @@ class _Attempt:
 
 
 def _parse_alter(request: Request) -> FaultSpec:
+    """Return the step for a text such as ``alter:limit``, whose target word names the change."""
     known = [change.value for change in TopicChange]
     if request.word not in known:
         raise unknown_word(request.text, "change", request.word, known)

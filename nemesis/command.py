@@ -36,6 +36,8 @@ def expanded_arguments(argv: Iterable[str], variables: Mapping[str, str]) -> tup
     """Return the arguments with the values of their variables. Raises KeyError for an unknown name."""
 
     def value(match: re.Match[str]) -> str:
+        """Return the value of a matched ``${NAME}``, or for the escaped ``$${NAME}`` the text without its first dollar
+        sign."""
         return match[0][1:] if match["escape"] else variables[match["name"]]
 
     return tuple(_VARIABLE.sub(value, word) for word in argv)
@@ -95,21 +97,22 @@ class CommandStep:
         return Done((target,) if target else (), what, world.now_ns(), {"command": record}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """It has ended in time, and with the expected exit code."""
+        """Return whether the command has ended in time, and with the expected exit code, as a proof."""
         del world
         return Proof.of(False, reason=self._failure) if self._failure else Proof.of(True)
 
     async def heal(self, world: World) -> Done:
-        """Nothing to heal: only another command can undo it."""
+        """Do nothing, since only another command can undo a command."""
         return Done((), "nothing to heal: it is meant to last", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Nothing was to be healed."""
+        """Return a proof that always holds, since nothing was to be healed."""
         del world
         return Proof.of(True)
 
 
 def _parse_command(request: Request) -> FaultSpec:
+    """Return the step for a text such as ``command:leader``, with the command that the plan gives it."""
     word = request.word
     if any(part.rpartition("/")[2] in MOMENT_WORDS for part in word.split("+")):
         raise CatalogueError(f"{request.text}: to wait for an election, add when=elected, and name {THAT_NODE}")

@@ -84,7 +84,8 @@ class FileOperation:
     @property
     def action(self) -> str:
         """What the node was about to do, such as ``rename meta.tmp to meta``."""
-        return f"{_VERBS[self.call]} {f'{self.old_path} to ' if self.old_path else ''}{self.path}"
+        source = f"{self.old_path} to " if self.old_path else ""
+        return f"{_VERBS[self.call]} {source}{self.path}"
 
     def evidence(self) -> dict[str, object]:
         """Return the value of ``moment`` in the record of a fault that has waited for this operation."""
@@ -124,7 +125,7 @@ class FileMoment:
 
     def matches(self, call: FileCall, path: str) -> bool:
         """Return whether an operation fits, whichever occurrence it is."""
-        return call in self.calls and _expression_for(self.pattern).fullmatch(f"/{path}") is not None
+        return call in self.calls and _compile_pattern(self.pattern).fullmatch(f"/{path}") is not None
 
 
 class FileTrap(Protocol):
@@ -153,23 +154,31 @@ class FileWatch(Protocol):
 
 
 def calls_in(when: str) -> frozenset[str]:
-    """Return the words for calls in the value of the option ``when``, unchecked; none for another kind of moment."""
+    """Return the calls that an option such as ``when=file:rename|sync:*`` names, unchecked; none for another kind of
+    moment."""
     word, _, rest = when.partition(":")
     return frozenset(rest.partition(":")[0].split("|")) if word == FILE else frozenset()
 
 
 @lru_cache(maxsize=4096)
 def pattern_for(path: str) -> str:
-    """Return the pattern of a path and its like: each number becomes ``#``, and each generated name ``*``."""
-    pattern = _LONG_NAME.sub(lambda name: name[0] if _WORD.fullmatch(name[0]) else "*", _RESERVED.sub("*", path))
-    pattern = re.sub(r"\*+", "*", re.sub(r"\d+", "#", f"/{pattern}"))
+    """Return the pattern that a path shares with similar ones: each number becomes ``#``, and each generated name
+    ``*``."""
+    pattern = _RESERVED.sub("*", path)
+    pattern = _LONG_NAME.sub(lambda name: name[0] if _WORD.fullmatch(name[0]) else "*", pattern)
+    pattern = re.sub(r"\d+", "#", f"/{pattern}")
+    pattern = re.sub(r"\*+", "*", pattern)
     return pattern if len(pattern) <= PATTERN_MOST else f"{pattern[: PATTERN_MOST - 1]}*"
 
 
 @lru_cache(maxsize=256)
-def _expression_for(pattern: str) -> re.Pattern[str]:
-    """Return the regular expression for paths with a slash in front. It never goes back into a piece between two stars
-    that has matched, so no pattern takes exponential time."""
+def _compile_pattern(pattern: str) -> re.Pattern[str]:
+    """Compile a pattern of paths (``*`` for any text, ``#`` for a number, ``|`` between alternatives) to a regular
+    expression.
+
+    It matches paths with a slash in front. It never goes back into a piece between two stars that has matched, so no
+    pattern takes exponential time.
+    """
     alternatives = []
     for alternative in pattern.split("|"):
         whole = alternative if alternative.startswith(("/", "*")) else f"*/{alternative}"

@@ -29,7 +29,7 @@ class Idle:
         return Done(tuple(hosts), "the producers send nothing", world.now_ns())
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every host that runs has got the order."""
+        """Return the proof that every running client host has got the order to stop sending."""
         return await _confirmation(world)
 
     async def heal(self, world: World) -> Done:
@@ -40,22 +40,25 @@ class Idle:
         return Done(tuple(hosts), "the producers send again" if hosts else "another step stays", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Every host that runs has got the order."""
+        """Return the proof that every running client host has got the order to send again."""
         return Proof.of(True) if world.producers is None else await _confirmation(world)
 
 
 def _producers(world: World) -> Producers:
+    """Return the lab's own producers. Raises UnsupportedError in a cluster without them."""
     if world.producers is None:
         raise UnsupportedError("idle: the lab's own clients do not run in this cluster")
     return world.producers
 
 
 async def _confirmation(world: World) -> Proof:
+    """Return the proof that all running client hosts have confirmed the last order, or name those that have not."""
     silent_hosts = await _producers(world).silent_hosts()
     return Proof.of(False, reason=f"{', '.join(silent_hosts)} did not confirm it") if silent_hosts else Proof.of(True)
 
 
 def _parse_idle(request: Request) -> FaultSpec:
+    """Return the step for the text ``idle``."""
     if request.asked:
         raise CatalogueError(f"{request.text}: idle takes no target; pause:{request.asked} freezes a process")
     return request.spec(Idle, names=())

@@ -20,8 +20,12 @@ AFTERMATH_NS: Final = 1_000_000_000
 
 
 def deciding_moment(verdict: Verdict, facts: Facts, cluster: ClusterHistory) -> int:
-    """Return an instant during the faults that caused the loss; or else that of the last acknowledgement of a lost
-    message, or of the first violation; or else one during the fault with the longest outage."""
+    """Return the instant of a run that best shows the reason for its verdict.
+
+    The first of these that exists is taken: an instant during the faults that caused the loss, the last acknowledgement
+    of a lost message, the first violation, an instant during the fault with the longest outage, and the middle of the
+    load.
+    """
     history = facts.history
     lost = np.concatenate([facts.lost.lost, facts.lost.vanished])
     lost_times: list[int] = np.sort(history.events.time[history.sends.returned[lost]]).tolist()
@@ -49,12 +53,20 @@ def _worst_instant(cluster: ClusterHistory, faults: Sequence[Window], lost_times
     end = max(begin, min(end, run_end))
     edges = [begin, *(time for time in cluster.change_times() if begin < time < end), end]
     before = cluster.at(min(fault.inject_begin for fault in faults) - 1)
-    since, until = max(pairwise(edges), key=lambda span: (_disturbance(cluster.at(span[0]), before), span[1] - span[0]))
+
+    def disturbance_and_length(span: tuple[int, int]) -> tuple[tuple[int, int, bool], int]:
+        """Return the key that prefers the most disturbed span, and among equal ones the longest."""
+        return _disturbance(cluster.at(span[0]), before), span[1] - span[0]
+
+    since, until = max(pairwise(edges), key=disturbance_and_length)
     return max((time for time in lost_times if since <= time < until), default=(since + until) // 2)
 
 
 def _disturbance(state: ClusterState, before: ClusterState) -> tuple[int, int, bool]:
-    """Return a value that is greater the more has gone wrong: rival leaders, then cuts and stops, then a new leader."""
+    """Return a sort key for how much worse a state is than the state `before` the faults.
+
+    Groups with rival leaders count most, then stopped nodes and cut links, then a change of the leader.
+    """
     stopped = sum(node.condition.is_down and node != before.nodes[name] for name, node in state.nodes.items())
     earlier_leaders = before.leaders()
     has_new_leader = any(nodes != earlier_leaders.get(group) for group, nodes in state.leaders().items())

@@ -46,8 +46,8 @@ class ClusterHistory:
 
     def change_times(self) -> list[int]:
         """Return the times at which a node or a link changed, in order. The first is 0."""
-        of_nodes = {time for changes in self.nodes.values() for time, _ in changes}
-        return sorted(of_nodes | {time for time, _ in self.links})
+        node_times = {time for changes in self.nodes.values() for time, _ in changes}
+        return sorted(node_times | {time for time, _ in self.links})
 
     def at(self, time: int) -> ClusterState:
         """Return the state at an instant."""
@@ -60,18 +60,19 @@ def cluster_history(facts: Facts) -> ClusterHistory:
     count. What was not recorded is `Condition.UNKNOWN`, or `Links.has_unknown`."""
     meta = facts.history.meta
     statuses = facts.observed.statuses or facts.observed.appointed
-    groups = _groups(meta, statuses)
+    groups = _replicas_by_group(meta, statuses)
     replicas = list(dict.fromkeys(node for nodes in groups.values() for node in nodes))
-    helpers = _helpers(meta, replicas)
+    helpers = _helpers_by_role(meta, replicas)
     names = list(dict.fromkeys([*replicas, *(node for nodes in helpers.values() for node in nodes), *meta.clients]))
-    answers, exits = _answers(facts, statuses), _exits(facts)
+    answers = _answers_by_node(facts, statuses)
+    exits = _exit_times_by_node(facts)
     faults = [window for window in facts.windows if not spares_load(facts.history, window)]
     nodes = {}
     for node in names:
         is_added_later = node in replicas and meta.group_of_node(node) is None
-        first = Condition.ABSENT if is_added_later else Condition.UNKNOWN
-        own_faults = [window for window in faults if node in window.targets]
-        nodes[node] = node_changes(first, answers.get(node, ()), exits.get(node, ()), own_faults)
+        first_condition = Condition.ABSENT if is_added_later else Condition.UNKNOWN
+        node_faults = [window for window in faults if node in window.targets]
+        nodes[node] = node_changes(first_condition, answers.get(node, ()), exits.get(node, ()), node_faults)
     return ClusterHistory(
         groups=groups,
         helpers=helpers,
@@ -83,48 +84,57 @@ def cluster_history(facts: Facts) -> ClusterHistory:
 
 
 def _value_at(changes: Changes[Value], time: int) -> Value:
+    """Return the value that was in force at a time: that of the last change until then, or else the first."""
     return changes[max(bisect_right(changes, time, key=itemgetter(0)) - 1, 0)][1]
 
 
-def _groups(meta: Meta, statuses: Sequence[Status]) -> dict[str, list[str]]:
+def _replicas_by_group(meta: Meta, statuses: Sequence[Status]) -> dict[str, list[str]]:
     """Return the replicas of each group: those with which the run began, and those that were started later."""
     groups = {name: dict.fromkeys((*group.nodes, *group.learners)) for name, group in meta.groups.items()}
     for status in statuses:
-        if _is_about_group(meta, status):
+        if _is_replica_status(meta, status):
             groups.setdefault(status.group, {})[status.node] = None
     return {name: list(nodes) for name, nodes in groups.items()}
 
 
-def _is_about_group(meta: Meta, status: Status) -> bool:
+def _is_replica_status(meta: Meta, status: Status) -> bool:
     """Tell whether a status is that of a replica. Any other node has the name of its role in place of a group."""
     return status.group in meta.groups or status.group not in ("", meta.role_of(status.node))
 
 
-def _helpers(meta: Meta, replicas: Sequence[str]) -> dict[str, list[str]]:
+def _helpers_by_role(meta: Meta, replicas: Sequence[str]) -> dict[str, list[str]]:
     """Return by role the nodes that are no replicas. Spare brokers that were never started are left out."""
     roles = meta.roles or {"namesrv": meta.name_servers}
     return {role: nodes for role, nodes in roles.items() if nodes and set(nodes).isdisjoint(replicas)}
 
 
-def _answers(facts: Facts, statuses: Sequence[Status]) -> dict[str, list[Answer]]:
-    """Return by node the outcomes of the questions that no fault of the network can have disturbed."""
+def _answers_by_node(facts: Facts, statuses: Sequence[Status]) -> dict[str, list[Answer]]:
+    """Return for each node how it answered the lab's polls, with the role that it reported.
+
+    Only polls over the side channel count, which no fault of the network can have disturbed. A name server reports no
+    status, so its answers to requests for routes are used.
+    """
     meta = facts.history.meta
     answers: dict[str, list[Answer]] = {}
     for status in statuses:
-        has_role = status.answered and _is_about_group(meta, status) and meta.elects(status.group) != "leaderless"
+        has_role = status.answered and _is_replica_status(meta, status) and meta.elects(status.group) != "leaderless"
         role = Role(status.group, status.role, status.term) if has_role else None
-        asked, of_node = status.asked or status.time, answers.setdefault(status.node, [])
-        time = of_node[-1].time if of_node and of_node[-1].asked == asked else status.time  # one answer, several groups
-        of_node.append(Answer(asked, time, status.answered, status.incarnation, role))
-    with_status = set(answers)
+        asked = status.asked or status.time
+        node_answers = answers.setdefault(status.node, [])
+        is_same_poll = bool(node_answers) and node_answers[-1].asked == asked  # one answer, several groups
+        time = node_answers[-1].time if is_same_poll else status.time
+        answer = Answer(asked=asked, time=time, is_answered=status.answered, incarnation=status.incarnation, role=role)
+        node_answers.append(answer)
+    nodes_with_status = set(answers)
     for route in facts.observed.routes:
-        if route.source == SIDE_CHANNEL and route.ns not in with_status:
+        if route.source == SIDE_CHANNEL and route.ns not in nodes_with_status:
             asked = route.asked or route.time
             answers.setdefault(route.ns, []).append(Answer(asked, route.time, route.answered, route.incarnation))
     return answers
 
 
-def _exits(facts: Facts) -> dict[str, list[int]]:
+def _exit_times_by_node(facts: Facts) -> dict[str, list[int]]:
+    """Return for each node the times at which its process exited."""
     exits: dict[str, list[int]] = {}
     for event in facts.history.lab("node-exit"):
         if isinstance(event.value, Mapping):
@@ -133,7 +143,10 @@ def _exits(facts: Facts) -> dict[str, list[int]]:
 
 
 def _link_changes(windows: Sequence[Window], hosts: Mapping[str, str]) -> Iterator[tuple[int, Links]]:
-    """Yield the states of the links between nodes. `hosts` has the host of each node; faults cut hosts apart."""
+    """Yield each time at which the set of cut links changed, with the new state of the links.
+
+    `hosts` has the host of each node, since faults cut hosts apart.
+    """
     faults = [window for window in windows if window.loses_packets]
     times = {0, *(time for fault in faults for time in (fault.inject_end, fault.heal_end))}
     previous = None
@@ -142,7 +155,9 @@ def _link_changes(windows: Sequence[Window], hosts: Mapping[str, str]) -> Iterat
         active = [fault for fault in begun if time < (fault.heal_end if fault.heal_seen else NEVER)]
         proven = [_cut_pairs(fault) for fault in active if fault.injected.holds and fault.cut is not None]
         pairs = frozenset[tuple[str, str]]().union(*proven)
-        cuts = frozenset((a, b) for a in hosts for b in hosts if (hosts[a], hosts[b]) in pairs)
+        cuts = frozenset(
+            (sender, receiver) for sender in hosts for receiver in hosts if (hosts[sender], hosts[receiver]) in pairs
+        )
         has_unproven_healing = any(fault.heal_end <= time and not fault.healed.holds for fault in begun)
         links = Links(cuts, has_unknown=len(proven) < len(active) or has_unproven_healing)
         if links != previous:
@@ -157,7 +172,10 @@ def _cut_pairs(fault: Window) -> Cuts:
 
 
 def _log_ends(facts: Facts, statuses: Sequence[Status]) -> dict[str, list[tuple[int, int]]]:
-    """Return by node the ends that it reported. Masters and slaves call theirs `max`."""
+    """Return for each node how the end of its log moved: the time and the new end, summed over its groups.
+
+    Masters and slaves of RocketMQ report their end under the name `max`.
+    """
     events = facts.history.lab("status")
     maxima = {event.index: as_integer(event.value.get("max")) for event in events if isinstance(event.value, Mapping)}
     last_ends: dict[tuple[str, str], int] = {}  # by node and group

@@ -46,12 +46,16 @@ class _Stop:
 
 @dataclass(frozen=True, slots=True)
 class _Healing:
+    """The fault with the id `fault` is healed."""
+
     time: int
     fault: str
 
 
 @dataclass(frozen=True, slots=True)
 class _Gap:
+    """From `time` on, the lab does not observe the node."""
+
     time: int
 
 
@@ -62,7 +66,7 @@ def node_changes(
     `first`. `answers` are in the order of time, and `faults` are those that have the node as a target."""
     tracker = _Tracker(first)
     changes = [(0, tracker.state())]
-    events: list[Answer | _Stop | _Healing | _Gap] = [*answers, *_stops(exits, faults), *_gaps(answers, exits)]
+    events: list[Answer | _Stop | _Healing | _Gap] = [*answers, *_stop_events(exits, faults), *_gaps(answers, exits)]
     events += _resignations(answers)
     for time, simultaneous in groupby(sorted(events, key=_TIME), _TIME):
         for event in simultaneous:
@@ -83,8 +87,9 @@ def _condition_after(fault: Window) -> Condition | None:
     return Condition.NO_POWER if fault.has(Effect.LOSES_UNSYNCED) else Condition.KILLED
 
 
-def _stops(exits: Sequence[int], faults: Sequence[Window]) -> Iterator[_Stop | _Healing]:
-    """Yield when the node stopped, and when the faults that stopped it were healed."""
+def _stop_events(exits: Sequence[int], faults: Sequence[Window]) -> Iterator[_Stop | _Healing]:
+    """Yield the events at which a node stopped, by a fault or by any other exit, and those at which these faults were
+    healed."""
     unexplained = set(exits)
     for fault in faults:
         if (condition := _condition_after(fault)) is None:
@@ -99,14 +104,20 @@ def _stops(exits: Sequence[int], faults: Sequence[Window]) -> Iterator[_Stop | _
 
 
 def _gaps(answers: Sequence[Answer], exits: Sequence[int]) -> Iterator[_Gap]:
-    """Yield when the lab stopped observing the node. A node that has exited may have been started again since."""
+    """Yield an event for each long pause between the polls of a node, from which on its state is unknown.
+
+    A pause after an exit counts too, since the node may have been started again meanwhile.
+    """
     for time, following in pairwise(sorted([*(answer.time for answer in answers), *exits, int(NEVER)])):
         if following - time > MAX_STATUS_GAP_NS:
             yield _Gap(time + ANSWER_HOLDS_NS)
 
 
 def _resignations(answers: Sequence[Answer]) -> Iterator[Answer]:
-    """Yield the role CHANGING just after each answer of a leader that the next question finds in another role."""
+    """Yield a made-up answer with the role CHANGING for each leader that stepped down between two polls.
+
+    It is dated just after the node's last answer as leader, so that an orderly handover never looks like two leaders.
+    """
     as_leader: dict[str, Answer] = {}  # by group
     for answer in answers:
         if answer.role is None:
@@ -128,11 +139,14 @@ class _Tracker:
         self._incarnation: str | None = None
 
     def state(self) -> NodeState:
+        """Return the node's present state. A fault that stops it counts first, then another exit, then its last
+        answer."""
         by_faults = [condition for fault, condition in self._stops.items() if fault]
         condition = by_faults[-1] if by_faults else self._stops.get("", self._observed)
         return NodeState(condition, tuple(self._roles[group] for group in sorted(self._roles)))
 
     def apply(self, event: Answer | _Stop | _Healing | _Gap) -> None:
+        """Update the node's state by the next event. An answer to a question from before the last stop is ignored."""
         if isinstance(event, _Stop):
             self._stops[event.fault] = event.condition
             self._stopped_at = event.time
@@ -143,9 +157,13 @@ class _Tracker:
             self._stops.pop("", None)
             self._observed = Condition.UNKNOWN
         elif event.asked >= self._stopped_at:
-            self._take(event)
+            self._apply_answer(event)
 
-    def _take(self, answer: Answer) -> None:
+    def _apply_answer(self, answer: Answer) -> None:
+        """Update the node's condition and role from the outcome of one poll.
+
+        A new process ends an exit that no fault explains, and a poll that was answered ends every stop.
+        """
         if answer.incarnation != self._incarnation:
             self._stops.pop("", None)
         self._incarnation = answer.incarnation

@@ -33,37 +33,49 @@ class SoleCopies:
 
 
 def sole_copies(facts: Facts, cluster: ClusterHistory) -> list[SoleCopies]:
-    """Return each series of such messages. A group of one node has none, since nobody expects a second copy there."""
+    """Return the series of acknowledged messages that only one node can hold, since no other replica could copy them.
+
+    A group of one node has none, since nobody expects a second copy there.
+    """
     history = facts.history
-    sends, time = history.sends, history.events.time
+    sends = history.sends
+    time = history.events.time
     states = [(begin, state := cluster.at(begin), state.leaders()) for begin in cluster.change_times()]
     found = []
     for group, replicas in cluster.groups.items():
-        for node in replicas if len(replicas) > 1 else ():
+        if len(replicas) <= 1:
+            continue
+        for node in replicas:
             others = [other for other in replicas if other != node]
-            for begin, end, are_others_down in _times_alone(states, group, node, others):
+            for begin, end, are_others_down in _spans_without_copying(states, group, node, others):
                 rows = facts.promised & sends_to(facts, group) & (time[sends.invoked] >= begin)
                 rows &= time[sends.returned] < end
                 if not are_others_down:
-                    rows &= _answered_by(facts, node)
+                    rows &= _sends_answered_by(facts, node)
                 if rows.any():
                     found.append(SoleCopies(node, np.sort(time[sends.returned[rows]]).tolist(), end))
     return found
 
 
-def _answered_by(facts: Facts, node: str) -> Mask:
+def _sends_answered_by(facts: Facts, node: str) -> Mask:
+    """Return a mask of the sends that this node has answered."""
     history = facts.history
     numbers = [number for number, name in enumerate(history.nodes) if history.meta.node_at(name) == node]
     return np.isin(history.sends.node, numbers)
 
 
-def _times_alone(
+def _spans_without_copying(
     states: Sequence[_State], group: str, node: str, others: Sequence[str]
 ) -> Iterator[tuple[int, int, bool]]:
-    """Yield the begin and the end of each time in which nobody could copy from a node, and whether the other replicas
-    were down throughout. Such a time begins while the node runs, and goes on while it is down. It ends with a
-    new start, since the node may have lost the messages."""
-    begin, are_others_down, was_ended = None, True, False
+    """Yield the spans in which no other replica could copy from a node: begin, end, and whether the others were down
+    throughout.
+
+    A span begins while the node runs, and goes on while it is down. It ends with a new start, since the node may have
+    lost the messages.
+    """
+    begin = None
+    are_others_down = True
+    was_ended = False
     for time, state, leaders in states:
         is_down = state.nodes[node].condition.is_down
         running = [other for other in others if not state.nodes[other].condition.is_down]
@@ -72,7 +84,8 @@ def _times_alone(
             yield begin, time, are_others_down
             begin = None
         if begin is None and is_alone and not is_down:
-            begin, are_others_down = time, True
+            begin = time
+            are_others_down = True
         was_ended = is_down and state.nodes[node].condition is not Condition.PAUSED
         are_others_down = are_others_down and not running
     if begin is not None:

@@ -94,33 +94,39 @@ def isolation_texts(cuts: Cuts, servers: Collection[str], clients: Collection[st
 
     If a host is cut off from all servers, only that host is marked, and not each of the others.
     """
-    isolated = {host: text for host in (*servers, *clients) if (text := _complete_isolation(host, servers, cuts))}
+    isolated = {host: text for host in (*servers, *clients) if (text := _complete_isolation_text(host, servers, cuts))}
     texts = {server: isolated[server] for server in servers if server in isolated}
     others = [host for host in (*servers, *clients) if host not in isolated]
     for server in servers:
-        if server not in isolated and (text := _partial_isolation(server, others, cuts)):
+        if server not in isolated and (text := _partial_isolation_text(server, others, cuts)):
             texts[server] = text
     return texts
 
 
-def _complete_isolation(host: str, servers: Collection[str], cuts: Cuts) -> str:
+def _complete_isolation_text(host: str, servers: Collection[str], cuts: Cuts) -> str:
+    """Return "cut off", "cannot send" or "cannot receive" if that holds between a host and all other servers; else
+    ""."""
     others = [server for server in servers if server != host]
     cannot_send = bool(others) and all((host, other) in cuts for other in others)
     cannot_receive = bool(others) and all((other, host) in cuts for other in others)
     if cannot_send and cannot_receive:
         return "cut off"
-    return "cannot send" if cannot_send else "cannot receive" if cannot_receive else ""
+    if cannot_send:
+        return "cannot send"
+    return "cannot receive" if cannot_receive else ""
 
 
-def _partial_isolation(host: str, others: Collection[str], cuts: Cuts) -> str:
+def _partial_isolation_text(host: str, others: Collection[str], cuts: Cuts) -> str:
+    """Return from which of the `others` a host is cut off, such as "cannot send to broker-a-1"; empty if from none."""
     receivers = [other for other in others if (host, other) in cuts]
     senders = [other for other in others if (other, host) in cuts]
     if receivers == senders:
-        return f"cut off from {_listed(receivers)}" if receivers else ""
-    parts = [f"cannot send to {_listed(receivers)}"] if receivers else []
-    parts += [f"cannot receive from {_listed(senders)}"] if senders else []
+        return f"cut off from {_names_or_count(receivers)}" if receivers else ""
+    parts = [f"cannot send to {_names_or_count(receivers)}"] if receivers else []
+    parts += [f"cannot receive from {_names_or_count(senders)}"] if senders else []
     return "; ".join(parts)
 
 
-def _listed(hosts: Collection[str]) -> str:
+def _names_or_count(hosts: Collection[str]) -> str:
+    """Return the names of a few hosts, or the number of many, such as "5 hosts"."""
     return ", ".join(hosts) if len(hosts) <= NAMES_LISTED else f"{len(hosts)} hosts"

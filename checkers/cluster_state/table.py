@@ -25,7 +25,8 @@ def role_and_term(state: NodeState, words: Words) -> tuple[str, str]:
     led = [role.group for role in state.roles if role.name == LEADER]
     if not led:
         return words.follower if state.roles else "", ""
-    return f"{words.leader} of {', '.join(led) if len(led) <= GROUPS_NAMED else f'{len(led)} {words.queue}s'}", ""
+    groups = ", ".join(led) if len(led) <= GROUPS_NAMED else f"{len(led)} {words.queue}s"
+    return f"{words.leader} of {groups}", ""
 
 
 def node_table(state: ClusterState, log_ends: Mapping[str, int], clients: Collection[str], words: Words) -> list[str]:
@@ -47,6 +48,7 @@ def node_table(state: ClusterState, log_ends: Mapping[str, int], clients: Collec
         return [line.rstrip() for line in render_columns(list(rows.values()))]
 
     def importance(name: str) -> tuple[bool, bool]:
+        """Return the sort key by which a node gets a row in a short table: disturbed nodes first, then leaders."""
         node = state.nodes[name]
         return node.condition.is_down or name in isolation or name in rivals, bool(node.led_groups)
 

@@ -28,40 +28,52 @@ from checkers.text.formatting import at, joined, many
 AFTER_COMMAND: Final = "after-command"
 
 
-def after_command(facts: Facts, loss: Loss) -> LossExplanation | None:
-    """The messages went missing at the time of a command, and no other fault can have taken them. The lab does not know
-    what a command does, so the sentences say only what followed it."""
-    commands = [w for w in facts.windows if w.is_command and recorded_command(w).argv]
+def explain_by_command(facts: Facts, loss: Loss) -> LossExplanation | None:
+    """Explain a loss by an operator's command; return None unless the times fit and no other fault can have taken the
+    messages.
+
+    The lab does not know what a command does, so the sentences say only what followed it.
+    """
+    commands = [window for window in facts.windows if window.is_command and recorded_command(window).argv]
     commands = [command for command in commands if command.inject_begin <= loss.missing_by]
     if not commands or last_eviction_ns(facts) >= loss.sent:
         return None
-    return _by_change_of_leader(facts, loss, commands) or _by_removal(facts, loss, commands)
+    return _explain_by_leader_change(facts, loss, commands) or _explain_by_removal(facts, loss, commands)
 
 
-def _by_change_of_leader(facts: Facts, loss: Loss, commands: Sequence[Window]) -> LossExplanation | None:
-    """Another node began to lead soon after a command, and the messages are from the last moments of the former."""
+def _explain_by_leader_change(facts: Facts, loss: Loss, commands: Sequence[Window]) -> LossExplanation | None:
+    """Explain a loss by a change of the leader that soon followed a command; return None if none fits.
+
+    The lost messages must be from the last moments of the former leader, and no other fault may have been active then.
+    """
     last_sent = facts.history.time_of(int(facts.history.sends.invoked[loss.rows].max()))
     leaders = leaderships(facts, loss.group)
     for former, successor in pairwise(leaders):
-        before = [one for one in commands if one.inject_begin <= successor.first]
-        suspects = [one for one in before if successor.after <= one.inject_end + ONSET_NS]
-        is_of_former = last_sent <= max(former.before, successor.first) + IN_FLIGHT_NS
-        if former.node == successor.node or not suspects or not is_of_former:
+        before = [command for command in commands if command.inject_begin <= successor.first]
+        suspects = [command for command in before if successor.after <= command.inject_end + ONSET_NS]
+        went_to_former = last_sent <= max(former.before, successor.first) + IN_FLIGHT_NS
+        if former.node == successor.node or not suspects or not went_to_former:
             continue
         is_recent = loss.first_ack >= suspects[0].inject_begin - BEHIND_NS
         if is_recent and not _has_other_fault(facts, suspects[0].inject_begin, max(successor.first, loss.last_ack)):
-            return _explanation(f"{sent_text(loss)}.", _change_text(suspects, former, successor), suspects)
+            return _explanation(f"{sent_text(loss)}.", _takeover_text(suspects, former, successor), suspects)
     return None
 
 
-def _change_text(commands: Sequence[Window], former: Leadership, successor: Leadership) -> str:
-    change = f"After {_names(commands)}, {successor.node} took over at {at(successor.first)}"
+def _takeover_text(commands: Sequence[Window], former: Leadership, successor: Leadership) -> str:
+    """Return the sentence that says who took over after these commands, and whether the former leader went on
+    leading."""
+    change = f"After {_commands_text(commands)}, {successor.node} took over at {at(successor.first)}"
     has_stayed = former.last > successor.first + IN_FLIGHT_NS
     return f"{change}, and {former.node} went on leading until {at(former.last)}." if has_stayed else f"{change}."
 
 
-def _by_removal(facts: Facts, loss: Loss, commands: Sequence[Window]) -> LossExplanation | None:
-    """The messages are the oldest of their queues, or a series that reaches up to a command or begins soon after it."""
+def _explain_by_removal(facts: Facts, loss: Loss, commands: Sequence[Window]) -> LossExplanation | None:
+    """Explain a loss by commands that may have deleted the messages; return None if none fits.
+
+    A command fits if the lost messages are the oldest of their queues, or a series that reaches up to the command or
+    begins soon after it. It does not fit if one of them was read well after it.
+    """
     are_oldest = _are_oldest(facts, loss)
     suspects = []
     for command in commands:
@@ -73,14 +85,17 @@ def _by_removal(facts: Facts, loss: Loss, commands: Sequence[Window]) -> LossExp
     if not suspects or _has_other_fault(facts, loss.sent, loss.missing_by):
         return None
     if loss.first_ack > suspects[-1].inject_end:
-        return _explanation(f"{sent_text(loss)}.", f"The loss began right after {_names(suspects)}.", suspects)
+        return _explanation(f"{sent_text(loss)}.", f"The loss began right after {_commands_text(suspects)}.", suspects)
     subject = "it is" if len(loss.rows) == 1 else "they are"
-    return _explanation(f"{sent_text(loss)}.", f"After {_names(suspects)}, {subject} missing.", suspects)
+    return _explanation(f"{sent_text(loss)}.", f"After {_commands_text(suspects)}, {subject} missing.", suspects)
 
 
 def _are_oldest(facts: Facts, loss: Loss) -> bool:
-    """Tell whether no message has stayed that was acknowledged before a lost one of its queue was sent."""
-    sends, queue, survivors = facts.history.sends, facts.send_queue, surviving_sends(facts)
+    """Tell whether the lost messages were the oldest of their queues: no survivor was acknowledged before one of them
+    was sent."""
+    sends = facts.history.sends
+    queue = facts.send_queue
+    survivors = surviving_sends(facts)
     survivors = survivors[facts.logs.drained[sends.value[survivors]]]
     for number in np.unique(queue[loss.rows]).tolist():
         last_lost = sends.invoked[loss.rows[queue[loss.rows] == number]].max()
@@ -90,22 +105,27 @@ def _are_oldest(facts: Facts, loss: Loss) -> bool:
 
 
 def _has_other_fault(facts: Facts, begin: int, end: int) -> bool:
-    """Tell whether a fault of the cluster that is no command lasted in this time, or until shortly before it."""
+    """Tell whether a fault of the cluster, other than a command, was active between two times or ended shortly
+    before."""
     faults = (fault for fault in facts.cluster_windows if not fault.is_command)
     return any(fault.inject_begin <= end and begin <= fault.heal_end + ONSET_NS for fault in faults)
 
 
 def _explanation(sent: str, sequel: str, commands: Sequence[Window]) -> LossExplanation:
-    """Return an explanation that blames a command only if no other one fits the times as well."""
+    """Return the explanation of a loss from two sentences: when the messages were sent, and what followed the commands.
+
+    A single command is quoted and blamed. Of several, none is, since each fits the times.
+    """
     if len(commands) > 1:
         return LossExplanation(AFTER_COMMAND, (sent, sequel))
     line = f"The command was “{recorded_command(commands[0]).line}”."
     return LossExplanation(AFTER_COMMAND, (sent, sequel, line), faults=tuple(commands))
 
 
-def _names(commands: Sequence[Window]) -> str:
+def _commands_text(commands: Sequence[Window]) -> str:
+    """Return how a sentence names these commands, such as "the command f1 at 4.2 s"."""
     if len(commands) > 1:
-        return f"the commands {joined([f'{one.id} at {at(one.inject_end)}' for one in commands], 3)}"
+        return f"the commands {joined([f'{command.id} at {at(command.inject_end)}' for command in commands], 3)}"
     return f"the command {commands[0].id} at {at(commands[0].inject_end)}"
 
 
@@ -117,4 +137,4 @@ def excused_text(facts: Facts) -> str:
     begins = set(np.unique(removals.allowed_from[removals.excused]).tolist())
     commands = [command for command in removing_commands(facts.windows) if command.inject_begin in begins]
     gone = f"{many(count, 'acknowledged message')} {'is' if count == 1 else 'are'} gone"
-    return f"{gone} after {_names(commands)}, as the plan allows with may_remove."
+    return f"{gone} after {_commands_text(commands)}, as the plan allows with may_remove."

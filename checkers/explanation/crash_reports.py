@@ -47,12 +47,16 @@ def crash_report(outcome: CrashOutcome, log: Sequence[LogEntry], shown: Callable
 
 
 def _crash_text(crash: Crash) -> str:
+    """Return the id of the fault that caused a crash, with the file operation at which it struck, if any."""
     return f"{crash.fault}, before {crash.operation}" if crash.operation else crash.fault
 
 
 def _last_entries(outcome: CrashOutcome, log: Sequence[LogEntry]) -> list[LogEntry]:
-    """Return the last lines from the start to the outcome. A node that goes on running has long left the line with the
-    cause behind, so of such a node the first warnings that are new since the crash come before them."""
+    """Return the few lines of a node's log that best show what went wrong after its crash.
+
+    They are the last ones between the restart and the outcome. A node that goes on running has long left the line with
+    the cause behind, so its first warnings that are new since the crash come before them.
+    """
     started = outcome.crash.time - RESOLUTION_NS
     timed = sorted((entry for entry in log if entry.time is not None), key=lambda entry: entry.time or 0)
     since_start = [entry for entry in timed if started <= (entry.time or 0) <= outcome.time]

@@ -14,7 +14,7 @@ from checkers.verdict import Validity
 
 
 def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
-    """Yield the limits of a verdict over a run with faults in idle time.
+    """Yield sentences that say what a verdict does not show, because faults came while the load was idle.
 
     That a fault came before the first message may also explain a failure, so this is said beside any verdict.
     """
@@ -24,25 +24,28 @@ def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
     riskless = {fault for fault, risk in fault_risks(facts).items() if risk.gap}
     effective = (fault for fault in facts.windows if fault.injected.holds and fault.targets and not fault.no_effect)
     faults = [fault for fault in effective if fault.id not in riskless]
-    first = [fault for fault in faults if fault.inject_end < idle.first_load]
-    later = [fault for fault in faults if fault not in first and idle.contains(fault)]
-    if first and valid is Validity.VALID:
-        yield f"{_subject(first)} came before the first message. The cluster took the later ones, and kept them."
-    elif first:
-        yield f"{_subject(first)} came before the first message."
-    if later and valid is Validity.VALID:
-        yield f"{_subject(later)} came while the load was idle, and so tested the stored messages."
+    before_load = [fault for fault in faults if fault.inject_end < idle.first_load]
+    while_idle = [fault for fault in faults if fault not in before_load and idle.contains(fault)]
+    if before_load and valid is Validity.VALID:
+        subject = _faults_subject(before_load)
+        yield f"{subject} came before the first message. The cluster took the later ones, and kept them."
+    elif before_load:
+        yield f"{_faults_subject(before_load)} came before the first message."
+    if while_idle and valid is Validity.VALID:
+        yield f"{_faults_subject(while_idle)} came while the load was idle, and so tested the stored messages."
     if valid is Validity.VALID and recovers_while_idle(facts) and not _sends_show_recovery(facts):
         yield "The load was idle after the last fault, so only the final read shows that the cluster has recovered."
 
 
 def _sends_show_recovery(facts: Facts) -> bool:
     """Tell whether a brief load after the last fault had as many acknowledged sends as the gate asks for."""
-    history, sends = facts.history, facts.history.sends
+    history = facts.history
+    sends = facts.history.sends
     is_later = (history.events.time[sends.invoked] > (last_change(facts) or 0)) & (sends.sentinel == 0)
     return int((facts.promised & is_later).sum()) >= max(1, history.meta.gate_values().recovered_send_ok)
 
 
-def _subject(faults: Sequence[Window]) -> str:
+def _faults_subject(faults: Sequence[Window]) -> str:
+    """Return the subject of a sentence about these faults: "The fault" or "The faults", with their titles and times."""
     names = joined([f"{fault.title} at {at(fault.inject_begin)}" for fault in faults], 3)
     return f"The {'fault' if len(faults) == 1 else 'faults'} {names}"

@@ -14,7 +14,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.explanation.command_explanations import AFTER_COMMAND, after_command
+from checkers.explanation.command_explanations import AFTER_COMMAND, explain_by_command
 from checkers.explanation.diverged_replicas import SPLIT_BRAIN, allowed_split, split_brain, unsynchronised_successor
 from checkers.explanation.idle_consumers import discarded_while_idle
 from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
@@ -57,7 +57,7 @@ from checkers.explanation.loss_sentences import (
 from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.popped_messages import may_have_been_delivered, popped_unanswered
 from checkers.explanation.responsible_settings import Weakness, responsible_settings
-from checkers.explanation.returned_replicas import beginning_not_copied, follower_ahead
+from checkers.explanation.returned_replicas import explain_by_follower_ahead, explain_by_uncopied_beginning
 from checkers.explanation.transaction_explanations import advice_for_transactions, has_only_delays
 from checkers.explanation.unsynced_followers import disk_and_power, successor_lost_power
 from checkers.explanation.window_losses import acknowledged_early
@@ -94,7 +94,7 @@ def explain_loss(facts: Facts, loss: Loss) -> LossExplanation:
         proven = (cause(facts, loss, group) for cause in CAUSES)
     explanation = next(filter(None, proven), None)
     if explanation is None or (explanation.cause == TAKEN_OVER and not explanation.faults):
-        explanation = after_command(facts, loss) or explanation
+        explanation = explain_by_command(facts, loss) or explanation
     if explanation is None:
         return unexplained(facts, loss)
     if group is not None and explanation.faults and explanation.cause not in (SPLIT_BRAIN, AFTER_COMMAND):
@@ -575,8 +575,8 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     came_back_empty,
     only_copy_destroyed,
     acknowledged_alone,
-    beginning_not_copied,
-    follower_ahead,
+    explain_by_uncopied_beginning,
+    explain_by_follower_ahead,
     elected_unclean,
     corrupted,
     gap_after_power_cut,

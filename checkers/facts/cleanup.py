@@ -36,6 +36,8 @@ def possible_cleanup(history: History, windows: Sequence[Window], statuses: Sequ
 
 
 def _possible_lack_of_space(cleanup: Cleanup, windows: Sequence[Window], statuses: Sequence[Status]) -> str:
+    """Return a clause that says why a full disk may have made these nodes delete old messages; empty if it cannot
+    have."""
     if cleanup.disk_share is None:
         return ""
     nodes = {status.node for status in statuses}
@@ -49,8 +51,11 @@ def _possible_lack_of_space(cleanup: Cleanup, windows: Sequence[Window], statuse
 
 
 def has_only_uncopied_beginnings(statuses: Iterable[Status]) -> bool:
-    """Return whether some log of a group begins late, and each node reported an empty log just before every move of
-    its beginning. Then no node has deleted anything."""
+    """Return whether the logs that begin late do so only because their nodes never copied the older part.
+
+    That holds if each node reported an empty log just before every move of its beginning, so no node has deleted
+    anything. It is False if no log begins late.
+    """
     last: dict[str, tuple[int, int]] = {}
     begins_late = False
     for status in statuses:

@@ -22,9 +22,16 @@ def largest_clock_error_ns(windows: Iterable[Window]) -> int:
 
 
 def _error_ns(window: Window) -> float:
+    """Return by how much one fault can have made a clock wrong: its step, plus its drift for as long as it lasted.
+
+    The result is `UNBOUNDED_NS` if the fault has not recorded both.
+    """
     injection = window.evidence.get("inject")
     seen = injection.get(window.targets[0]) if isinstance(injection, Mapping) and window.targets else None
-    step_s, rate = (seen.get("step_s"), seen.get("rate")) if isinstance(seen, Mapping) else (None, None)
+    if not isinstance(seen, Mapping):
+        return UNBOUNDED_NS
+    step_s = seen.get("step_s")
+    rate = seen.get("rate")
     if not isinstance(step_s, int | float) or not isinstance(rate, int | float):
         return UNBOUNDED_NS
     return abs(step_s) * 1e9 + abs(rate) * (window.heal_end - window.inject_begin)

@@ -35,7 +35,7 @@ class RecordedCommand(msgspec.Struct, frozen=True):
 
     @property
     def line(self) -> str:
-        """The arguments, for a sentence."""
+        """The command line, shortened and made safe for quoting in a sentence."""
         return visible_line(clipped(shlex.join(self.argv), SHOWN_CHARACTERS))
 
     @property
@@ -47,9 +47,8 @@ class RecordedCommand(msgspec.Struct, frozen=True):
 
     def failure_text(self, reason: str) -> str:
         """Return the words after the command's name that give the reason of its failure, and its last output."""
-        return f" {reason}; " + (
-            f"its last output is “{self.last_output}”" if self.last_output else "it printed nothing"
-        )
+        output = f"its last output is “{self.last_output}”" if self.last_output else "it printed nothing"
+        return f" {reason}; {output}"
 
 
 def recorded_command(window: Window) -> RecordedCommand:
@@ -65,7 +64,8 @@ def recorded_command(window: Window) -> RecordedCommand:
 
 def failure_text(command: Window) -> str:
     """Return the rest of a sentence that begins with the name of a command which did not end as expected."""
-    evidence, recorded = command.evidence.get("inject"), recorded_command(command)
+    evidence = command.evidence.get("inject")
+    recorded = recorded_command(command)
     reason = visible_line(str(evidence.get("reason", "failed"))) if isinstance(evidence, Mapping) else "failed"
     if not recorded.argv:
         return f" could not be started: {reason}. A run in which it can be decides."
@@ -101,16 +101,22 @@ class Removals:
 
 
 def judge_removals(history: History, windows: Sequence[Window], missing: Mask, gone_by: Int, passed: Int) -> Removals:
-    """Return what the commands among these faults excuse. For each value, `missing` says that the final read lacks it,
-    `gone_by` when readers showed it to be gone, and `passed` when a consumer group went past it without receiving it.
+    """Return which missing messages are excused, because a command among these faults was allowed to remove them.
+
+    The arrays have an entry for each value: `missing` says that the final read lacks it, `gone_by` when readers showed
+    it to be gone, and `passed` when a consumer group went past it without receiving it.
     """
     sent = np.full(len(history.values), NEVER, dtype=np.int64)
     sent[history.sends.value] = history.events.time[history.sends.invoked]
-    consumed, commands = _consumed_at(history), removing_commands(windows)
-    begun, ended = np.full_like(sent, NEVER), np.full_like(sent, NEVER)
+    consumed = _consumed_at(history)
+    commands = removing_commands(windows)
+    begun = np.full_like(sent, NEVER)
+    ended = np.full_like(sent, NEVER)
     for command in reversed(commands):
-        is_covered = (sent if recorded_command(command).may_remove == ALL else consumed) <= command.inject_end
-        begun[is_covered], ended[is_covered] = command.inject_begin, command.inject_end
+        removable_from = sent if recorded_command(command).may_remove == ALL else consumed
+        is_covered = removable_from <= command.inject_end
+        begun[is_covered] = command.inject_begin
+        ended[is_covered] = command.inject_end
     excused = missing & (begun < NEVER) & (gone_by >= begun - OVERTAKING_NS)
     if history.meta.claims.consuming_removes:  # these have left without any command
         excused &= consumed == NEVER
@@ -126,14 +132,15 @@ def judge_removals(history: History, windows: Sequence[Window], missing: Mask, g
 
 def _consumed_at(history: History) -> Int:
     """Return for each value by when every consumer group had handled it; NEVER if one did not, or if there is none."""
-    reads, entries = history.reads, history.entries
+    reads = history.reads
+    entries = history.entries
     by_group = []
     for group in history.meta.consumer_groups:
-        mine = reads.group == (list(history.groups).index(group) if group in history.groups else -2)
-        has_handlers = history.meta.handling_ns is not None or bool((mine & (reads.kind == HANDLE)).any())
-        is_done = mine & (reads.kind == (HANDLE if has_handlers else POLL)) & (reads.type == OK)
+        is_in_group = reads.group == (list(history.groups).index(group) if group in history.groups else -2)
+        has_handlers = history.meta.handling_ns is not None or bool((is_in_group & (reads.kind == HANDLE)).any())
+        is_done = is_in_group & (reads.kind == (HANDLE if has_handlers else POLL)) & (reads.type == OK)
         rows = np.flatnonzero(is_done[entries.read] & (entries.value >= 0))
-        first = np.full(len(history.values), NEVER, dtype=np.int64)
-        np.minimum.at(first, entries.value[rows], history.events.time[reads.returned[entries.read[rows]]])
-        by_group.append(first)
+        first_handled = np.full(len(history.values), NEVER, dtype=np.int64)
+        np.minimum.at(first_handled, entries.value[rows], history.events.time[reads.returned[entries.read[rows]]])
+        by_group.append(first_handled)
     return np.max(by_group, axis=0) if by_group else np.full(len(history.values), NEVER, dtype=np.int64)

@@ -70,19 +70,23 @@ def crash_outcomes(facts: Facts) -> list[CrashOutcome]:
     if not (crashes := recorded_crashes(facts.history)):
         return []
     outcomes = [
-        *(_failed_start(facts, crashes, failure) for failure in failed_starts(facts.history)),
-        *(_vanished_from_node(facts, crashes, vanished) for vanished in recorded_vanishings(facts.history)),
+        *(_failed_start_outcome(facts, crashes, failure) for failure in failed_starts(facts.history)),
+        *(_vanishing_outcome(facts, crashes, vanished) for vanished in recorded_vanishings(facts.history)),
         *_recreated_groups(facts, crashes),
     ]
     return sorted(filter(None, outcomes), key=lambda outcome: outcome.index)
 
 
-def _failed_start(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> CrashOutcome | None:
-    if not (since := _unrecovered_crashes(facts, crashes, failure)):
+def _failed_start_outcome(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> CrashOutcome | None:
+    """Return a node's failed start as an outcome of its last crash, with the excuse if there is one; None if no crash
+    led to it."""
+    if not (unrecovered := _unrecovered_crashes(facts, crashes, failure)):
         return None
     claims = facts.history.meta.claims
-    has_lost_power = _has_lost_power(facts, since)
-    repair = next((one for one in claims.repairs if one.fits(failure.line, has_lost_power=has_lost_power)), None)
+    has_lost_power = _has_lost_power(facts, unrecovered)
+    repair = next(
+        (repair for repair in claims.repairs if repair.fits(failure.line, has_lost_power=has_lost_power)), None
+    )
     excuse = None
     if _has_damaged_store(facts, failure):
         excuse = Excuse.PLAN
@@ -92,12 +96,12 @@ def _failed_start(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) 
         excuse = Excuse.NO_SYNC
     return CrashOutcome(
         finding=FAILED_START,
-        crash=since[-1],
+        crash=unrecovered[-1],
         index=failure.index,
         time=failure.time,
         excuse=excuse,
         repair=repair,
-        earlier=tuple(since[:-1]),
+        earlier=tuple(unrecovered[:-1]),
     )
 
 
@@ -107,36 +111,43 @@ def _has_damaged_store(facts: Facts, failure: FailedStart) -> bool:
     Changed bytes, failed writes and a removal from the group can stay unnoticed for several starts. An emptied store
     explains a failed start only until the node has served with its new one.
     """
-    own_faults = [fault for fault in _faults_by(facts, failure.time) if failure.node in fault.targets]
-    if any(fault.has(Effect.CORRUPTS_STORE, Effect.FAILS_DISK, Effect.REMOVES_MEMBER) for fault in own_faults):
+    node_faults = [fault for fault in _faults_begun_by(facts, failure.time) if failure.node in fault.targets]
+    if any(fault.has(Effect.CORRUPTS_STORE, Effect.FAILS_DISK, Effect.REMOVES_MEMBER) for fault in node_faults):
         return True
     statuses = facts.answers.statuses(failure.node, -1, failure.time)
     last_served = max((status.asked for status in statuses if status.ready), default=-1)
-    return any(fault.has(Effect.LOSES_STORE) and last_served <= fault.inject_end for fault in own_faults)
+    return any(fault.has(Effect.LOSES_STORE) and last_served <= fault.inject_end for fault in node_faults)
 
 
 def _unrecovered_crashes(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> list[Crash]:
-    """Return the node's last crash before a failed start, after those from which it was still recovering then. There
-    are none if it has served since, or if a roll has started it."""
-    of_node = [crash for crash in crashes if crash.node == failure.node and crash.time <= failure.time]
-    if not of_node or failure.fault not in ("", of_node[-1].fault):
+    """Return the crashes that may have caused a failed start: the node's last one, and earlier ones since it last
+    served.
+
+    There are none if it has served since its last crash, or if a roll has started it.
+    """
+    node_crashes = [crash for crash in crashes if crash.node == failure.node and crash.time <= failure.time]
+    if not node_crashes or failure.fault not in ("", node_crashes[-1].fault):
         return []
-    last = of_node[-1]
+    last = node_crashes[-1]
     ready = [status.asked for status in facts.answers.statuses(failure.node, -1, failure.time) if status.ready]
-    has_failed = any((one.node, one.fault) == (last.node, last.fault) for one in failed_starts(facts.history))
+    has_failed = any((start.node, start.fault) == (last.node, last.fault) for start in failed_starts(facts.history))
     if not has_failed and any(asked > last.time for asked in ready):
         return []
     served = max((asked for asked in ready if asked < last.time), default=-1)
-    return [crash for crash in of_node if crash.time > served]
+    return [crash for crash in node_crashes if crash.time > served]
 
 
-def _vanished_from_node(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> CrashOutcome | None:
-    """Any crash of the node may have been the cause. That after which it first said so is blamed, or else the last."""
-    of_node = [crash for crash in crashes if crash.node == vanished.node and crash.time <= vanished.time]
-    if not of_node:
+def _vanishing_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> CrashOutcome | None:
+    """Return a topic or group that a node has lost as an outcome of one of its crashes; None if it never crashed.
+
+    Any crash of the node may have been the cause. That after which it first reported the absence is blamed, or else the
+    last.
+    """
+    node_crashes = [crash for crash in crashes if crash.node == vanished.node and crash.time <= vanished.time]
+    if not node_crashes:
         return None
     lacking_since = _lacking_since(facts, vanished)
-    possible = [crash for crash in of_node if crash.time <= lacking_since] or of_node
+    possible = [crash for crash in node_crashes if crash.time <= lacking_since] or node_crashes
     earlier = [crash for crash in crashes if crash.time <= possible[-1].time]  # a node follows what others have lost
     return CrashOutcome(
         finding=vanished.missing,
@@ -145,7 +156,7 @@ def _vanished_from_node(facts: Facts, crashes: Sequence[Crash], vanished: Vanish
         time=vanished.time,
         name=vanished.name,
         is_recreated=vanished.is_recreated,
-        excuse=_excuse_of_absence(facts, vanished.missing, earlier, vanished.time),
+        excuse=_absence_excuse(facts, vanished.missing, earlier, vanished.time),
     )
 
 
@@ -165,37 +176,42 @@ def _lacking_since(facts: Facts, vanished: Vanished) -> int:
 
 def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashOutcome]:
     """Yield the groups that a member had to create after a crash of a broker, although they had existed before it."""
-    history, reads = facts.history, facts.history.reads
+    history = facts.history
+    reads = facts.history.reads
     served = (reads.kind == POLL) & (reads.type == OK) & (reads.group >= 0)
     asked, answered = (history.events.time[column[served]] for column in (reads.invoked, reads.returned))
-    of_brokers = [crash for crash in crashes if history.meta.group_of_node(crash.node)]
+    broker_crashes = [crash for crash in crashes if history.meta.group_of_node(crash.node)]
     blamed: set[Crash] = set()
     creations = group_creations(history)
     for creation in creations:
         earlier = [other.t_asked for other in creations if other.time < creation.t_asked]
-        existed = int(asked[answered < creation.t_asked].max(initial=max(earlier, default=-1)))
-        if existed < 0:
+        last_existed = int(asked[answered < creation.t_asked].max(initial=max(earlier, default=-1)))
+        if last_existed < 0:
             continue
-        faults = {fault.id for fault in _faults_by(facts, creation.time)}
-        since = [crash for crash in of_brokers if crash.time > existed and crash.fault in faults]
-        if not since or since[-1] in blamed:
+        faults = {fault.id for fault in _faults_begun_by(facts, creation.time)}
+        suspects = [crash for crash in broker_crashes if crash.time > last_existed and crash.fault in faults]
+        if not suspects or suspects[-1] in blamed:
             continue
-        blamed.add(since[-1])
+        blamed.add(suspects[-1])
         yield CrashOutcome(
             finding=Missing.GROUP,
-            crash=next((crash for crash in reversed(since) if crash.operation), since[-1]),
+            crash=next((crash for crash in reversed(suspects) if crash.operation), suspects[-1]),
             index=creation.index,
             time=creation.time,
             name=creation.group,
             is_recreated=True,
             is_cluster_wide=True,
-            excuse=_excuse_of_absence(facts, Missing.GROUP, since, creation.time),
+            excuse=_absence_excuse(facts, Missing.GROUP, suspects, creation.time),
         )
 
 
-def _excuse_of_absence(facts: Facts, missing: Missing, crashes: Sequence[Crash], time: int) -> Excuse | None:
-    """Nodes take topics and groups from each other, so a fault of any node counts."""
-    claims, faults = facts.history.meta.claims, _faults_by(facts, time)
+def _absence_excuse(facts: Facts, missing: Missing, crashes: Sequence[Crash], time: int) -> Excuse | None:
+    """Return why it is no finding that a topic or a consumer group is gone after these crashes; None if it is one.
+
+    Nodes take topics and groups from each other, so a fault of any node counts.
+    """
+    claims = facts.history.meta.claims
+    faults = _faults_begun_by(facts, time)
     is_group = missing is Missing.GROUP
     commands = [fault for fault in faults if fault.is_command] if is_group else removing_commands(faults)
     if commands or any(fault.has(*DAMAGES_STORE, *MOVES_TOPICS) for fault in faults):
@@ -210,20 +226,21 @@ def _excuse_of_absence(facts: Facts, missing: Missing, crashes: Sequence[Crash],
     return Excuse.NO_SYNC if not is_synced and _has_lost_power(facts, crashes) else None
 
 
-def _faults_by(facts: Facts, time: int) -> list[Window]:
+def _faults_begun_by(facts: Facts, time: int) -> list[Window]:
+    """Return the faults of the cluster that had begun by a time, and have hit something."""
     return [fault for fault in facts.cluster_windows if fault.has_hit and fault.inject_begin <= time]
 
 
 def _has_lost_power(facts: Facts, crashes: Sequence[Crash]) -> bool:
     """Tell whether one of these crashes was a power cut, or came while a power cut kept its node down."""
-    return any(
-        cut.has(Effect.LOSES_UNSYNCED) and crash.node in cut.targets and _overlap(cut, fault)
-        for crash in crashes
-        for fault in facts.windows
-        if fault.id == crash.fault
-        for cut in facts.windows
-    )
+    power_cuts = [fault for fault in facts.windows if fault.has(Effect.LOSES_UNSYNCED)]
+    for crash in crashes:
+        causes = [fault for fault in facts.windows if fault.id == crash.fault]
+        if any(crash.node in cut.targets and _overlap(cut, cause) for cause in causes for cut in power_cuts):
+            return True
+    return False
 
 
-def _overlap(one: Window, other: Window) -> bool:
-    return one.inject_begin <= other.heal_begin and other.inject_begin <= one.heal_begin
+def _overlap(first: Window, second: Window) -> bool:
+    """Tell whether two faults were in effect at the same time."""
+    return first.inject_begin <= second.heal_begin and second.inject_begin <= first.heal_begin

@@ -12,7 +12,10 @@ from checkers.words import Words
 
 
 def vanished_text(outcomes: Sequence[CrashOutcome], words: Words) -> str:
-    """Return that the topic or the consumer group of these outcomes, which have the same finding, has vanished."""
+    """Return the sentence that says which topic or consumer group has vanished, from where, and after which crash.
+
+    All `outcomes` have the same finding.
+    """
     first = outcomes[0]
     what = f"The {words.topic if first.finding == Missing.TOPIC else 'consumer group'} {first.name}"
     nodes = joined(list(dict.fromkeys(outcome.crash.node for outcome in outcomes)))
@@ -24,7 +27,7 @@ def vanished_text(outcomes: Sequence[CrashOutcome], words: Words) -> str:
 
 
 def excuse_text(outcome: CrashOutcome) -> str:
-    """Return why an outcome is no finding; empty if it is one."""
+    """Return the sentence that says why something that went wrong after a crash is excused; empty if it is not."""
     if outcome.excuse is None:
         return ""
     if outcome.excuse is Excuse.REPAIR and outcome.repair is not None:

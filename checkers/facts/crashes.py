@@ -62,7 +62,7 @@ def recorded_crashes(history: History) -> list[Crash]:
 
 
 def recorded_vanishings(history: History) -> list[Vanished]:
-    """Return what restarted nodes lacked in the end."""
+    """Return the topics and consumer groups that restarted nodes no longer had at the end of the run."""
     return recorded_values(history, VANISHED, Vanished)
 
 

@@ -25,7 +25,7 @@ from checkers.facts.run_facts import Facts, OperatorRestart
 from checkers.history.columns import Ends, Entries, History, Int, Mask, Reads, Sends
 from checkers.history.event import LAB
 
-_OF_STATE: Final = frozenset(
+_STATE_EVENTS: Final = frozenset(
     {"drain-step", "dump", "status", "route", "membership", "group-final", "pipeline-progress"}
 )
 """The lab's events that describe the cluster at their own time. Its other events are about the whole run."""
@@ -37,8 +37,8 @@ def history_before(history: History, index: int) -> History:
     """Return a history without what clients and nodes did from the event with this index on. No index changes."""
     reads = _first_rows(history.reads, int(np.count_nonzero(history.reads.returned < index)))
     other_events = {
-        f: [event for event in events if event.index < index or (event.process == LAB and f not in _OF_STATE)]
-        for f, events in history.other_events.items()
+        name: [event for event in events if event.index < index or (event.process == LAB and name not in _STATE_EVENTS)]
+        for name, events in history.other_events.items()
     }
     return replace(
         history,
@@ -51,16 +51,20 @@ def history_before(history: History, index: int) -> History:
 
 
 def _first_rows(table: Table, count: int) -> Table:
+    """Return a copy of a table with only the first `count` rows of each column."""
     return replace(table, **{column.name: getattr(table, column.name)[:count] for column in fields(table)})
 
 
 def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> Facts:
-    """Return the facts by which a run with a restart is judged, from those `before` it and those of the whole history.
+    """Return the facts by which a run is judged in which the lab restarted a hung cluster.
 
-    They are the earlier ones if the later ones decide less, or lack a loss that was proven.
+    `before` are the facts until the restart, and `after` those of the whole history. The later ones are used, with the
+    messages that the restart itself may have removed as undecided. The earlier ones are used if the later ones decide
+    less, or lack a loss that was proven.
     """
-    lost, proven = after.lost, _lost_rows(before)
-    is_doubtful = ~_is_unaffected(before, after, hangs[0].index)
+    lost = after.lost
+    proven = _lost_rows(before)
+    is_doubtful = ~_unaffected_by_restart(before, after, hangs[0].index)
     missing = _lost_rows(after)
     doubtful = missing[is_doubtful[missing]]
     cured = frozenset(hang.group for hang in hangs if _serves(after, hang.group))
@@ -82,22 +86,25 @@ def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> 
 
 
 def _lost_rows(facts: Facts) -> Int:
+    """Return the row numbers of the sends that are proven lost, whether or not they were read before."""
     return np.concatenate([facts.lost.lost, facts.lost.vanished])
 
 
 def _serves(facts: Facts, group: str) -> bool:
+    """Tell whether a group got ready in the drain, and acknowledged an end marker in each of its queues."""
     queues = [name for name in facts.history.queues if split_queue(name)[1] == group]
     return bool(facts.drain.step(DrainRule.READY, (group,)) and facts.drain.step(DrainRule.END_MARKER, queues))
 
 
-def _is_unaffected(before: Facts, after: Facts, index: int) -> Mask:
-    """Mark the sends whose messages the restart at the event `index` cannot have removed, if they are missing.
+def _unaffected_by_restart(before: Facts, after: Facts, index: int) -> Mask:
+    """Return a mask of the sends whose loss cannot be due to the lab's restart at the event `index`.
 
     Either they were proven lost before, or no read just before found them, and the restart has left their place in the
     log: every replica still holds them, or a later message of their queue is there. A restart takes only the end of a
     log.
     """
-    sends, count = after.history.sends, len(after.history.values)
+    sends = after.history.sends
+    count = len(after.history.values)
     is_left = np.zeros(len(sends), dtype=bool)
     survives = after.promised & after.logs.drained[sends.value] & (sends.invoked < index)
     for queue in np.unique(after.send_queue[survives]).tolist():
@@ -107,5 +114,6 @@ def _is_unaffected(before: Facts, after: Facts, index: int) -> Mask:
         if all(dump.index > index for dump in dumps):
             is_left |= (after.replicas.holders(group, count) == len(dumps))[sends.value]
     is_unaffected: Mask = is_left & ~before.logs.drained[sends.value]
-    is_unaffected[_lost_rows(before)] = is_unaffected[before.lost.weak] = True
+    is_unaffected[_lost_rows(before)] = True
+    is_unaffected[before.lost.weak] = True
     return is_unaffected

@@ -65,7 +65,7 @@ class IdleTime:
         return is_idle
 
     def next_load(self, instant: int) -> int:
-        """Return the end of the idle span that has an instant; outside all spans, the instant itself."""
+        """Return the first time from an instant on at which the load was not idle."""
         return next((end for begin, end in self.spans if begin <= instant < end), instant)
 
     def load_times(self, instants: Int) -> Int:
@@ -76,30 +76,33 @@ class IdleTime:
         return np.where(instants == NEVER, NEVER, times)
 
     def history_times(self, load_times: Int) -> Int:
-        """Return the earliest instants at which the clock of `load_times` shows these values."""
+        """Convert times of the clock that stands still during idle time (`load_times`) back to the earliest times of
+        the history."""
         times = load_times.astype(np.int64)
         for begin, end in self.spans:
             times += np.where((times > begin) & (load_times < NEVER), end - begin, 0)
         return times
 
     def after_load(self, instant: int, loaded_ns: int) -> int:
-        """Return when the load has run for so long since an instant."""
+        """Return the time at which the load has run for `loaded_ns` since an instant, not counting idle time."""
         return max(instant, int(self.history_times(self.load_times(np.array([instant])) + loaded_ns)[0]))
 
     def seconds(self, span: Span) -> float:
         """Return the length of a span without its idle time; infinite if it ends at NEVER."""
         return float("inf") if span[1] == NEVER else (span[1] - span[0] - self.idle_ns(*span)) / 1e9
 
-    def without_waits(self, begins: Int, ends: Int) -> IdleTime:
+    def subtract_waits(self, begins: Int, ends: Int) -> IdleTime:
         """Return the idle time in which none of these requests was under way. A client that waits does ask for the
         service, whatever the producers were told."""
         spans: list[Span] = []
         for since, until in self.spans:
             inside = (begins < until) & (ends > since)
             for begin, end in sorted(zip(begins[inside].tolist(), ends[inside].tolist(), strict=True)):
-                spans += [(since, begin)] if since < begin else []
+                if since < begin:
+                    spans.append((since, begin))
                 since = max(since, end)
-            spans += [(since, until)] if since < until else []
+            if since < until:
+                spans.append((since, until))
         return replace(self, spans=tuple(spans))
 
     def idle_ns(self, begin: int, end: int) -> int:
@@ -135,16 +138,18 @@ def idle_time(history: History, span: Phases) -> IdleTime:
     first_stop = min((begin for begin, _ in spans), default=0)
     begins_idle = first_stop <= _load_send_times(history).min(initial=NEVER)
     opening = (0, min(max(span.load_begin, first_stop if begins_idle else 0), span.load_end))
-    return IdleTime(steps, _merged([opening, *spans]))
+    return IdleTime(steps, _merge_spans([opening, *spans]))
 
 
 def _load_send_times(history: History) -> Int:
+    """Return when each send of the load began, without the end markers of the drain."""
     sends = history.sends
     times: Int = history.events.time[sends.invoked[sends.sentinel == 0]]
     return times
 
 
-def _merged(spans: Sequence[Span]) -> tuple[Span, ...]:
+def _merge_spans(spans: Sequence[Span]) -> tuple[Span, ...]:
+    """Return the spans in order, with those that overlap or touch joined, and without empty ones."""
     merged: list[Span] = []
     for begin, end in sorted(spans):
         if merged and begin <= merged[-1][1]:
@@ -154,9 +159,12 @@ def _merged(spans: Sequence[Span]) -> tuple[Span, ...]:
     return tuple(merged)
 
 
-def sends_despite(history: History, step: Window) -> Int:
-    """Return the invocations of the sends that became due after all hosts had confirmed an idle step, and began before
-    its healing. A send that was due earlier may still begin, for example as a part of a transaction."""
+def sends_during_idle_step(history: History, step: Window) -> Int:
+    """Return the event indices of the sends that began although an idle step had stopped the load.
+
+    Only sends count that became due after all hosts had confirmed the step. One that was due earlier may still begin,
+    for example as a part of a transaction.
+    """
     sends = history.sends
     reports = (history.time_of(index) for index in step.ops)
     confirmed = min((time for time in reports if time >= step.inject_end), default=step.inject_end)

@@ -9,12 +9,14 @@ from checkers.facts.facts import Facts
 
 
 def registered_at(facts: Facts, node: str, started: int, ready: int) -> int:
-    """Return when a name server first listed a node that was started and then got ready at these times.
+    """Return when a restarted broker was first listed by a name server, given when it `started` and when it was
+    `ready`.
 
     The result is no earlier than `ready`, and no later than the timer of registrations allows. It is `ready` itself for
     a node that had not answered by then or is in no group, and in a run that has recorded no routes.
     """
-    meta, routes = facts.history.meta, facts.observed.routes
+    meta = facts.history.meta
+    routes = facts.observed.routes
     if not routes or meta.group_of_node(node) is None or not facts.answers.statuses(node, started, ready + 1):
         return ready
     due = ready + round(meta.routing.up_s * 1e9)

@@ -82,6 +82,7 @@ class Facts:
     idle: IdleTime = field(init=False)
 
     def __post_init__(self) -> None:
+        """Derive the fields that follow from the given ones. The class is frozen, so they are set through `object`."""
         if self.retention is _NOT_GIVEN:
             object.__setattr__(self, "retention", judge_retention(self.history, self.windows, self.drain, self.logs))
         object.__setattr__(self, "answers", NodeAnswers(self.history, self.observed))

@@ -47,10 +47,10 @@ class Result:
 
 
 def search(operations: Sequence[Operation], judge: Judge, until: float | None, without_init: Decision | None) -> Result:
-    """Return a state under which the transactions of one object are not invalid, or else the best one that was tried.
+    """Search for initial values of the registers under which the transactions of one object are not invalid.
 
-    `without_init` is their decision with empty registers, if it is known. The search ends when the monotonic clock
-    passes `until`.
+    If there are none, the result has the best state that was tried. `without_init` is the decision with empty
+    registers, if it is known. The search ends when the monotonic clock passes `until`.
     """
     try:
         return _Search(operations, judge, math.inf if until is None else until).run(without_init)
@@ -86,6 +86,8 @@ class _Search:
     """The search for the initial state of one history."""
 
     def __init__(self, operations: Sequence[Operation], judge: Judge, until: float) -> None:
+        """Index the transactions by the values that they write, and begin without any requirement on the initial
+        state."""
         self.operations = operations
         self.judge = judge
         self.until = until
@@ -95,7 +97,9 @@ class _Search:
         self.overwritten: dict[Key, int] = {}
         """For each register, when its first write had returned."""
         for op, transaction in zip(operations, self.transactions, strict=True):
-            for key, values in transaction.writes.items() if op.outcome != "fail" else ():
+            if op.outcome == "fail":
+                continue
+            for key, values in transaction.writes.items():
                 self.writers.setdefault((key, values[-1]), []).append(transaction.row)
                 self.overwritten[key] = min(return_time(op), self.overwritten.get(key, NEVER))
         self.certain: dict[Key, Key] = {}
@@ -105,27 +109,31 @@ class _Search:
         """The transactions of all witnesses so far. A state is tried on them first, since they are few."""
 
     def run(self, without_init: Decision | None) -> Result:
-        """Try states until one fits or none is left. Raises ExhaustedError."""
+        """Try initial states until the history is not invalid under one, or none is left. Raises ExhaustedError.
+
+        Each invalid verdict adds a requirement that the next state must meet. A state is first tried on the few suspect
+        transactions, and only then on the whole history.
+        """
         rows = range(len(self.operations))
         reads = self._reads(rows)
         unexplained = self._unexplained_values(reads)
         self.certain = {key: next(iter(values)) for key, values in unexplained.items() if len(values) == 1}
-        best = _without_nulls(self.certain)
+        best = _drop_nulls(self.certain)
         decision = self.judge(best, self.operations) if best or without_init is None else without_init
         if decision.validity is not Validity.INVALID or len(self.certain) < len(unexplained):
             return Result(decision.validity, best)
-        self._learn(best, decision, rows)
+        self._add_requirement(best, decision, rows)
         likely = self._values_read_early(reads)
         while (required := self._state_that_meets_requirements()) is not None:
-            state = _without_nulls(likely | required)
-            part_rows, part = self._part(self.suspects, self._reads(self.suspects))
+            state = _drop_nulls(likely | required)
+            part_rows, part = self._subhistory(self.suspects, self._reads(self.suspects))
             if (decision := self.judge(state, part)).validity is Validity.INVALID:
-                self._learn(state, decision, part_rows)
+                self._add_requirement(state, decision, part_rows)
                 continue
             if (decision := self.judge(state, self.operations)).validity is not Validity.INVALID:
                 return Result(decision.validity, state)
             best = state
-            self._learn(state, decision, rows)
+            self._add_requirement(state, decision, rows)
         return Result(Validity.INVALID, best)
 
     def _reads(self, rows: Iterable[int]) -> list[Read]:
@@ -150,11 +158,17 @@ class _Search:
                 values.setdefault(key, value)
         return values
 
-    def _learn(self, state: State, decision: Decision, judged_rows: Sequence[int]) -> None:
-        """Add the requirement that follows from the invalid decision about `judged_rows` under a state."""
+    def _add_requirement(self, state: State, decision: Decision, judged_rows: Sequence[int]) -> None:
+        """Learn from a state under which `judged_rows` are invalid: add the requirement that any better state must
+        meet.
+
+        The requirement lists a smallest set of reads that make the rows invalid. At least one of them must have seen
+        the initial value of its register.
+        """
 
         def is_invalid(rows: Collection[int], reads: Collection[Read]) -> bool:
-            return self.judge(state, self._part(rows, reads)[1]).validity is Validity.INVALID
+            """Tell whether these transactions are invalid under the state if only these of their reads are kept."""
+            return self.judge(state, self._subhistory(rows, reads)[1]).validity is Validity.INVALID
 
         witness = decision.witness
         rows = [] if witness is None else [judged_rows[row] for row in witness.rows]
@@ -171,23 +185,24 @@ class _Search:
         self.requirements.append(list(dict.fromkeys((key, value) for _, key, value in needed)))
 
     def _may_become_initial(self, read: Read, state: State, *, in_real_time: bool) -> bool:
-        """Tell whether a read may have seen the initial value of another state, and cannot have in this one."""
+        """Tell whether another initial state could explain a read, which `state` does not, by holding the value that
+        was read."""
         row, key, value = read
         is_too_late = in_real_time and self.operations[row].invoked > self.overwritten.get(key, NEVER)
         return not is_too_late and key not in self.certain and state.get(key, NOTHING) != value
 
-    def _part(self, rows: Collection[int], reads: Collection[Read]) -> tuple[list[int], list[Operation]]:
-        """Return the rows and operations of a part that is possible if the whole history is.
+    def _subhistory(self, rows: Collection[int], reads: Collection[Read]) -> tuple[list[int], list[Operation]]:
+        """Return a part of the history, as row numbers and as operations, that is valid whenever the whole history is.
 
         It has the transactions of `rows` and the writers of what `reads` show, and no other reads.
         """
         kept = set(reads)
         shown = {(key, value) for _, key, value in kept}
         part_rows = sorted({*rows, *(row for written in shown for row in self.writers.get(written, ()))})
-        return part_rows, [self._with_reads_only(row, kept) for row in part_rows]
+        return part_rows, [self._drop_other_reads(row, kept) for row in part_rows]
 
-    def _with_reads_only(self, row: int, kept: Collection[Read]) -> Operation:
-        """Return a transaction with its writes, its reads of these, and those other reads that are in `kept`."""
+    def _drop_other_reads(self, row: int, kept: Collection[Read]) -> Operation:
+        """Return the transaction of a row without the reads that are not in `kept`. Reads of its own writes stay."""
         op = self.operations[row]
         written: set[Key] = set()
         steps: list[list[Any]] = []
@@ -201,7 +216,10 @@ class _Search:
         return msgspec.structs.replace(op, argument=invoked, result=steps if op.outcome == "ok" else None)
 
     def _state_that_meets_requirements(self) -> dict[Key, Key] | None:
-        """Return values for some registers, the certain ones among them, that meet all requirements, or else None."""
+        """Return initial values that meet all requirements so far and include the certain ones; None if there are none.
+
+        This is a depth-first search that always branches on the unmet requirement with the fewest choices.
+        """
         pending = [dict(self.certain)]
         while pending:
             state = pending.pop()
@@ -218,5 +236,6 @@ class _Search:
         return None
 
 
-def _without_nulls(state: State) -> dict[Key, Key]:
+def _drop_nulls(state: State) -> dict[Key, Key]:
+    """Return an initial state without the registers that begin with null, which is the default."""
     return {key: value for key, value in state.items() if value != NOTHING}

@@ -52,8 +52,9 @@ def is_refused(op: Operation) -> bool:
     return op.outcome == "fail" and op.result is False
 
 
-def with_refusals(operations: Sequence[Operation], model: str, init: Any) -> Sequence[Operation]:
-    """Return the operations of a program with the refused changes as failed; the same sequence if there are none.
+def mark_refused_operations(operations: Sequence[Operation], model: str, init: Any) -> Sequence[Operation]:
+    """Return the operations, with each change that was answered `false` marked as failed; the same sequence if there is
+    none.
 
     `init` is the initial state, from which a dequeue may have taken the value `false`.
     """
@@ -77,4 +78,5 @@ def with_refusals(operations: Sequence[Operation], model: str, init: Any) -> Seq
 
 
 def _is_pair(value: Any) -> bool:
+    """Tell whether a value is a list or a tuple of two, such as `[key, value]`."""
     return isinstance(value, list | tuple) and len(value) == 2

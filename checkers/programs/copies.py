@@ -16,7 +16,7 @@ from checkers.verdict import Severity
 
 
 @dataclass(frozen=True, slots=True)
-class SecondCopies:
+class Duplicates:
     """The findings about duplicates, and their numbers. One that was not counted is None."""
 
     findings: Sequence[Finding]
@@ -25,19 +25,19 @@ class SecondCopies:
     redelivered: int | None = None
 
 
-def second_copies(
+def find_duplicates(
     keys: Mapping[str, int],
     reading: TopicReading,
     recount: TopicReading | None,
     consumers: Sequence[Consumer],
     once: Collection[str],
-) -> SecondCopies:
+) -> Duplicates:
     """Return which of the acknowledged keys are stored, and which were handled, more than once. ``recount`` is the
     complete read that is needed if ``once`` has the word "stored"."""
     if StoredKeys(reading.keys).are_shared(keys):
         shared = "several messages share a key, so the lab has only compared their numbers, and counts no duplicates"
         text = f"{shared}: have the programs print something unique, such as the message's id"
-        return SecondCopies([Finding(UNPROVEN, Severity.UNDECIDED if once else Severity.NOTE, text)])
+        return Duplicates([Finding(UNPROVEN, Severity.UNDECIDED if once else Severity.NOTE, text)])
     findings = []
     counted = reading
     if "stored" in once:
@@ -51,8 +51,12 @@ def second_copies(
         "stored": [key for key, count in StoredKeys(counted.keys).copies(keys).items() if count > 1],
         "handled": [key for key in keys if handled[key] > 1],
     }
-    findings += [_twice_finding(word, twice, len(keys), once) for word, twice in repeated.items() if twice]
-    return SecondCopies(
+    findings += [
+        _duplicates_finding(word, repeated_keys, len(keys), once)
+        for word, repeated_keys in repeated.items()
+        if repeated_keys
+    ]
+    return Duplicates(
         findings,
         stored_twice=None if reading.removes else len(repeated["stored"]),
         handled_twice=len(repeated["handled"]) if consumers else None,
@@ -60,9 +64,13 @@ def second_copies(
     )
 
 
-def _twice_finding(word: str, twice: Sequence[str], acknowledged: int, once: Collection[str]) -> Finding:
-    verb = "was" if len(twice) == 1 else "were"
-    text = f"{len(twice)} of {acknowledged} acknowledged keys {verb} {word} more than once: {keys_text(twice)}"
+def _duplicates_finding(word: str, keys: Sequence[str], acknowledged: int, once: Collection[str]) -> Finding:
+    """Return the finding that these keys were "stored" or "handled" (`word`) more than once.
+
+    It is a violation if the user has forbidden that with ``--once``, and otherwise a note.
+    """
+    verb = "was" if len(keys) == 1 else "were"
+    text = f"{len(keys)} of {acknowledged} acknowledged keys {verb} {word} more than once: {keys_text(keys)}"
     if word in once:
         return Finding(f"{word}-twice", Severity.VIOLATION, text)
     return Finding(f"{word}-twice", Severity.NOTE, f"{text} (a failure with --once {word})")
@@ -77,12 +85,15 @@ def reused_keys_doubts(
     repeated = {key: count for key, count in producer.acknowledged.processes.items() if count > 1}
     keys = single_keys(Counter(repeated), {*stored, *handled_counts(consumers)})
     counts: list[Mapping[str, int]] = [] if reading.removes else [stored.copies(keys)]
-    counts += [handled_counts(consumers, keys)] if consumers else []
+    if consumers:
+        counts.append(handled_counts(consumers, keys))
     unclear = [key for key, count in keys.items() if min((found.get(key, 0) for found in counts), default=0) < count]
     if not unclear:
         return []
-    when, remedy = " again after a restart", "have it print keys that stay unique over restarts"
+    when = " again after a restart"
+    remedy = "have it print keys that stay unique over restarts"
     if not is_one_program:
-        when, remedy = "", "have each program print keys of its own"
+        when = ""
+        remedy = "have each program print keys of its own"
     fewer = "fewer messages with them were stored or handled"
     return [doubt(f"{producer.name} acknowledged the same keys{when} ({keys_text(unclear)}), and {fewer}: {remedy}")]

@@ -27,11 +27,11 @@ class FaultTimes:
     windows_ns: Sequence[tuple[int, int]] = ()  # when replication or fsyncs were stopped just before it
 
 
-def end_of(fault: FaultTimes) -> int:
+def fault_end_ns(fault: FaultTimes) -> int:
     """Return when a fault was healed; for one that cannot be healed or is still open, when it began."""
     return fault.at_ns if fault.lasts or fault.healed_ns is None else fault.healed_ns
 
 
 def last_end_ns(faults: Sequence[FaultTimes]) -> int:
-    """Return the latest `end_of` these faults; 0 without any."""
-    return max(map(end_of, faults), default=0)
+    """Return when the last of these faults ended, as `fault_end_ns` counts that; 0 without any."""
+    return max(map(fault_end_ns, faults), default=0)

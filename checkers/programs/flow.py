@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from checkers.programs.copies import reused_keys_doubts, second_copies
-from checkers.programs.faults import end_of
+from checkers.programs.copies import find_duplicates, reused_keys_doubts
+from checkers.programs.faults import fault_end_ns
 from checkers.programs.handling import (
     handled_counts,
     handled_times_ns,
-    handled_too_seldom,
     idle_consumers,
+    keys_handled_too_seldom,
     shared_keys_text,
     skipped_at_start,
     stall_finding,
@@ -20,8 +20,8 @@ from checkers.programs.handling import (
     unhandled_keys,
     was_killed,
 )
-from checkers.programs.keys import times_of_keys
-from checkers.programs.kills import holdings, idle_kills_finding
+from checkers.programs.keys import printing_times_by_key
+from checkers.programs.kills import holding_evidence, idle_kills_finding
 from checkers.programs.observations import Flow, Habits, KillAtWork, Pending, TopicReading
 from checkers.programs.output import RecordedProgram
 from checkers.programs.pending import partly_pending_text, pending_finding, pending_keys
@@ -50,6 +50,7 @@ class FlowJudgement:
         earlier: Sequence[Finding],
         hang: Finding | None,
     ) -> None:
+        """Judge the flow: work out its lost, unhandled and duplicated keys, and what each fault has put at risk."""
         self._recording = recording
         self._flow = flow
         self._reading = reading
@@ -68,16 +69,18 @@ class FlowJudgement:
         self._unhandled = unhandled_keys(self._keys, self._consumers) if self._consumers else []
         self.findings = self._handling_findings(hang)
         self.findings += self._consumer_findings([*earlier, *self.findings])
-        self._copies = second_copies(self._keys, reading, self._recount(), self._consumers, flow.once)
+        self._copies = find_duplicates(self._keys, reading, self._duplicates_reading(), self._consumers, flow.once)
         self.findings += self._copies.findings
         is_one_program = len(flow.producers) == 1
         self.findings += reused_keys_doubts(self._producer, reading, self._consumers, is_one_program=is_one_program)
         kills = recording.all(KillAtWork)
-        self._holdings = holdings(kills, self._faults, self._producer, self._consumers, self._stored.copies(self._keys))
+        copies = self._stored.copies(self._keys)
+        self._holdings = holding_evidence(kills, self._faults, self._producer, self._consumers, copies)
         self._risks = self._fault_risks()
 
     def figures(self, stuck: Sequence[str]) -> FlowFigures:
-        """Return the figures. ``stuck`` names the programs that have never gone on."""
+        """Return the counts of the flow's keys and the lengths of its stalls. ``stuck`` names the programs that have
+        never gone on, whose stalls have no length."""
         all_keys = self._stored.single_keys(self._producer.acknowledged.counts, self._consumers)
         handled_ns = handled_times_ns(self._consumers) if set(stuck).isdisjoint(self._flow.consumers) else []
         acknowledged_ns = self._acknowledged_ns if set(stuck).isdisjoint(self._flow.producers) else []
@@ -115,25 +118,39 @@ class FlowJudgement:
             findings.append(idle_kills_finding(len(self._holdings)))
         return findings
 
-    def _recount(self) -> TopicReading | None:
+    def _duplicates_reading(self) -> TopicReading | None:
+        """Return the last read of the flow's topic that was made to count duplicates; None if there was none."""
         readings = reversed(self._recording.all(TopicReading))
-        return next((one for one in readings if one.counts_copies and one.topic == self._flow.topic), None)
+        return next(
+            (reading for reading in readings if reading.counts_copies and reading.topic == self._flow.topic), None
+        )
 
-    def _habits(self, topic: str) -> Habits:
-        return next((one for one in reversed(self._recording.all(Habits)) if one.topic == topic), Habits(t_ns=0))
+    def _last_habits(self, topic: str) -> Habits:
+        """Return what was last seen of how the consumers of a topic use the broker, or with "" of how all programs
+        do."""
+        newest_first = reversed(self._recording.all(Habits))
+        return next((habits for habits in newest_first if habits.topic == topic), Habits(t_ns=0))
 
     def _longest_silence_s(self, times_ns: Sequence[int], *, after_first_fault: bool = False) -> float | None:
-        """Return the longest time between two of these keys, from the first fault or its end to the producer's end."""
+        """Return the longest pause between these times of printed keys; None without faults or keys.
+
+        It is measured from the beginning of the first fault, or with ``after_first_fault`` from its end, until the
+        producer's last key.
+        """
         if not (self._faults and self._acknowledged_ns and times_ns):
             return None
         since_ns = self._faults[0].at_ns
         if after_first_fault:
-            since_ns = end_of(self._faults[0])
+            since_ns = fault_end_ns(self._faults[0])
             times_ns = [since_ns, *(t_ns for t_ns in times_ns if t_ns > since_ns)]
         return longest_silence_s(times_ns, since_ns, self._acknowledged_ns[-1])
 
     def _fault_risks(self) -> list[FaultRisk]:
-        """Keys that the consumers have skipped at their start have not waited for them."""
+        """Return for each fault whether it has put messages at risk, and if not, why.
+
+        Keys that the consumers have skipped at their start have not waited for them, so they were not at risk. The kill
+        of a working consumer counts only if that held a message.
+        """
         handled_ns = [dict.fromkeys(self._skipped, 0), *(consumer.handled.first_ns for consumer in self._consumers)]
         risks = fault_risks(
             self._faults,
@@ -150,11 +167,16 @@ class FlowJudgement:
     # --- keys that are not handled
 
     def _handling_findings(self, hang: Finding | None) -> list[Finding]:
-        reading, findings = self._reading, []
+        """Return the findings about stored keys that the consumers have not handled, and doubts about the topic's read.
+
+        ``hang`` is included unless a finding about the unhandled keys tells the same.
+        """
+        reading = self._reading
+        findings = []
         if reading.doubt and not (self._unhandled and reading.removes):  # else the finding about those keys tells it
             findings.append(doubt(reading.doubt))
         repeated = self._stored.repeated(self._keys, removes=reading.removes)
-        if not (reading.doubt or self._lost) and (behind := handled_too_seldom(repeated, self._consumers)):
+        if not (reading.doubt or self._lost) and (behind := keys_handled_too_seldom(repeated, self._consumers)):
             findings.append(doubt(shared_keys_text(list(behind))))
         missing = [key for key in self._unhandled if key not in self._lost]
         if not missing:
@@ -163,15 +185,19 @@ class FlowJudgement:
         return [*findings, hang] if hang and len(self._skipped) == len(missing) else findings
 
     def _unhandled_findings(self, missing: Sequence[str]) -> list[Finding]:
-        """Return a finding each about the keys that the consumers have skipped at their start, about the other skipped
-        ones or a stall, and about those that only look skipped, because they are still pending."""
+        """Sort the unhandled keys into three kinds, store them for the figures, and return a finding for each kind.
+
+        The consumers have skipped a key at their start; or they have skipped it later, or stall before it; or it only
+        looks skipped, because the brokers may still deliver it.
+        """
         keys = [key for key in self._keys if key not in self._lost]
-        early = skipped_at_start(missing, times_of_keys(self._producer.acknowledged.first_ns), self._consumers)
+        early = skipped_at_start(missing, printing_times_by_key(self._producer.acknowledged.first_ns), self._consumers)
         early_set = set(early)
         later_keys = [key for key in keys if key not in early_set]
         later = [key for key in missing if key not in early_set]
-        answer = next((one for one in reversed(self._recording.all(Pending)) if one.topic == self._flow.topic), None)
-        others = self._unhandled_after_end()
+        answers = [answer for answer in self._recording.all(Pending) if answer.topic == self._flow.topic]
+        answer = answers[-1] if answers else None
+        others = self._count_unhandled_after_end()
         pending = set(pending_keys(missing, answer, self._stored, others))
         findings = []
         if early and not later_keys:  # nothing shows that the consumers have passed them
@@ -180,29 +206,36 @@ class FlowJudgement:
         if self._skipped:
             order = [*early, *later_keys]
             start = unhandled_finding(self._skipped, order, self._consumers, self._faults)
-            findings.append(replace(self._explained(start, self._skipped, order), is_about_start=True))
+            findings.append(replace(self._add_explanation(start, self._skipped, order), is_about_start=True))
         order = [*later_keys[:1], *early, *later_keys[1:]]
-        if later and (stall := self._stall(later, order)):
-            findings.append(self._explained(stall, later, order))
+        if later and (stall := self._stall_finding(later, order)):
+            findings.append(self._add_explanation(stall, later, order))
             pending.difference_update(later)
         elif skipped := [key for key in later if key not in pending]:
             self._never_handled = skipped
             finding = unhandled_finding(skipped, order, self._consumers, self._faults)
             if caveat := partly_pending_text(skipped, answer, self._stored, others):
                 finding = replace(finding, text=f"{finding.text}\n{caveat}")
-            findings.append(self._explained(finding, skipped, order))
+            findings.append(self._add_explanation(finding, skipped, order))
         self._pending = [key for key in missing if key in pending]
         if self._pending and answer is not None:
             findings.append(pending_finding(self._pending, len(keys), answer))
         return findings
 
-    def _unhandled_after_end(self) -> int:
-        """Return how many of the keys that are not judged are unhandled, and so wait in the topic as well."""
+    def _count_unhandled_after_end(self) -> int:
+        """Return how many keys are unhandled that the producer printed after the end of the flow.
+
+        They are not judged, but they wait in the topic as well, so the brokers count them as pending.
+        """
         later = [text for text in self._producer.acknowledged.counts if text not in self._keys and "," not in text]
         return len(unhandled_keys(later, self._consumers))
 
-    def _stall(self, missing: Sequence[str], keys: Sequence[str]) -> Finding | None:
-        """Return the stall of the consumers for which these keys may be waiting. Then nobody has skipped them."""
+    def _stall_finding(self, missing: Sequence[str], keys: Sequence[str]) -> Finding | None:
+        """Return the finding that consumers stall, if the ``missing`` keys may be waiting for them; None if the keys
+        were skipped.
+
+        ``keys`` are all keys in the order of their acknowledgement.
+        """
         holders = self._idle
         if holders and self._stored.were_passed(missing, handled_counts(self._consumers)):
             holders = [consumer for consumer in holders if not consumer.handled_ns]
@@ -210,9 +243,11 @@ class FlowJudgement:
             holders = self._consumers
         return stall_finding(missing, keys, holders, self._faults) if holders else None
 
-    def _explained(self, finding: Finding, missing: Sequence[str], keys: Sequence[str]) -> Finding:
-        """Return a finding about unhandled keys with where they are, and with advice."""
-        topic, lines = self._flow.topic, [finding.text]
+    def _add_explanation(self, finding: Finding, missing: Sequence[str], keys: Sequence[str]) -> Finding:
+        """Return a finding about unhandled keys with further lines: how many of them are still in the topic, and
+        advice."""
+        topic = self._flow.topic
+        lines = [finding.text]
         if stored := len({*self._stored.copies(missing), *set(missing).intersection(self._reading.mentioned)}):
             lines.append(f"{stored} of them {'is' if stored == 1 else 'are'} still in {topic}.")
         if (gone := len(missing) - stored) > 0:
@@ -220,9 +255,9 @@ class FlowJudgement:
                 f"The lab does not find {gone} of them in {topic}, and cannot tell whether the cluster has lost "
                 "them or a consumer has taken them."
             )
-            lines += self._habits("").seen.get("sends", ())
+            lines += self._last_habits("").seen.get("sends", ())
         is_killed = was_killed(self._consumers, self._faults)
-        lines += unhandled_advice(missing, keys, self._habits(topic), was_killed=is_killed)
+        lines += unhandled_advice(missing, keys, self._last_habits(topic), was_killed=is_killed)
         return replace(finding, text="\n".join(lines))
 
     # --- consumers that have paused
@@ -232,14 +267,19 @@ class FlowJudgement:
         rest. Those that one of the ``others`` names as stuck get none."""
         if not self._consumers:
             return []
-        name, handled_ns = self._consumers[0].name, handled_times_ns(self._consumers)
+        name = self._consumers[0].name
+        handled_ns = handled_times_ns(self._consumers)
         late = late_consumers(name, self._faults, self._acknowledged_ns, handled_ns, self._flow.handle_s)
         stuck = {name for finding in others for name in finding.stuck}
         idle = [self._idle_finding(consumer) for consumer in self._idle if consumer.name not in stuck]
         return [late, *idle] if late else idle
 
     def _idle_finding(self, consumer: RecordedProgram) -> Finding:
-        """A process that has never handled a key may wait for a lock or for a partition, as a standby does."""
+        """Return the finding about a consumer that has handled nothing since the last fault, while another one has.
+
+        It is only a note if the process has never handled a key and none is left: it may wait for a lock or for a
+        partition, as a standby does.
+        """
         name = consumer.name
         if not consumer.was_stopped:
             text = f"{name} has ended; if a supervisor would start it again, add --restart"

@@ -7,7 +7,7 @@ from collections.abc import Collection, Container, Mapping, Sequence
 from typing import TypeVar
 
 from checkers.programs.faults import FaultTimes, last_end_ns
-from checkers.programs.keys import found_too_seldom, is_among, keys_text, single_keys
+from checkers.programs.keys import is_among, keys_found_too_seldom, keys_text, single_keys
 from checkers.programs.observations import Habits
 from checkers.programs.output import Consumer
 from checkers.programs.result import NEVER_HANDLED, STANDSTILL, Finding
@@ -33,14 +33,14 @@ def unhandled_keys(keys: Collection[str], programs: Sequence[Consumer]) -> list[
     return [key for key in keys if not is_among(key, handled)]
 
 
-def handled_too_seldom(acknowledged: Mapping[str, int], programs: Sequence[Consumer]) -> dict[str, int]:
+def keys_handled_too_seldom(acknowledged: Mapping[str, int], programs: Sequence[Consumer]) -> dict[str, int]:
     """Return the keys that several messages share, and that were handled less often than acknowledged, each with how
     often it was handled."""
     handled = handled_counts(programs, acknowledged)
-    return {key: handled[key] for key in found_too_seldom(single_keys(acknowledged, handled), handled)}
+    return {key: handled[key] for key in keys_found_too_seldom(single_keys(acknowledged, handled), handled)}
 
 
-def silent_since(since_ns: int, programs: Sequence[AnyConsumer]) -> list[AnyConsumer]:
+def consumers_silent_since(since_ns: int, programs: Sequence[AnyConsumer]) -> list[AnyConsumer]:
     """Return those of the programs that have handled nothing after this moment."""
     return [program for program in programs if max(program.handled_ns[-1:], default=0) <= since_ns]
 
@@ -52,7 +52,7 @@ def idle_consumers(
     since_ns = last_end_ns(faults)
     if last_acknowledged_ns > since_ns + LATE_ANSWER_NS:
         since_ns += LATE_ANSWER_NS
-    idle = silent_since(since_ns, programs)
+    idle = consumers_silent_since(since_ns, programs)
     return idle if len(idle) < len(programs) else []
 
 
@@ -63,7 +63,8 @@ def was_killed(programs: Sequence[Consumer], faults: Sequence[FaultTimes]) -> bo
 
 
 def shared_keys_text(behind: Sequence[str]) -> str:
-    """Say why the result of `handled_too_seldom` leaves open whether all messages were handled."""
+    """Return the doubt that keys were acknowledged more often than handled, which happens if several messages share a
+    key."""
     return (
         f"keys were acknowledged more often than handled ({keys_text(behind)}), and several messages share a key: have "
         "the programs print something unique, such as the message's id"
@@ -73,11 +74,13 @@ def shared_keys_text(behind: Sequence[str]) -> str:
 def unhandled_finding(
     missing: Sequence[str], keys: Sequence[str], programs: Sequence[Consumer], faults: Sequence[FaultTimes]
 ) -> Finding:
-    """Return what it means that some of the keys, which are in the order of their acknowledgement, were not handled.
+    """Return the finding about ``missing`` keys: a violation if the consumers have skipped them, or else a stall.
 
-    Consumers that have handled the newest key have skipped the others. Otherwise they may only stall.
+    ``keys`` are all keys in the order of their acknowledgement. Consumers that have handled the newest key have skipped
+    the others.
     """
-    names, counted = ", ".join(program.name for program in programs), f"{len(missing)} of {len(keys)} acknowledged keys"
+    names = ", ".join(program.name for program in programs)
+    counted = f"{len(missing)} of {len(keys)} acknowledged keys"
     if missing[-1] != keys[-1]:
         text = f"{counted} were never handled, although {names} went on with later ones: {keys_text(missing)}"
         return Finding(NEVER_HANDLED, Severity.VIOLATION, text)
@@ -99,8 +102,11 @@ def stall_finding(
 
 
 def skipped_at_start(missing: Sequence[str], times: Mapping[str, int], programs: Sequence[Consumer]) -> list[str]:
-    """Return those of the unhandled keys that were acknowledged before the programs handled their first, if the very
-    first key is one of them. ``times`` says when each key was acknowledged."""
+    """Return the unhandled keys that the consumers have probably skipped because they joined after these were sent.
+
+    They are those that were acknowledged before the programs handled their first key, provided that the very first key
+    is among them. ``times`` says when each key was acknowledged.
+    """
     if not all(program.handled_ns for program in programs):  # a silent one may have got them
         return []
     first_ns = min((program.handled_ns[0] for program in programs), default=0)
@@ -112,15 +118,15 @@ def unhandled_advice(missing: Sequence[str], keys: Sequence[str], habits: Habits
     """Return sentences about why consumers have left some of the keys unhandled, which are in the order of their
     acknowledgement. ``habits`` are those of the consumers."""
     unhandled = set(missing)
-    leading = next((number for number, key in enumerate(keys) if key not in unhandled), 0)
+    leading_unhandled = next((number for number, key in enumerate(keys) if key not in unhandled), 0)
     receives = habits.seen.get("receives", ())
     rules = []
-    early = " or ".join(habits.seen.get("starts", ())) or habits.early_start
-    late = " or ".join(habits.seen.get("commits", ())) or habits.late_acknowledgement
-    if leading:
-        first = f"The first {leading} keys are" if leading > 1 else "The first key is"
-        rules.append((f"{first} among them, and a consumer may skip what was sent before it joined", early))
-    if leading < len(missing) and (receives or was_killed):
+    start_remedy = " or ".join(habits.seen.get("starts", ())) or habits.early_start
+    acknowledgement_remedy = " or ".join(habits.seen.get("commits", ())) or habits.late_acknowledgement
+    if leading_unhandled:
+        first = f"The first {leading_unhandled} keys are" if leading_unhandled > 1 else "The first key is"
+        rules.append((f"{first} among them, and a consumer may skip what was sent before it joined", start_remedy))
+    if leading_unhandled < len(missing) and (receives or was_killed):
         rule = "A consumer loses what it has acknowledged and not yet handled when it is killed or cut off"
-        rules.append((rule, late))
+        rules.append((rule, acknowledgement_remedy))
     return [*receives, *(f"{rule}: {remedy}." if remedy else f"{rule}." for rule, remedy in rules)]

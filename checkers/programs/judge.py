@@ -38,31 +38,39 @@ from checkers.verdict import Severity
 
 
 def judge_programs(recording: Recording, faults_with_risk: float = 1) -> ProgramsResult:
-    """Return the findings and the figures of all programs. So many faults of brokers must have put messages at risk."""
+    """Return the findings and the figures of all programs in a recording.
+
+    ``faults_with_risk`` is how many faults of brokers must have put messages at risk for a run without a loss to prove
+    anything.
+    """
     findings = fault_findings(recording)
     judgements: list[FlowJudgement] = []
     unread: list[Flow] = []
     for flow in recording.all(Flow):
         hang = consumer_hang(recording, flow)
-        last_key = next((one for one in recording.all(LastKey) if one.topic == flow.topic), None)
-        readings = [one for one in recording.all(TopicReading) if one.topic == flow.topic and not one.counts_copies]
+        last_key = next((key for key in recording.all(LastKey) if key.topic == flow.topic), None)
+        readings = [read for read in recording.all(TopicReading) if read.topic == flow.topic and not read.counts_copies]
         if last_key is None or not readings:
-            findings += [hang] if hang else []
+            if hang:
+                findings.append(hang)
             unread.append(flow)
             continue
         findings += _failure_doubts(recording, flow)
-        judgements.append(FlowJudgement(recording, flow, last_key.lines, readings[-1], findings, hang))
-        findings += judgements[-1].findings
-    if _are_notes(findings):
+        judged = FlowJudgement(recording, flow, lines=last_key.lines, reading=readings[-1], earlier=findings, hang=hang)
+        judgements.append(judged)
+        findings += judged.findings
+    if _are_only_notes(findings):
         findings += _unchecked_doubts(recording, unread)
-    if _are_notes(findings) and not any(judgement.has_loss for judgement in judgements):
+    if _are_only_notes(findings) and not any(judgement.has_loss for judgement in judgements):
         findings += (doubt(store.text) for store in recording.all(UnprovenStore))
         findings += (finding for judgement in judgements for finding in judgement.risk_findings(faults_with_risk))
     findings += _remarks(recording)
     stuck = [name for finding in findings for name in finding.stuck]
+    figures = [judgement.figures(stuck) for judgement in judgements]
+    figures += (FlowFigures(topic=flow.topic) for flow in unread)
     return ProgramsResult(
         findings=tuple(sorted(dict.fromkeys(findings), key=lambda finding: list(Severity).index(finding.severity))),
-        flows=(*(one.figures(stuck) for one in judgements), *(FlowFigures(topic=flow.topic) for flow in unread)),
+        flows=tuple(figures),
     )
 
 
@@ -73,7 +81,7 @@ def fault_findings(recording: Recording) -> list[Finding]:
         findings += map(doubt, _early_end_texts(recording, end))
         if not (recording.faults or findings):
             findings.append(doubt("no fault was injected"))
-    findings += filter(None, (_finding_of_wait(recording, wait) for wait in recording.all(Wait)))
+    findings += filter(None, (_wait_finding(recording, wait) for wait in recording.all(Wait)))
     return findings
 
 
@@ -81,10 +89,11 @@ def consumer_hang(recording: Recording, flow: Flow) -> Finding | None:
     """Return the finding about consumers that have ended the faults early, because they did not go on."""
     for wait in recording.all(Wait):
         if wait.awaited is Awaited.NEXT_HANDLING and wait.programs == flow.consumers:
-            then = recording.until(wait.t_ns)
-            keys, consumers = list(then.program(*flow.producers).acknowledged.counts), then.programs(wait.programs)
+            until_wait = recording.until(wait.t_ns)
+            keys = list(until_wait.program(*flow.producers).acknowledged.counts)
+            consumers = until_wait.programs(wait.programs)
             if missing := unhandled_keys(keys, consumers):
-                return stall_finding(missing, keys, consumers, then.faults)
+                return stall_finding(missing, keys, consumers, until_wait.faults)
     return None
 
 
@@ -101,25 +110,30 @@ def given_keys_finding(
     return finding
 
 
-def _are_notes(findings: Sequence[Finding]) -> bool:
+def _are_only_notes(findings: Sequence[Finding]) -> bool:
+    """Return whether none of the findings is a violation or a doubt."""
     return all(finding.severity is Severity.NOTE for finding in findings)
 
 
-def _finding_of_wait(recording: Recording, wait: Wait) -> Finding | None:
-    """Return None for the waits whose outcome the keys at the end tell."""
+def _wait_finding(recording: Recording, wait: Wait) -> Finding | None:
+    """Return the finding about a recorded wait for programs that was in vain.
+
+    It is None if the programs went on, and for the waits whose outcome the keys at the end tell.
+    """
     if wait.awaited is Awaited.NEXT_ACKNOWLEDGEMENT:
         return producer_standstill(wait, recording.faults, recording.program(*wait.programs).acknowledged.lines_ns)
     if wait.awaited is Awaited.INTERRUPTED_SEND:
         return interrupted_send(wait, recording.faults)
     if wait.awaited is Awaited.GIVEN_KEYS:
-        then = recording.until(wait.t_ns)
-        answers = [answer for answer in then.all(Pending) if answer.t_ns == wait.t_ns]
-        return given_keys_finding(wait.keys, then.programs(wait.programs), then.faults, answers)
+        until_wait = recording.until(wait.t_ns)
+        answers = [answer for answer in until_wait.all(Pending) if answer.t_ns == wait.t_ns]
+        return given_keys_finding(wait.keys, until_wait.programs(wait.programs), until_wait.faults, answers)
     return None
 
 
 def _early_end_texts(recording: Recording, end: FaultsEnd) -> list[str]:
-    """Return what a producer that has ended by itself did not live to see."""
+    """Return a doubt's text for the faults that were not tested, because the producer had ended by itself before or
+    during them."""
     if end.missed:
         faults = " and ".join(f"{spec} ({at_ns / 1e9:.1f} s)" for at_ns, spec in end.missed)
         text = f"the program ended {end.lived_s:.1f} s after its first acknowledged message, before {faults}"
@@ -146,15 +160,19 @@ def _unchecked_doubts(recording: Recording, unread: Sequence[Flow]) -> Iterator[
     for flow in unread:
         yield doubt(f"the keys of {', '.join(flow.producers)} were not looked for in {flow.topic}")
     judged = {name for flow in recording.all(Flow) for name in flow.producers}
-    for program in recording.programs(recording.names if judged else ()):
+    if not judged:
+        return
+    for program in recording.programs(recording.names):
         if program.acknowledges and program.name not in judged:
             yield doubt(f"the keys of {program.name} were not looked for")
 
 
 def _remarks(recording: Recording) -> Iterator[Finding]:
-    """Yield what the reader of any result must know: weak acknowledgements, and restarts."""
-    for habits in [one for one in recording.all(Habits) if not one.topic][-1:]:
-        for text in (*habits.seen.get("sends", ()), *habits.seen.get("receives", ())):
+    """Yield the notes that the reader of any result must know: programs that acknowledge weakly, and that were
+    restarted."""
+    if general_habits := [habits for habits in recording.all(Habits) if not habits.topic]:
+        seen = general_habits[-1].seen
+        for text in (*seen.get("sends", ()), *seen.get("receives", ())):
             yield Finding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text)
     restarted = (name for flow in recording.all(Flow) if flow.restarts for name in (*flow.producers, *flow.consumers))
     for program in recording.programs(dict.fromkeys(restarted)):

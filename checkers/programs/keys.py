@@ -19,7 +19,8 @@ DELIMITERS: Final = " \t.,;:[](){}<>'\""
 
 
 def keys_text(keys: Sequence[str]) -> str:
-    """Return the first keys and the last one, as many as fit; a single long key is cut."""
+    """Return a list of keys for a message: the first ones, as many as fit, and the last one. A single long key is
+    cut."""
     count = min(len(keys), SHOWN)
     while count > 1 and len(", ".join(keys[:count])) > SHOWN_CHARS:
         count -= 1
@@ -29,10 +30,11 @@ def keys_text(keys: Sequence[str]) -> str:
 
 def is_among(text: str, keys: Container[str]) -> bool:
     """Return whether an acknowledged text is one of these keys, or a batch of them with commas between them."""
-    return text in keys or ("," in text and all(part in keys for part in _parts(text)))
+    return text in keys or ("," in text and all(part in keys for part in _split_at_commas(text)))
 
 
-def _parts(text: str) -> list[str]:
+def _split_at_commas(text: str) -> list[str]:
+    """Return the pieces of a printed text between its commas, without the punctuation around them."""
     return [part.strip(DELIMITERS) for part in text.split(",")]
 
 
@@ -43,7 +45,7 @@ def separate(texts: Iterable[str], known: Container[str]) -> dict[str, list[str]
     consist of known parts only, the commas are taken for something else, and the whole texts count as keys.
     """
     texts = list(texts)
-    batches = {text: _parts(text) for text in texts if text not in known and "," in text.strip(DELIMITERS)}
+    batches = {text: _split_at_commas(text) for text in texts if text not in known and "," in text.strip(DELIMITERS)}
     partly_known = [parts for parts in batches.values() if any(part in known for part in parts)]
     complete = sum(all(part in known for part in parts) for parts in partly_known)
     are_batches = complete > 0 and complete >= len(partly_known) * SHARE_MIN
@@ -59,11 +61,12 @@ def single_keys(printed: Mapping[str, int], known: Container[str]) -> Counter[st
     return counts
 
 
-def found_too_seldom(acknowledged: Mapping[str, int], found: Mapping[str, int]) -> list[str]:
-    """Return the keys that were found, but less often than they were acknowledged, if messages share keys.
+def keys_found_too_seldom(acknowledged: Mapping[str, int], found: Mapping[str, int]) -> list[str]:
+    """Return the keys that several messages share, and that were found less often than they were acknowledged.
 
-    That is assumed if many of the keys that were acknowledged several times were also found several times. It is not so
-    for a program that merely prints each line twice: then only messages that were sent again are found several times.
+    Messages are taken to share keys if many of the keys that were acknowledged several times were also found several
+    times. It is not so for a program that merely prints each line twice: then only messages that were sent again are
+    found several times.
     """
     repeated = [key for key, count in acknowledged.items() if count > 1 and found.get(key)]
     are_shared = sum(found[key] > 1 for key in repeated) >= len(repeated) * SHARE_MIN
@@ -71,16 +74,20 @@ def found_too_seldom(acknowledged: Mapping[str, int], found: Mapping[str, int]) 
     return [key for key in too_seldom if are_shared or acknowledged[key] > REPEATS_MAX]
 
 
-def keys_of_batch(text: str) -> list[str]:
+def split_batch(text: str) -> list[str]:
     """Return the keys that a printed text names if it is a batch, and otherwise the text."""
-    return [key for key in _parts(text) if key]
+    return [key for key in _split_at_commas(text) if key]
 
 
-def times_of_keys(printed_ns: Mapping[str, int]) -> dict[str, int]:
-    """Return when each key was printed, alone or in a batch, from when each text was."""
-    return {key: t_ns for text, t_ns in dict(printed_ns).items() for key in (*keys_of_batch(text), text)}
+def printing_times_by_key(printed_ns: Mapping[str, int]) -> dict[str, int]:
+    """Return when each key was printed, given when each text was. A text may be one key, or a batch of keys."""
+    times_ns = {}
+    for text, t_ns in dict(printed_ns).items():
+        for key in (*split_batch(text), text):
+            times_ns[key] = t_ns
+    return times_ns
 
 
 def possible_keys(texts: Iterable[str]) -> list[str]:
     """Return every key that these printed texts may stand for."""
-    return list(dict.fromkeys(key for text in texts for key in (text, *_parts(text))))
+    return list(dict.fromkeys(key for text in texts for key in (text, *_split_at_commas(text))))

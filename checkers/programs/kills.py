@@ -9,7 +9,7 @@ from enum import Enum, auto
 from typing import Final
 
 from checkers.programs.faults import FaultTimes
-from checkers.programs.keys import keys_of_batch
+from checkers.programs.keys import split_batch
 from checkers.programs.observations import GroupState, KillAtWork
 from checkers.programs.output import RecordedProgram
 from checkers.programs.result import Finding, doubt
@@ -30,24 +30,29 @@ CONVINCING_STATES: Final = 3
 work also holds each message for a moment, and one kill may hit that moment."""
 
 
-def holdings(
+def holding_evidence(
     kills: Sequence[KillAtWork],
     faults: Sequence[FaultTimes],
     producer: RecordedProgram,
     consumers: Sequence[RecordedProgram],
     copies: Mapping[str, int],
 ) -> dict[str, Holding | None]:
-    """Return for the id of each kill what shows that its consumer held a message. ``copies`` says how many messages
-    have each key, as far as that is known."""
+    """Return for each kill of a consumer, by its id, the evidence that the consumer held a message; None if there is
+    none.
+
+    Only such a kill can show a loss. ``copies`` says how many messages have each key, as far as that is known.
+    """
     waits = waits_of(producer.acknowledged.first_ns, [consumer.handled.first_ns for consumer in consumers])
     faults_by_id = {fault.id: fault for fault in faults}
-    messages = Counter(copies) | _single_counts(producer)
+    messages = Counter(copies) | _acknowledged_counts(producer)
     found: dict[str, Holding | None] = {}
     earlier: Sequence[GroupState] = ()
-    for kill in (kill for kill in kills if kill.fault in faults_by_id):
+    for kill in kills:
+        if kill.fault not in faults_by_id:
+            continue
         fault = faults_by_id[kill.fault]
         had_work = has_waiting(waits, fault.asked_ns, fault.asked_ns)
-        if _came_again(fault, consumers, messages):
+        if _was_redelivered(fault, consumers, messages):
             found[fault.id] = Holding.REDELIVERY
         elif had_work and _was_held(kill, earlier, is_alone=len(consumers) == 1):
             found[fault.id] = Holding.BROKER_STATE
@@ -58,7 +63,10 @@ def holdings(
 
 
 def are_convincing(found: Mapping[str, Holding | None]) -> bool:
-    """Return whether the result of `holdings` makes a further kill unnecessary."""
+    """Return whether the kills so far have provably met a held message, so that no further one is needed.
+
+    ``found`` is the result of `holding_evidence`.
+    """
     counts = Counter(found.values())
     return counts[Holding.REDELIVERY] > 0 or counts[Holding.BROKER_STATE] >= CONVINCING_STATES
 
@@ -72,20 +80,24 @@ def idle_kills_finding(kills: int) -> Finding:
     return doubt(text, NOTHING_AT_RISK)
 
 
-def _single_counts(producer: RecordedProgram) -> Counter[str]:
-    return Counter(key for texts in producer.acknowledged.lines for text in texts for key in keys_of_batch(text))
+def _acknowledged_counts(producer: RecordedProgram) -> Counter[str]:
+    """Return how often the producer has acknowledged each key, alone or in a batch."""
+    return Counter(key for texts in producer.acknowledged.lines for text in texts for key in split_batch(text))
 
 
-def _came_again(kill: FaultTimes, consumers: Sequence[RecordedProgram], messages: Mapping[str, int]) -> bool:
-    """Return whether the killed process had handled a key of a single message, and a later process of the same program
-    has handled it again. Another consumer may belong to another group, so it counts only if it has been handling other
-    keys than the killed one."""
+def _was_redelivered(kill: FaultTimes, consumers: Sequence[RecordedProgram], messages: Mapping[str, int]) -> bool:
+    """Return whether a message that the killed consumer had handled was delivered again after the kill.
+
+    Only keys of a single message count (``messages`` has their numbers). A later process of the same program may handle
+    it again. Another consumer may belong to another group, so it counts only if it has been handling other keys than
+    the killed one.
+    """
     before: set[str] = set()
     after: set[str] = set()
     for victim in (consumer for consumer in consumers if consumer.name in kill.programs):
-        own = victim.lines_of_process_at(kill.asked_ns)
-        before |= _keys_in(victim.handled.lines[own.start : own.stop])
-        after |= _keys_in(victim.handled.lines[own.stop :])
+        killed_lines = victim.lines_of_process_at(kill.asked_ns)
+        before |= _keys_in(victim.handled.lines[killed_lines.start : killed_lines.stop])
+        after |= _keys_in(victim.handled.lines[killed_lines.stop :])
     for other in (consumer for consumer in consumers if consumer.name not in kill.programs):
         earlier_lines = bisect_right(other.handled_ns, kill.asked_ns)
         if before.isdisjoint(_keys_in(other.handled.lines[:earlier_lines])):
@@ -94,7 +106,8 @@ def _came_again(kill: FaultTimes, consumers: Sequence[RecordedProgram], messages
 
 
 def _keys_in(lines: Sequence[Sequence[str]]) -> set[str]:
-    return {key for texts in lines for text in texts for key in keys_of_batch(text)}
+    """Return all keys in these lines of a program's output, with batches split into their keys."""
+    return {key for texts in lines for text in texts for key in split_batch(text)}
 
 
 def _was_held(kill: KillAtWork, earlier: Sequence[GroupState], *, is_alone: bool) -> bool:
@@ -103,29 +116,34 @@ def _was_held(kill: KillAtWork, earlier: Sequence[GroupState], *, is_alone: bool
 
     Beside other consumers, a held message may be theirs. It counts only if it is still held at the restart.
     """
-    left = {group.group: group for group in earlier}
+    left_by_previous_kill = {group.group: group for group in earlier}
     at_restart = {group.group: group for group in kill.at_restart}
     for group in kill.at_kill:
-        before = left.get(group.group)
+        before = left_by_previous_kill.get(group.group)
         is_left_over = before is not None and _holds_nothing_new(before, group)
         later = at_restart.get(group.group)
-        is_victims = is_alone or (later is not None and _have_same_first(group, later))
+        is_victims = is_alone or (later is not None and _share_oldest_pending(group, later))
         if group.held and is_victims and not is_left_over:
             return True
     return False
 
 
 def _holds_nothing_new(earlier: GroupState, later: GroupState) -> bool:
-    """Without positions, the same number of held messages is taken for the same messages."""
-    return (earlier.held or 0) >= (later.held or 0) and (later.ranges is None or _have_same_first(earlier, later))
+    """Return whether a consumer group holds only messages in its ``later`` state that it held in the ``earlier`` one.
+
+    Without positions, the same number of held messages is taken for the same messages.
+    """
+    return (earlier.held or 0) >= (later.held or 0) and (later.ranges is None or _share_oldest_pending(earlier, later))
 
 
-def _have_same_first(earlier: GroupState, later: GroupState) -> bool:
+def _share_oldest_pending(earlier: GroupState, later: GroupState) -> bool:
     """Return whether both states have held messages, and some partition's oldest pending one is the same."""
-    return bool(earlier.held and later.held) and not _firsts(earlier).isdisjoint(_firsts(later))
+    return bool(earlier.held and later.held) and not _oldest_pending(earlier).isdisjoint(_oldest_pending(later))
 
 
-def _firsts(group: GroupState) -> set[tuple[str, int | None, int]]:
+def _oldest_pending(group: GroupState) -> set[tuple[str, int | None, int]]:
+    """Return the oldest pending message of each queue as (partition, queue id, position). Ranges without an end do not
+    count."""
     closed = sorted((span for span in group.ranges or () if span.end is not None), key=lambda span: -span.first)
     oldest = {(span.partition, span.queue_id): span.first for span in closed}
     return {(*queue, first) for queue, first in oldest.items()}

@@ -18,27 +18,28 @@ class KeyLines:
         self.lines: list[Sequence[str]] = []  # the keys of each line
         self.lines_ns: list[int] = []  # when each line was read
         self.processes: Counter[str] = Counter()  # how many processes have printed each key
-        self._of_process: dict[str, set[str]] = {}  # by program, the keys of its newest process
+        self._keys_of_newest_process: dict[str, set[str]] = {}  # by program, the keys of its newest process
 
     def begin_process(self, program: str = "") -> None:
         """Take note that the following lines of a program come from a new process."""
-        self._of_process[program] = set()
+        self._keys_of_newest_process[program] = set()
 
     def add_keys(self, keys: Sequence[str], t_ns: int, program: str = "") -> None:
-        """Take the keys of one line, each of which is there once."""
+        """Record the keys of one line of a program's output, which was read at ``t_ns``. No key may be in ``keys``
+        twice."""
         if not keys:
             return
-        of_process = self._of_process.setdefault(program, set())
+        process_keys = self._keys_of_newest_process.setdefault(program, set())
         for key in keys:
             self.first_ns.setdefault(key, t_ns)
             self.counts[key] += 1
-        self.processes.update(key for key in keys if key not in of_process)
-        of_process.update(keys)
+        self.processes.update(key for key in keys if key not in process_keys)
+        process_keys.update(keys)
         self.lines.append(keys)
         self.lines_ns.append(t_ns)
 
     def counts_in_first(self, lines: int) -> Counter[str]:
-        """Return how often each key is in so many first lines."""
+        """Return how often each key occurs in the first ``lines`` lines."""
         return Counter(key for keys in self.lines[:lines] for key in keys)
 
     def counts_until(self, t_ns: int) -> Counter[str]:
@@ -47,7 +48,7 @@ class KeyLines:
 
     def has_keys_of_newest_process(self) -> bool:
         """Return whether a key was printed since the last start."""
-        return any(self._of_process.values())
+        return any(self._keys_of_newest_process.values())
 
 
 class _Counted(Protocol):
@@ -90,7 +91,7 @@ class RecordedProgram:
         self._starts: list[tuple[int, int]] = []  # of each process: its time, and the handled lines before it
         for seen in observations:
             if isinstance(seen, Start | Keys | Stop | Exit) and seen.program in names:
-                self._add(seen)
+                self._apply(seen)
 
     @property
     def handled(self) -> KeyLines:
@@ -99,21 +100,22 @@ class RecordedProgram:
 
     @property
     def handled_ns(self) -> Sequence[int]:
-        """See `Consumer`."""
+        """When it has printed each line with handled keys."""
         return self.handled.lines_ns
 
     @property
     def has_handled_since_start(self) -> bool:
-        """See `Consumer`."""
+        """Whether its newest process has printed a handled key."""
         return self.handled.has_keys_of_newest_process()
 
     def lines_of_process_at(self, t_ns: int) -> range:
-        """Return the numbers of the handled lines that the process has printed which ran at this moment."""
+        """Return the numbers of the lines with handled keys that were printed by the process which ran at ``t_ns``."""
         first = max((lines for start_ns, lines in self._starts if start_ns <= t_ns), default=0)
         end = min((lines for start_ns, lines in self._starts if start_ns > t_ns), default=len(self.handled.lines))
         return range(first, end)
 
-    def _add(self, seen: Start | Keys | Stop | Exit) -> None:
+    def _apply(self, seen: Start | Keys | Stop | Exit) -> None:
+        """Update the program's record by one event: printed keys, a start, an exit, or a request to stop."""
         if isinstance(seen, Keys):
             self.acknowledged.add_keys(seen.acknowledged, seen.t_ns, seen.program)
             self._handled.add_keys(seen.handled, seen.t_ns, seen.program)

@@ -24,18 +24,22 @@ def pending_keys(missing: Sequence[str], pending: Pending | None, stored: Stored
         return []
     if pending.error:
         return list(missing)
-    possible = _in_ranges(missing, pending, stored)
-    return possible if len(possible) <= _count(pending) - others else []
+    possible = _keys_in_pending_ranges(missing, pending, stored)
+    return possible if len(possible) <= _unacknowledged_count(pending) - others else []
 
 
 def partly_pending_text(skipped: Sequence[str], pending: Pending | None, stored: StoredKeys, others: int = 0) -> str:
     """Return a sentence if some of the keys that `pending_keys` has left out may be pending, and nobody knows which."""
-    count = 0 if pending is None else min(len(_in_ranges(skipped, pending, stored)), _count(pending) - others)
+    count = (
+        0
+        if pending is None
+        else min(len(_keys_in_pending_ranges(skipped, pending, stored)), _unacknowledged_count(pending) - others)
+    )
     return f"Up to {count} of them may still be pending at the brokers, but not all." if count > 0 else ""
 
 
 def pending_finding(keys: Sequence[str], acknowledged: int, pending: Pending) -> Finding:
-    """Return the doubt about the result of `pending_keys`."""
+    """Return the doubt that these unhandled keys, of ``acknowledged`` in all, may still be delivered by the brokers."""
     counted = f"{len(keys)} of {acknowledged} acknowledged keys are not handled"
     if pending.error:
         unasked = f"the brokers did not say whether they are still pending: {pending.error}"
@@ -44,35 +48,42 @@ def pending_finding(keys: Sequence[str], acknowledged: int, pending: Pending) ->
     state = "are" if all(group.is_exact for group in groups) else "may be"
     lines = [
         f"{counted}, and {state} still pending for {listed([group.group for group in groups])}: {keys_text(keys)}",
-        _remedy(max((group.redelivery_s or 0 for group in groups), default=0)),
+        _waiting_advice(max((group.redelivery_s or 0 for group in groups), default=0)),
     ]
     return doubt("\n".join(lines), STILL_PENDING)
 
 
-def _remedy(redelivery_s: float) -> str:
+def _waiting_advice(redelivery_s: float) -> str:
+    """Return the advice to wait longer for pending messages, with the brokers' time for a redelivery if it is known."""
     if redelivery_s:
         return f"The brokers deliver a message again after {redelivery_s:g} s: set --resume-within to more than that."
     return "If a consumer takes such messages over only after some time, set --resume-within to more than that."
 
 
-def _count(pending: Pending) -> int:
+def _unacknowledged_count(pending: Pending) -> int:
+    """Return how many messages are unacknowledged in all consumer groups together."""
     return sum(group.unacknowledged for group in pending.groups)
 
 
-def _in_ranges(keys: Sequence[str], pending: Pending, stored: StoredKeys) -> list[str]:
-    return [key for key in keys if any(_may_include(group, stored.places(key)) for group in pending.groups)]
+def _keys_in_pending_ranges(keys: Sequence[str], pending: Pending, stored: StoredKeys) -> list[str]:
+    """Return the keys whose messages lie at positions that some consumer group may still get."""
+    return [key for key in keys if any(_may_be_pending(group, stored.places(key)) for group in pending.groups)]
 
 
-def _may_include(group: GroupState, places: Sequence[tuple[str, int]]) -> bool:
-    """A key that the lab has not found in the topic may be anywhere."""
+def _may_be_pending(group: GroupState, places: Sequence[tuple[str, int]]) -> bool:
+    """Return whether a consumer group may still get a key that is stored at these places (queue and position).
+
+    A key that the lab has not found in the topic may be anywhere.
+    """
     if not group.unacknowledged:
         return False
     if group.ranges is None or not places:
         return True
-    return any(_includes(span, queue, position) for span in group.ranges for queue, position in places)
+    return any(_span_includes(span, queue, position) for span in group.ranges for queue, position in places)
 
 
-def _includes(span: PendingSpan, queue: str, position: int) -> bool:
+def _span_includes(span: PendingSpan, queue: str, position: int) -> bool:
+    """Return whether a span of pending messages has this position of a queue, which is named TOPIC/PARTITION/NUMBER."""
     partition, _, number = queue.rpartition("/")
-    is_of_queue = partition.endswith(f"/{span.partition}") and (span.queue_id is None or str(span.queue_id) == number)
-    return is_of_queue and span.first <= position and (span.end is None or position < span.end)
+    is_same_queue = partition.endswith(f"/{span.partition}") and (span.queue_id is None or str(span.queue_id) == number)
+    return is_same_queue and span.first <= position and (span.end is None or position < span.end)

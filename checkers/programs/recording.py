@@ -48,14 +48,16 @@ class Recording:
 
 
 def event_value(observation: Observation) -> dict[str, Any]:
-    """Return the value of an observation's event."""
+    """Return an observation as the JSON value of its event in a history. The time is left out, since the event has
+    it."""
     value: dict[str, Any] = msgspec.to_builtins(observation, str_keys=True)
     del value["t_ns"]
     return value
 
 
-def observation_in(name: str, t_ns: int, value: object) -> Observation:
-    """Return the observation in an event with one of the names of `EVENTS`. A damaged one becomes an obstacle."""
+def parse_observation(name: str, t_ns: int, value: object) -> Observation:
+    """Convert an event of a history, which has one of the names of `EVENTS`, to its observation. A damaged one becomes
+    an `Obstacle`."""
     fields = value if isinstance(value, Mapping) else {}
     try:
         return msgspec.convert({**fields, "t_ns": t_ns}, _KINDS[name], str_keys=True)
@@ -64,7 +66,7 @@ def observation_in(name: str, t_ns: int, value: object) -> Observation:
 
 
 def fault_observation(fault: FaultTimes) -> FaultSeen:
-    """Return the observation from which a recording restores these times."""
+    """Return a fault as the observation that a history stores. Its times count from the moment of the injection."""
     at_ns = fault.at_ns
     return FaultSeen(
         t_ns=at_ns,
@@ -81,6 +83,7 @@ def fault_observation(fault: FaultTimes) -> FaultSeen:
 
 
 def _fault_times(seen: FaultSeen) -> FaultTimes:
+    """Return the times of a fault from its stored observation; the inverse of `fault_observation`."""
     at_ns = seen.t_ns
     return FaultTimes(
         id=seen.id,

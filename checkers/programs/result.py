@@ -37,7 +37,7 @@ class Finding:
 
 
 def doubt(text: str, kind: str = UNPROVEN) -> Finding:
-    """Return a reason for which the absence of a loss proves nothing."""
+    """Return a finding that leaves the verdict undecided. ``text`` says why the absence of a loss proves nothing."""
     return Finding(kind, Severity.UNDECIDED, text)
 
 
@@ -71,6 +71,6 @@ class ProgramsResult(msgspec.Struct, frozen=True, kw_only=True):
     shared_topic: str = ""  # why no check can judge the topic of the lab's own load, if programs have used it
 
 
-def result_in(details: Mapping[str, Any]) -> ProgramsResult:
-    """Return the result that the record of `programs-go-on` has as its details."""
+def parse_programs_result(details: Mapping[str, Any]) -> ProgramsResult:
+    """Convert the details of the record of the check `programs-go-on` back to its typed result."""
     return msgspec.convert(details, ProgramsResult)

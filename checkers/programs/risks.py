@@ -8,7 +8,7 @@ from itertools import pairwise
 from typing import Final
 
 from checkers.programs.faults import FaultTimes
-from checkers.programs.keys import keys_of_batch
+from checkers.programs.keys import split_batch
 from checkers.programs.result import Finding
 from checkers.programs.standstill import PACE_NS, READ_DELAY_NS
 from checkers.risk import NOTHING_AT_RISK, UNDER_WAY_NS, FaultRisk, RiskGap, lacks_risk, risk_sentences
@@ -32,10 +32,10 @@ def waits_of(acknowledged_ns: Mapping[str, int], handled_ns: Iterable[Mapping[st
     """Return the wait of each acknowledged key, from when the producer and each consumer first printed it."""
     first_ns: dict[str, int] = {}
     for text, t_ns in (entry for of_consumer in handled_ns for entry in of_consumer.items()):
-        for key in keys_of_batch(text):
+        for key in split_batch(text):
             first_ns[key] = min(t_ns, first_ns.get(key, t_ns))
     return [
-        (t_ns, first_ns.get(key, float("inf"))) for text, t_ns in acknowledged_ns.items() for key in keys_of_batch(text)
+        (t_ns, first_ns.get(key, float("inf"))) for text, t_ns in acknowledged_ns.items() for key in split_batch(text)
     ]
 
 

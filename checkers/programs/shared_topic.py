@@ -21,17 +21,21 @@ def has_foreign_value(values: Iterable[str]) -> bool:
 def shared_topic_text(
     recording: Recording, values: Iterable[str], run: str, *, consuming_removes: bool, has_commands: bool
 ) -> str:
-    """Return the reason if programs or the test have sent to the topic of the load, or may have taken messages out of
-    it. ``values`` are all that the lab's clients have sent or read, in the run with the id ``run``.
-    With ``has_commands``, an operator's command may be the sender."""
+    """Return why no check can judge the topic of the lab's own load; empty if nobody else has used that topic.
+
+    Programs or the test may have sent to it, or taken messages out of it. With ``has_commands``, an operator's command
+    may be the sender. ``values`` are all that the lab's clients have sent or read, in the run with the id ``run``.
+    """
     is_shared = has_foreign_value(values)
     if is_shared and recording.names:
         return f"programs or the test's own producer have sent to the topic of the load; {_REMEDY}"
     if is_shared and has_commands:
         return "the topic of the load has messages that a command may have sent; let commands send to another topic"
-    of_flows = {name for flow in recording.all(Flow) for name in flow.consumers}
-    for program in recording.programs(recording.names if consuming_removes else ()):
+    if not consuming_removes:
+        return ""
+    flow_consumers = {name for flow in recording.all(Flow) for name in flow.consumers}
+    for program in recording.programs(recording.names):
         has_values = any(f"{run}/" in key for key in program.handled.counts)
-        if has_values or (program.handles and program.name not in of_flows):
+        if has_values or (program.handles and program.name not in flow_consumers):
             return f"{program.name} may have taken messages out of the topic of the load; {_REMEDY}"
     return ""

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final
 
-from checkers.programs.faults import FaultTimes, end_of
+from checkers.programs.faults import FaultTimes, fault_end_ns
 from checkers.programs.observations import Wait, WaitEnd
 from checkers.programs.result import STANDSTILL, Finding, doubt
 from checkers.verdict import Severity
@@ -32,16 +32,16 @@ LONGER: Final = "if it needs longer, set --resume-within"
 def last_fault_before_silence(faults: Sequence[FaultTimes], last_ns: int) -> FaultTimes:
     """Return the first fault that was healed after a program's last key, or else the last fault. ``faults`` are in the
     order of their injection."""
-    return next((fault for fault in faults if end_of(fault) >= last_ns), faults[-1])
+    return next((fault for fault in faults if fault_end_ns(fault) >= last_ns), faults[-1])
 
 
 def late_resumption(faults: Sequence[FaultTimes], times_ns: Sequence[int], within_s: float) -> FaultTimes | None:
     """Return the first fault after whose healing the cluster was left alone for ``within_s``, while the program printed
     no key. ``times_ns`` are the rising times of its keys; a silence after the last one is not judged."""
     for fault in faults:
-        healed_ns, due_ns = end_of(fault), end_of(fault) + round(within_s * 1e9)
+        healed_ns, due_ns = fault_end_ns(fault), fault_end_ns(fault) + round(within_s * 1e9)
         following = bisect_right(times_ns, healed_ns)
-        is_disturbed = any(other.at_ns <= due_ns and end_of(other) > healed_ns for other in faults)
+        is_disturbed = any(other.at_ns <= due_ns and fault_end_ns(other) > healed_ns for other in faults)
         if not is_disturbed and following < len(times_ns) and times_ns[following] > due_ns:
             return fault
     return None
@@ -51,7 +51,9 @@ def fault_at_end(faults: Sequence[FaultTimes], last_ns: int) -> FaultTimes | Non
     """Return the first fault that a program which has ended by itself did not outlast. One that hit the program itself
     must have been healed before its last key."""
     for fault in faults:
-        if last_ns < (end_of(fault) if fault.programs else min(end_of(fault), fault.at_ns + LATE_OUTPUT_NS)):
+        if last_ns < (
+            fault_end_ns(fault) if fault.programs else min(fault_end_ns(fault), fault.at_ns + LATE_OUTPUT_NS)
+        ):
             return fault
     return None
 
@@ -68,7 +70,7 @@ def interrupting_fault(faults: Sequence[FaultTimes], times_ns: Sequence[int], se
     if seen_ns is not None:
         at_work_until_ns = min(at_work_until_ns, seen_ns)
     for fault in faults:
-        has_gone_on = last_ns > min(end_of(fault), fault.at_ns + LATE_OUTPUT_NS)
+        has_gone_on = last_ns > min(fault_end_ns(fault), fault.at_ns + LATE_OUTPUT_NS)
         if (fault.asked_ns or fault.at_ns) <= at_work_until_ns and not has_gone_on:
             return fault
     return None
@@ -84,7 +86,7 @@ def longest_silence_s(times_ns: Sequence[int], since_ns: int, until_ns: int) -> 
 
 def is_served_during(fault: FaultTimes, times_ns: Sequence[int]) -> bool:
     """Return whether a key came in the first half of a fault, and too late to be an answer from before it."""
-    return any(fault.at_ns + LATE_OUTPUT_NS < t_ns < (fault.at_ns + end_of(fault)) / 2 for t_ns in times_ns)
+    return any(fault.at_ns + LATE_OUTPUT_NS < t_ns < (fault.at_ns + fault_end_ns(fault)) / 2 for t_ns in times_ns)
 
 
 def standstill_text(program: str, fault: FaultTimes, silence: str) -> str:
@@ -128,7 +130,7 @@ def late_consumers(
 ) -> Finding | None:
     """Return the stall of consumers that had work, and went on only later than ``within_s`` after a healing."""
     if fault := late_resumption(faults, handled_ns, within_s):
-        early_ns = range(end_of(fault), end_of(fault) + round(within_s * 1e9 / 2))
+        early_ns = range(fault_end_ns(fault), fault_end_ns(fault) + round(within_s * 1e9 / 2))
         if any(t_ns in early_ns for t_ns in acknowledged_ns):
             silence = f"nothing was handled for {within_s:g} s after the healing; {LONGER}"
             return doubt(standstill_text(name, fault, silence), STANDSTILL)

@@ -21,7 +21,7 @@ class StoredKeys:
         return iter(self.keys)
 
     def only(self, wanted: Iterable[str]) -> dict[str, KeyMessages]:
-        """Return the messages of those of these keys that any has."""
+        """Return the stored messages of the ``wanted`` keys, by key. A key that no message has is left out."""
         return {key: self.keys[key] for key in wanted if key in self.keys}
 
     def separate(self, acknowledged: Iterable[str]) -> dict[str, list[str]]:
@@ -38,18 +38,25 @@ class StoredKeys:
         return [key for key in keys if key not in self.keys]
 
     def copies(self, acknowledged: Iterable[str]) -> dict[str, int]:
-        """Return how many messages have each of the acknowledged keys that any has. They are counted in the position in
-        which most keys are found, since the same text may mean something else in another one."""
+        """Return for each acknowledged key how many stored messages have it. A key that no message has is left out.
+
+        A message may have several keys. They are counted in the field in which most keys are found, since the same text
+        may mean something else in another one.
+        """
         keys = [key for parts in self.separate(acknowledged).values() for key in parts if key in self.keys]
         usual = Counter(field for key in keys for field in self.keys[key].fields)
-        fields = {key: self.keys[key].fields for key in keys}
-        return {key: counts[max(counts, key=lambda at: (usual[at], -counts[at]))] for key, counts in fields.items()}
+
+        def count_in_usual_field(counts: Mapping[int, int]) -> int:
+            """Return a key's count in the field that has the most keys; among equal fields, its lowest count."""
+            return counts[max(counts, key=lambda field: (usual[field], -counts[field]))]
+
+        return {key: count_in_usual_field(self.keys[key].fields) for key in keys}
 
     def places(self, key: str) -> list[tuple[str, int]]:
         """Return the queue and the position of every message with a key."""
         return self.keys[key].places if key in self.keys else []
 
-    def places_of(self, acknowledged: Iterable[str]) -> dict[str, dict[str, list[tuple[str, int]]]]:
+    def places_by_text(self, acknowledged: Iterable[str]) -> dict[str, dict[str, list[tuple[str, int]]]]:
         """Return for each acknowledged text the keys that it names, each with its `places`."""
         return {text: {key: self.places(key) for key in keys} for text, keys in self.separate(acknowledged).items()}
 
@@ -69,10 +76,16 @@ class StoredKeys:
         return {key: count for key, count in counts.items() if count > 1}
 
     def were_passed(self, keys: Collection[str], handled: Iterable[str]) -> bool:
-        """Return whether each of these keys is stored before a handled one of its queue."""
+        """Return whether the consumers have passed all these keys: each is stored before a handled one of its queue."""
 
-        def places(texts: Iterable[str]) -> list[list[tuple[str, int]]]:
-            return [of_key for of_text in self.places_of(texts).values() for of_key in of_text.values()]
+        def places_per_key(texts: Iterable[str]) -> list[list[tuple[str, int]]]:
+            """Return for each key in these texts the queues and positions of its messages."""
+            return [
+                places for places_by_key in self.places_by_text(texts).values() for places in places_by_key.values()
+            ]
 
-        newest = dict(sorted(place for of_key in places(handled) for place in of_key[:1]))
-        return all(any(offset < newest.get(queue, -1) for queue, offset in of_key) for of_key in places(keys))
+        first_places = [places[0] for places in places_per_key(handled) if places]
+        newest_handled = dict(sorted(first_places))  # by queue, the highest position
+        return all(
+            any(offset < newest_handled.get(queue, -1) for queue, offset in places) for places in places_per_key(keys)
+        )

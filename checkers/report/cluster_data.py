@@ -30,15 +30,16 @@ def cluster_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Sta
 
     Nodes are referred to by their position in `nodes`. `folder` is that of the run, for the nodes' logs.
     """
-    cluster, words = cluster_history(facts), facts.history.meta.words
+    cluster = cluster_history(facts)
+    words = facts.history.meta.words
     number = {node: position for position, node in enumerate(cluster.nodes)}
     alone = sole_copies(facts, cluster)
     logged = sorted(_unusual_lines(verdict, facts, cluster, folder, start))
     nodes = [
         {
             "name": clipped(node),
-            "states": [_node_state(time, state, words) for time, state in changes],
-            "ends": _thinned(cluster.log_ends.get(node, ())),
+            "states": [_node_state_json(time, state, words) for time, state in changes],
+            "ends": _thinned_log_ends(cluster.log_ends.get(node, ())),
             "alone": [
                 {"acknowledged": [round(time / 1e9, 3) for time in copies.acknowledged], "to": copies.until / 1e9}
                 for copies in alone
@@ -51,18 +52,20 @@ def cluster_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Sta
     return {
         "nodes": nodes,
         "groups": [[clipped(name), [number[node] for node in nodes]] for name, nodes in cluster.groups.items()],
-        "helpers": [[_plural(role), [number[node] for node in nodes]] for role, nodes in cluster.helpers.items()],
+        "helpers": [[_role_heading(role), [number[node] for node in nodes]] for role, nodes in cluster.helpers.items()],
         "clients": [number[host] for host in cluster.clients],
-        "links": [_links(time, links, cluster, number) for time, links in cluster.links],
+        "links": [_links_json(time, links, cluster, number) for time, links in cluster.links],
         "moment": deciding_moment(verdict, facts, cluster) / 1e9,
     }
 
 
-def _plural(role: str) -> str:
+def _role_heading(role: str) -> str:
+    """Return the heading for the nodes of a role, such as "name servers"."""
     return {"namesrv": "name servers", "proxy": "proxies"}.get(role, f"{clipped(role)}s")
 
 
-def _node_state(time: int, state: NodeState, words: Words) -> dict[str, Any]:
+def _node_state_json(time: int, state: NodeState, words: Words) -> dict[str, Any]:
+    """Return the page's JSON for the state that a node has from `time` on."""
     role, term = role_and_term(state, words)
     return {
         "from": time / 1e9,
@@ -74,7 +77,9 @@ def _node_state(time: int, state: NodeState, words: Words) -> dict[str, Any]:
     }
 
 
-def _links(time: int, links: Links, cluster: ClusterHistory, number: dict[str, int]) -> dict[str, Any]:
+def _links_json(time: int, links: Links, cluster: ClusterHistory, number: dict[str, int]) -> dict[str, Any]:
+    """Return the page's JSON for the links that are cut from `time` on. `number` has the position of each node in the
+    page's list."""
     isolation = isolation_texts(links.cuts, cluster.servers, cluster.clients)
     return {
         "from": time / 1e9,
@@ -84,17 +89,22 @@ def _links(time: int, links: Links, cluster: ClusterHistory, number: dict[str, i
     }
 
 
-def _thinned(ends: Changes[int]) -> list[dict[str, float]]:
-    """Return at most about LOG_ENDS_KEPT reports, the last one among them."""
+def _thinned_log_ends(ends: Changes[int]) -> list[dict[str, float]]:
+    """Return the reports of a log's end as JSON, thinned out evenly to about LOG_ENDS_KEPT. The last one is always
+    kept."""
     step = len(ends) // LOG_ENDS_KEPT + 1
-    return [{"from": round(time / 1e9, 3), "end": end} for time, end in ends[::-1][::step][::-1]]
+    kept_newest_first = ends[::-step]
+    return [{"from": round(time / 1e9, 3), "end": end} for time, end in reversed(kept_newest_first)]
 
 
 def _unusual_lines(
     verdict: Verdict, facts: Facts, cluster: ClusterHistory, folder: Path | None, start: Start | None
 ) -> Iterator[tuple[float, str, str]]:
-    """Yield the time, the node and the masked text of each unusual line. A node's lines are those that the verdict
-    quotes, if it quotes any."""
+    """Yield the time, the node and the masked text of each unusual line in the nodes' logs.
+
+    If the verdict quotes lines of a node, these are taken. The logs of the other nodes are searched from the first
+    fault on.
+    """
     quoted = [(line.first_s, line.node, line.text) for line in verdict.logged if line.first_s is not None]
     yield from ((time, node, clipped(text, LINE_CHARS)) for time, node, text in quoted)
     if folder is None or start is None or not facts.windows:

@@ -73,10 +73,15 @@ def printed_value_spans(text: str, is_wanted: Callable[[str], bool]) -> Iterator
 
 
 def _value_span(named: re.Match[str]) -> Span | None:
-    text, begin = named.string, named.end()
+    """Return where the value lies that a log prints behind a name (a match of `_NAME`); None if no value follows.
+
+    The value may be the text of an XML element, a quoted string, a list or bytes in brackets, or a bare word.
+    """
+    text = named.string
+    begin = named.end()
     before = text[max(0, named.start() - _CONTEXT_CHARS) : named.start()].rpartition("\n")[2]
     if named["tag"]:
-        return _span(_ELEMENT_TEXT, text, begin) if _is_element(named, before) else None
+        return _matched_span(_ELEMENT_TEXT, text, begin) if _is_element(named, before) else None
     if named["comma"] and not _is_key_of_tuple(named, before):
         return None
     if _FILE_NAME.search(named["name"]) or (before.endswith("/") and not named["quote"]):
@@ -97,15 +102,21 @@ def _is_key_of_tuple(named: re.Match[str], before: str) -> bool:
 
 def _is_element(named: re.Match[str], before: str) -> bool:
     """Return whether a name is that of an XML element with a text, and no placeholder such as ``<password>``."""
-    if not before.endswith("<") or not (span := _span(_ELEMENT_TEXT, named.string, named.end())):
+    if not before.endswith("<") or not (span := _matched_span(_ELEMENT_TEXT, named.string, named.end())):
         return False
     return named.string.startswith("</", span[1])
 
 
 def _quoted_span(opening: re.Match[str]) -> Span:
-    """Return the content of a string, also of one in another string. In a line that is cut short, it has no end."""
-    text, begin = opening.string, opening.end()
-    quote, escapes = opening["quote"][-1], len(opening["quote"]) - 1
+    """Return where the content of a quoted string lies, given the match of its opening quote.
+
+    The string may stand inside another one, so that its quotes are escaped. If the line is cut short, the content
+    reaches to its end.
+    """
+    text = opening.string
+    begin = opening.end()
+    quote = opening["quote"][-1]
+    escapes = len(opening["quote"]) - 1
     doubled_until = 0
     for found in _QUOTE_OR_LINE_END.finditer(text, begin):
         if not found["quote"]:
@@ -120,7 +131,9 @@ def _quoted_span(opening: re.Match[str]) -> Span:
 
 def _is_other_text(named: re.Match[str], before: str) -> bool:
     """Return whether what follows a name without quotes is a sentence, a port, or the next field of a Go struct."""
-    text, name, begin = named.string, named["name"], named.end()
+    text = named.string
+    name = named["name"]
+    begin = named.end()
     if named["gap"] and "{" in before and not named["quote"] and _GO_FIELD.match(text, begin):
         return True
     if _PASSWORD_NAME.search(name) or _SCHEME.match(text, begin):
@@ -132,7 +145,14 @@ def _is_other_text(named: re.Match[str], before: str) -> bool:
 
 
 def _unquoted_span(named: re.Match[str], before: str) -> Span | None:
-    text, begin = named.string, named.end()
+    """Return where a value without quotes lies behind a name; None if there is none. `before` is the line up to the
+    name.
+
+    It is the parameters of a header, the rest of a YAML line, or one word. A scheme such as "Bearer" and closing
+    punctuation are left out. The span is empty if the value has no letter or digit.
+    """
+    text = named.string
+    begin = named.end()
     if scheme := _SCHEME.match(text, begin):
         begin = scheme.end()
     if scheme and _DIAGNOSTIC.match(text, begin):
@@ -143,12 +163,13 @@ def _unquoted_span(named: re.Match[str], before: str) -> Span | None:
         pattern = _REST_OF_YAML_LINE
     else:
         pattern = _WORD
-    if not (span := _span(pattern, text, begin)):
+    if not (span := _matched_span(pattern, text, begin)):
         return None
     value = text[begin : span[1]].rstrip(".,;:)]}`")
     return (begin, begin + len(value)) if any(map(str.isalnum, value)) else (span[1], span[1])
 
 
-def _span(pattern: re.Pattern[str], text: str, begin: int) -> Span | None:
+def _matched_span(pattern: re.Pattern[str], text: str, begin: int) -> Span | None:
+    """Return the span that a pattern matches at `begin`; None if it does not match there."""
     found = pattern.match(text, begin)
     return found.span() if found else None

@@ -93,6 +93,7 @@ async def find_node(cluster: TestCluster, word: str) -> Answer:
 
 
 def _node_row(cluster: TestCluster, name: str, report: RoleReport) -> Answer:
+    """Return a node's entry in the answer to the command ``status``: its role, state, address, epoch and log end."""
     return {
         "node": name,
         "role": report.kind if report.role is Role.OTHER else report.role.value,
@@ -106,6 +107,8 @@ def _node_row(cluster: TestCluster, name: str, report: RoleReport) -> Answer:
 
 
 def _machines(cluster: TestCluster) -> Machines | None:
+    """Return the object that gives each host its own processes and folders; None if the hosts have none of their
+    own."""
     infrastructure = cluster.infrastructure
     return infrastructure.machines if isinstance(infrastructure, LocalInfrastructure) else None
 

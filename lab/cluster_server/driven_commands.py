@@ -38,8 +38,11 @@ class DrivenCommands:
         self._recordings: dict[str, asyncio.Task[Answer]] = {}  # of `spawn`, by the name of the program
 
     async def spawn(self, request: Mapping[str, Any]) -> Answer:
-        """Start a program as the command ``start`` does, and record it as a step until it ends. Its ``step`` has the
-        words for a plan: ``run``, ``target``, ``exit_code`` and ``may_remove``."""
+        """Start a program as an operator's command, and return the answer of the command ``start``.
+
+        It is recorded as a step of the run until it ends. The request's ``step`` has the words for a plan: ``run``,
+        ``target``, ``exit_code`` and ``may_remove``.
+        """
         step = request["step"]
         command = Command(
             argv=tuple(step["run"]),
@@ -50,15 +53,20 @@ class DrivenCommands:
         started: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
 
         async def run(step_id: str, target_node: str) -> CommandResult:
+            """Start the program for the step's target node, and return its result when it has ended."""
             call = invocation(self._cluster, command.argv, target_node)
             host = target_node if command.host == TARGET_HOST else command.host
             argv = [request["argv"][0], *call.argv[1:]]  # the test has looked the program up
             process = {"argv": argv, "host": host, "env": {**call.variables, **request["env"]}, "is_command": True}
-            started.set_result(answer := await self._start({**request, **process}))
+            answer = await self._start({**request, **process})
+            started.set_result(answer)
             state = await self._await_exit(request)
-            return self._result(call.argv, host, state.get("code"), state.get("signal") or "", Path(answer["output"]))
+            return self._masked_result(
+                call.argv, host, state.get("code"), state.get("signal") or "", Path(answer["output"])
+            )
 
-        invocation(self._cluster, command.argv, self._cluster.topology.brokers[0] if step["target"] else "")
+        any_target = self._cluster.topology.brokers[0] if step["target"] else ""
+        invocation(self._cluster, command.argv, any_target)  # refuses unknown variables before the step begins
         _, recording = await self._faults().begin_command(command, step["target"], run)
         await asyncio.wait({started, recording}, return_when=asyncio.FIRST_COMPLETED)
         if not started.done():
@@ -77,11 +85,13 @@ class DrivenCommands:
     async def begin_exec(self, request: Mapping[str, Any]) -> Answer:
         """Record that `lab exec` is about to run ``argv`` on a ``host``; return the ``id`` for `end_exec`. The person
         sees how it ends, so every exit code is accepted."""
-        argv, host = [str(word) for word in request["argv"]], str(request["host"])
+        argv = [str(word) for word in request["argv"]]
+        host = str(request["host"])
         exit_code: asyncio.Future[int] = asyncio.get_running_loop().create_future()
 
         async def run(step_id: str, target_node: str) -> CommandResult:
-            return self._result(argv, host, await self._faults().unless_load_ends(exit_code), "", None)
+            """Wait until `lab exec` reports its exit code, or the load ends, and return that as the step's result."""
+            return self._masked_result(argv, host, await self._faults().unless_load_ends(exit_code), "", None)
 
         command = Command(literal_arguments(argv), host, exit_code=None)
         step_id, _ = await self._faults().begin_command(command, "", run)
@@ -93,7 +103,9 @@ class DrivenCommands:
     async def end_exec(self, request: Mapping[str, Any]) -> Answer:
         """Record the exit ``code`` of the command with this ``id``, or the negative number of its signal, and whether
         it ``has_read_input``."""
-        faults, step_id, code = self._faults(), str(request["id"]), int(request["code"])
+        faults = self._faults()
+        step_id = str(request["id"])
+        code = int(request["code"])
         exit_code = self._exit_codes.pop(step_id, None)
         if exit_code is None or exit_code.done():
             return {}
@@ -113,21 +125,25 @@ class DrivenCommands:
         return {"folder": "" if commands is None else commands.search_path().partition(os.pathsep)[0]}
 
     async def _await_exit(self, request: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return the last state of a program; nothing if it still runs when the drain begins."""
+        """Wait until a hosted program has ended, and return its last state; an empty one if it still runs when the
+        drain begins."""
 
         async def last_state() -> Answer:
+            """Poll the program until it has ended, and return its state then."""
             while (state := await self._state(request))["running"]:  # noqa: ASYNC110 - it has no event here
                 await asyncio.sleep(POLL_S)
             return state
 
         return await self._faults().unless_load_ends(last_state()) or {}
 
-    def _result(
+    def _masked_result(
         self, argv: Sequence[str], host: str, exit_code: int | None, signal: str, output: Path | None
     ) -> CommandResult:
+        """Return how a command has ended, for the history: with the end of its ``output`` file, and with all secrets
+        masked."""
         secrets = command_secrets(argv) | secrets_in(invocation(self._cluster, (), "").variables)
         secrets |= secrets_in(plan_tables(self._cluster.plan))
-        text, omitted_bytes = ("", 0) if output is None else _end_of_file(output)
+        text, omitted_bytes = ("", 0) if output is None else _read_tail(output)
         return CommandResult(
             argv=tuple(masked_program_arguments(argv, secrets)),
             host=host,
@@ -138,7 +154,7 @@ class DrivenCommands:
         )
 
 
-def _end_of_file(path: Path) -> tuple[str, int]:
+def _read_tail(path: Path) -> tuple[str, int]:
     """Return as much of a file's end as a history keeps of an output, and the number of bytes before it."""
     with path.open("rb") as file:
         omitted_bytes = file.seek(max(0, path.stat().st_size - OUTPUT_BYTES))

@@ -43,6 +43,7 @@ class _GivenCommands:
         self.runners: dict[str, RunCommand] = {}
 
     async def run(self, step_id: str, command: Command, target_node: str) -> CommandResult:
+        """Run the function that was registered for this step, once, and return the command's result."""
         return await self.runners.pop(step_id)(step_id, target_node)
 
 
@@ -50,6 +51,7 @@ class DrivenFaults:
     """The faults of a cluster that has started. ``look`` is awaited before each injection and each healing."""
 
     def __init__(self, cluster: TestCluster, journal: Journal, look: Callable[[], Awaitable[None]]) -> None:
+        """Set up a scheduler without planned faults, to which the commands hand their faults one by one."""
         self._cluster = cluster
         self._journal = journal
         self._look = look
@@ -66,7 +68,7 @@ class DrivenFaults:
         self._injections: dict[str, asyncio.Task[Answer]] = {}
         self._idle_count = 0
         self._idle_id = ""  # of the step that keeps the load idle now; only `resume_load` heals it
-        self._world = self._with_commands(cluster.world(journal.now))
+        self._world = self._attach_commands(cluster.world(journal.now))
         self.scheduler = FaultScheduler(
             (),
             self._world,
@@ -88,13 +90,16 @@ class DrivenFaults:
     def join_load(self, load: LoadPhase, attempts_per_fault: float) -> None:
         """Let later faults act on the lab's clients too, and last until these have tried so many sends."""
         self._load = load
-        self._world = self._with_commands(load.world())
+        self._world = self._attach_commands(load.world())
         self._world.ledger.skips_missed = False  # the plan allows that only for its own faults
         self._shortest_ns = int(SHORTEST_FAULT_MARGIN * attempts_per_fault / self._cluster.plan.load.rate * 1e9)
         self.scheduler.use_world(self._world)
 
     def note_load_begin(self) -> None:
-        """Take note that the first messages are being sent, or that the stores have aged."""
+        """Let the time of the repeating plan begin, now that the first messages are being sent or the stores have aged.
+
+        Faults that were injected earlier become steps that come while the load is still idle.
+        """
         now_ns = self._journal.now()
         self._count_attempts_anew()
         if self.schedule.steps():
@@ -105,12 +110,12 @@ class DrivenFaults:
 
     async def inject(self, spec: str) -> Answer:
         """Inject a fault in the notation of `lab faults`, and return when it is proven or has failed."""
-        return await self._begin_injection(await self._checked_fault(_without_command(spec)))
+        return await self._begin_injection(await self._checked_fault(_refuse_command_step(spec)))
 
     async def arm(self, spec: str) -> Answer:
         """Begin to inject a fault, and return its id as soon as it waits for its moment. If it has struck or failed
         before that, the answer is that of `inject`."""
-        fault = await self._checked_fault(_without_command(spec))
+        fault = await self._checked_fault(_refuse_command_step(spec))
         waiting: asyncio.Future[Any] = self._world.ledger.next_wait()
         injection = self._begin_injection(fault)
         try:
@@ -129,7 +134,7 @@ class DrivenFaults:
         return fault.id, self._begin_injection(dataclasses.replace(fault, command=command))
 
     async def unless_load_ends(self, command_end: Awaitable[Result]) -> Result | None:
-        """Return the result with which a command ends; None if the drain begins first."""
+        """Wait for the end of a command, and return its result; None if the drain begins first."""
         ending = asyncio.ensure_future(command_end)
         draining = asyncio.ensure_future(self._world.ledger.waiting_ended.wait())
         try:
@@ -157,11 +162,14 @@ class DrivenFaults:
 
     async def heal(self, fault_id: str | None) -> Answer:
         """Heal one fault, or all that have struck, the newest first."""
-        open_faults = [one for one in self.scheduler.open if one in self._injected_ns and one != self._idle_id]
+        open_faults = [
+            open_id for open_id in self.scheduler.open if open_id in self._injected_ns and open_id != self._idle_id
+        ]
         if fault_id is not None and fault_id not in open_faults:
             return {"error": f"no open fault is called {fault_id}; open: {', '.join(open_faults) or 'none'}"}
         await self._look()
-        healed = [await self._heal_now(one) for one in (reversed(open_faults) if fault_id is None else [fault_id])]
+        chosen = open_faults if fault_id is None else [fault_id]
+        healed = [await self._heal_now(open_id) for open_id in reversed(chosen)]
         return self.healing_answer([record for record in healed if record is not None])
 
     async def stop_load(self) -> None:
@@ -172,7 +180,8 @@ class DrivenFaults:
 
     async def resume_load(self) -> None:
         """Let the clients send again. Raises SetupError if that is not proven."""
-        idle_id, self._idle_id = self._idle_id, ""
+        idle_id = self._idle_id
+        self._idle_id = ""
         if idle_id and (record := await self._heal_now(idle_id)) is not None:
             _require_proof(record)
             self._count_attempts_anew()
@@ -180,7 +189,7 @@ class DrivenFaults:
     async def await_attempts(self, *fault_ids: str) -> None:
         """Wait until the clients have had the time for the sends that a verdict needs during these open faults, or
         during all. Idle clients would not use it."""
-        begins_ns = [self._injected_ns[one] for one in fault_ids or self._injected_ns]
+        begins_ns = [self._injected_ns[fault_id] for fault_id in fault_ids or self._injected_ns]
         if begins_ns and self._load is not None and not self._load.pool.is_idle():
             await self._load.clock.rest((max(begins_ns) + self._shortest_ns - self._journal.now()) / 1e9)
 
@@ -205,7 +214,8 @@ class DrivenFaults:
 
     async def _checked_fault(self, spec: str) -> FaultPlan:
         """Return the fault with a new id. Raises CatalogueError, PlanError or ValueError if it cannot be done."""
-        cluster, parsed = self._cluster, parse(spec)
+        cluster = self._cluster
+        parsed = parse(spec)
         if refusal := cluster.system.declaration.fault_refusal(spec):
             raise ValueError(refusal)
         parsed.check_names(cluster.topology.hosts, cluster.topology.target_names)
@@ -216,22 +226,31 @@ class DrivenFaults:
         await self._look()
         return FaultPlan(self._next_id(), spec, 0, None)
 
-    def _with_commands(self, world: World) -> World:
+    def _attach_commands(self, world: World) -> World:
+        """Return a copy of the world in which the step `command` runs the functions that `begin_command` has
+        registered."""
         return dataclasses.replace(world, commands=self._commands)
 
     def _next_id(self) -> str:
+        """Return a new id for a fault: f1, f2, and so on."""
         self._count += 1
         return f"f{self._count}"
 
     def _next_idle_id(self) -> str:
+        """Return a new id for a step that stops the load: idle-1, idle-2, and so on."""
         self._idle_count += 1
         return f"{IDLE}-{self._idle_count}"
 
     def _begin_injection(self, fault: FaultPlan) -> asyncio.Task[Answer]:
+        """Start the task that injects a fault, and keep it under the fault's id for `await_injection`."""
         task = self._injections[fault.id] = asyncio.ensure_future(self._inject(fault))
         return task
 
     async def _inject(self, fault: FaultPlan) -> Answer:
+        """Inject a fault, and return the answer for the user.
+
+        Without load, a promotion is followed at once by the replacement of destroyed nodes.
+        """
         record = await self._record_injection(fault)
         if record.kind == "promote" and self._load is None:  # under load, that follows the plan's replace_after
             await self._cluster.operator.replace_destroyed(self.scheduler.open)
@@ -239,7 +258,7 @@ class DrivenFaults:
         return {**answer, **self.reach.of_injection(fault.spec, record)}
 
     async def _record_injection(self, fault: FaultPlan) -> Record:
-        """Inject a fault, and add it to the schedule."""
+        """Inject a fault, add it to the schedule from which the repeating plan is written, and return its record."""
         is_emptying = self._cluster.plan.cluster.has_ephemeral_stores and fault.effects.has(Effect.RESTARTS_PROCESS)
         self.has_hit_stores |= is_emptying or fault.effects.has(*STORE_EFFECTS)
         if self._load is None and not self.schedule.steps():  # a plan says this as a load that begins idle
@@ -267,14 +286,18 @@ class DrivenFaults:
         return record
 
     async def _replace_destroyed(self, record: Record) -> None:
+        """Let the load phase replace the nodes that a permanent fault has destroyed. Without load, nothing happens."""
         if self._load is not None:
             await self._load.replace_destroyed(record)
 
     def _note_healing(self, record: Record) -> None:
+        """Tell the load phase of a healing, if the load has begun."""
         if self._load is not None:
             self._load.note_healing(record)
 
     def _injection_answer(self, spec: str, record: Record) -> Answer:
+        """Return the answer to a command that has injected a fault: a line for the user, whether it is proven, and its
+        values."""
         return {
             "said": f"{record.id} {spec}: {record.done} ({proof_text(record)})",
             "proven": record.verified is Verified.TRUE,
@@ -285,7 +308,11 @@ class DrivenFaults:
     def healing_answer(self, records: list[Record]) -> Answer:
         """Return the answer to a command that has ended with these records of healings."""
         lines = [f"{record.id}: {record.done} ({proof_text(record)})" for record in records]
-        no_effects = [f"{one.kind}:{one.asked} has tested nothing: {one.no_effect}" for one in records if one.no_effect]
+        no_effects = [
+            f"{record.kind}:{record.asked} has tested nothing: {record.no_effect}"
+            for record in records
+            if record.no_effect
+        ]
         return {
             "said": "\n".join(lines + no_effects) or "nothing to heal",
             "proven": all(record.verified is Verified.TRUE for record in records) and not no_effects,
@@ -304,13 +331,15 @@ class DrivenFaults:
         }
 
 
-def _without_command(spec: str) -> str:
-    """Return the spec. Raises ValueError for the step command, whose program has no place in that notation."""
+def _refuse_command_step(spec: str) -> str:
+    """Return the text of a fault unchanged. Raises ValueError for the step `command`, whose program has no place in
+    that notation."""
     if kind_of(spec) == "command":
         raise ValueError("run an operator's command with `lab exec`, or in Python with spawn()")
     return spec
 
 
 def _require_proof(record: Record) -> None:
+    """Raise SetupError unless the lab's clients have confirmed that they stopped or resumed sending."""
     if record.verified is not Verified.TRUE:
         raise SetupError(f"the lab's clients did not obey: {record.done} ({proof_text(record)})")

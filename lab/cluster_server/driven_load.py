@@ -32,7 +32,8 @@ class Load:
         began = time.monotonic()
         if acknowledged:
             time.sleep(COUNT_LAG_S)  # the count then includes all that was acknowledged before this call
-        before, deadline = self.acknowledged, began + timeout
+        before = self.acknowledged
+        deadline = began + timeout
         time.sleep(max(0.0, began + seconds - time.monotonic()))
         while (count := self.acknowledged - before) < acknowledged:
             if time.monotonic() >= deadline:
@@ -58,6 +59,8 @@ class Load:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+        """Stop the load. After an error in the block it is only made idle, without waiting for the cluster to
+        recover."""
         if error is None:
             self.stop()
         elif isinstance(error, Exception):
@@ -66,10 +69,11 @@ class Load:
 
 
 def drain_cluster(ask: Ask, show: Show, unplanned: Sequence[str] = ()) -> dict[str, int]:
-    """Have the load ended, all faults healed and all messages read back, and show the progress of that.
+    """Ask the background process to drain its run, and show the progress until that is over.
 
-    Returns the bytes that were written to each journal. ``unplanned`` has a clause for each thing in the run that no
-    plan can say. Raises SetupError if the recording could not be completed.
+    The drain ends the load, heals all faults and reads all messages back. Returns the bytes that were written to each
+    journal. ``unplanned`` has a clause for each thing in the run that no plan can say. Raises SetupError if the
+    recording could not be completed.
     """
     while True:
         answer = ask({"do": "drain", "unplanned": list(unplanned)})

@@ -154,7 +154,12 @@ class DrivenRun:
         return {"acknowledged": self._required_load().acknowledged()}
 
     async def _start_load(self, rate: int | None, typed_command: str, *, is_idle: bool) -> None:
-        cluster, recording = self._cluster, self.recording
+        """Start the lab's clients for the first time: record the meta event, fork the workers, and let them begin.
+
+        ``rate`` replaces that of the plan, ``typed_command`` is recorded, and with ``is_idle`` nothing is sent yet.
+        """
+        cluster = self._cluster
+        recording = self.recording
         if rate is not None:
             cluster.change_rate(rate)
         if not self._meta:  # `lab up` has not asked for a recording
@@ -169,7 +174,7 @@ class DrivenRun:
             is_open_ended=True,
             on_refusal=self._note_failure,
         )
-        self._meta = self._meta_of_load(typed_command)
+        self._meta = self._load_meta(typed_command)
         load.gates = self._meta["gates"]
         self._write_meta()
         write_unplanned(cluster.folder, [NOT_DRAINED])
@@ -196,7 +201,7 @@ class DrivenRun:
             self._failure = SetupError(f"the load has not begun: {error}")
             raise
 
-    def _meta_of_load(self, typed_command: str) -> dict[str, Any]:
+    def _load_meta(self, typed_command: str) -> dict[str, Any]:
         """Return the meta event of the recording's beginning, completed by what is known only now. The faults of the
         cluster's plan are not played, so none is expected, and none may be skipped."""
         cluster = self._cluster
@@ -210,12 +215,16 @@ class DrivenRun:
         }
 
     def _write_meta(self) -> None:
+        """Write the history's first event, which describes the run, into its own journal, in place of an earlier
+        version."""
         meta_event = event(0, LAB, "info", "meta", with_start(self._meta, self.recording.journal))
         replace_file(self._cluster.folder.journal(META), encode_line(meta_event) + b"\n")
 
     async def _await_first_sends(self) -> None:
-        """Wait until the sends meet the gates that a first fault could otherwise spoil. Raises SetupError if the
-        cluster refuses all of them. If they are only late, the verdict will tell."""
+        """Wait until enough sends are acknowledged that a first fault cannot leave the run without a verdict.
+
+        Raises SetupError if the cluster refuses all of them. If they are only late, the verdict will tell.
+        """
         load = self._required_load()
         warm_sends = needed_sends(load.gates, "warm_send_ok", len(self._cluster.topology.groups))
         goal = max(warm_sends, load.gates.get("send_ok", Gates().send_ok))
@@ -227,7 +236,8 @@ class DrivenRun:
         self._refuse_after_failure()
 
     async def _await_gates(self) -> None:
-        """Wait until the open faults have met enough sends, or without any, until the last healing has."""
+        """Wait until the load has made the sends that a verdict needs: during the open faults, or without any, since
+        the last healing."""
         load = self._required_load()
         if self.faults.scheduler.open:
             await self.faults.await_attempts()
@@ -235,13 +245,16 @@ class DrivenRun:
             await load.await_gates()
 
     def _note_failure(self, error: SetupError) -> None:
+        """Remember an error of the load, so that all later commands about the load raise it."""
         self._failure = error
 
     def _refuse_after_failure(self) -> None:
+        """Raise the error with which the load has failed, if it has."""
         if self._failure is not None:
             raise self._failure
 
     def _required_load(self) -> LoadPhase:
+        """Return the load phase. Raises ValueError if the load has not begun, and SetupError if it has failed."""
         self._refuse_after_failure()
         if self._load is None:
             raise ValueError("the cluster has no load")
@@ -265,13 +278,15 @@ class DrivenRun:
         }
 
     def _begin_drain(self) -> asyncio.Task[int]:
+        """Start the drain unless it has begun, and return its task."""
         load = self._required_load()
         if self._drain is None:
             self._drain = asyncio.ensure_future(self._run_drain(load))
         return self._drain
 
     async def _run_drain(self, load: LoadPhase) -> int:
-        """End the load and complete the recording; return when the load has ended."""
+        """End the load, heal all faults, read all messages back, and close the recording. Returns the time at which the
+        load ended."""
         await self.faults.end_waiting()
         await self._await_gates()
         load.stop()
@@ -287,9 +302,13 @@ class DrivenRun:
         return now_ns
 
     def _write_plan(self, drain_begin_ns: int) -> None:
-        """Replace the cluster's plan by one that repeats the run. If none does, store the reasons, and the plan without
-        the faults that it has never injected."""
-        folder, unplanned = self._cluster.folder, [*self._unplanned, *self.faults.unplanned]
+        """Write a plan that repeats the run into its folder, in place of the cluster's plan.
+
+        If no plan can repeat it, store the reasons, and the cluster's plan without the faults that it has never
+        injected.
+        """
+        folder = self._cluster.folder
+        unplanned = [*self._unplanned, *self.faults.unplanned]
         plan = self.faults.schedule.repeating_plan(self._cluster.plan, self._first_leader, drain_begin_ns)
         if not unplanned:
             try:

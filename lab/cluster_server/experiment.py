@@ -61,7 +61,8 @@ class Experiment:
         return self.has_load or self.verdict is not None or bool(self.armed) or self._has_commands
 
     def load(self, rate: int | None, *, idle: bool) -> Load:
-        """See `Cluster.load`."""
+        """Start or resume the lab's own load with ``rate`` sends a second, and return its handle; see
+        `Cluster.load`."""
         if rate is not None and (not isinstance(rate, int) or isinstance(rate, bool) or rate not in RATES):
             raise PlanError(f"rate={rate!r}: write the sends a second, from {RATES[0]} to {RATES[-1]:,}")
         self.refuse_after_verdict()
@@ -70,7 +71,7 @@ class Experiment:
         return Load(self._ask)
 
     def node(self, word: str) -> Node:
-        """See `Cluster.node`."""
+        """Return the node that a name or a word such as "leader" means now; see `Cluster.node`."""
         row = self._ask({"do": "node", "word": word})
         role = row["role"] if row["state"] == "running" else row["state"]
         return Node(name=row["node"], role=role, address=row["address"], log=self._logs[row["node"]])
@@ -78,18 +79,23 @@ class Experiment:
     def expect_log(
         self, text: str, nodes: Sequence[str | Node], timeout: float
     ) -> contextlib.AbstractContextManager[ExpectedLine]:
-        """See `Cluster.expect_log`."""
+        """Return a context manager that waits, at the end of its block, for a matching line in these nodes' logs, or in
+        any; see `Cluster.expect_log`."""
         names = [self.node(str(node)).name for node in nodes] or self._logs
         return expected_line(text, {name: self._logs[name] for name in names}, timeout, self._nodes_from_logs.add)
 
     def command_step(
         self, run: Sequence[object], target: str | Node | None, exit_code: int | None, may_remove: str
     ) -> dict[str, Any]:
-        """Return the words in which a plan has an operator's command. Without a ``target``, its arguments have no
-        variables. Raises PlanError."""
+        """Return the keys with which a plan describes an operator's command: ``run``, ``target``, ``exit_code`` and
+        ``may_remove``.
+
+        Without a ``target``, its arguments have no variables. Raises PlanError.
+        """
         if may_remove not in tuple(Removal):
             raise PlanError(f"may_remove={may_remove!r}: write one of {', '.join(Removal)}")
-        words, self._has_commands = tuple(map(str, run)), True
+        words = tuple(map(str, run))
+        self._has_commands = True
         if target is not None:
             self.note_fault(f"command:{target}")
         return {
@@ -100,7 +106,10 @@ class Experiment:
         }
 
     def note_fault(self, spec: str) -> None:
-        """Take note of a fault. If it names the node of a log line, that may be another one in the next run."""
+        """Mark the run as not repeatable by a plan if this fault names a node that the test took from a log line.
+
+        In the next run, another node may log that line.
+        """
         if not self._nodes_from_logs.isdisjoint(re.findall(r"[\w.-]+", spec)):
             self.note_unplanned(
                 f"its code took the target of {spec} from a log line; a plan can name a role such as leader, or "
@@ -133,7 +142,8 @@ class Experiment:
             raise PlanError(f"resume_within={resume_s!r}: write a number of seconds above 0")
         compiled("key", keys.get(""))
         self._collect_armed()
-        if not self._are_programs_finished and any(one.is_producer or one.is_consumer for one in recording.programs):
+        has_patterns = any(program.is_producer or program.is_consumer for program in recording.programs)
+        if has_patterns and not self._are_programs_finished:
             self._are_programs_finished = True
             topics = [topic for topic in topics if not self.has_load or topic != cluster.plan.load.topic]
             try:
@@ -153,8 +163,11 @@ class Experiment:
             recording.write_beside_load(self._folder)
 
     def _collect_armed(self) -> None:
-        """Let the armed faults miss their moments, and add those that have struck to the faults after which the
-        programs must go on, even if the test has not asked for them. The history has those that are not proven."""
+        """End the waits of all armed faults, and collect those that have struck, even if the test has not asked for
+        them.
+
+        The programs must go on after these faults, too. The history has those that are not proven.
+        """
         if self.armed:
             self._ask({"do": "disarm"})
         for armed in self.armed:

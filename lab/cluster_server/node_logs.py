@@ -59,7 +59,8 @@ class NodeLog:
         In ``text``, ``*`` stands for any characters and ``|`` separates alternatives. Raises UnprovenError if the node
         logs no such line in time.
         """
-        pattern, deadline = parsed_pattern(text), time.monotonic() + timeout
+        pattern = parsed_pattern(text)
+        deadline = time.monotonic() + timeout
         self._tails = self._tails or LogTails(self._folder, self._patterns, from_start=True)
         while True:
             while self._unsearched:
@@ -108,15 +109,21 @@ class Node:
 def node_roles(
     topology: Topology, status: Mapping[str, Any], role: str | None, partition: int | None, *, own_words: bool
 ) -> dict[str, str]:
-    """Return the result of `Cluster.nodes` from the cluster's answer to the command ``status``."""
+    """Return the role of each running node, and the state of each other one, as `Cluster.nodes` does.
+
+    ``status`` is the cluster's answer to the command of that name. ``role`` selects a kind of node, and ``partition``
+    the group whose roles count. With ``own_words`` the roles are in the system's words. Raises PlanError.
+    """
     if role is not None and role not in topology.roles:
         raise PlanError(f"the cluster has no role {role!r}; it has {', '.join(topology.roles)}")
     if partition is not None and partition not in range(len(topology.groups)):
         raise PlanError(f"the cluster has no partition {partition!r}; it has 0 to {len(topology.groups) - 1}")
-    titles, roles = status["own_words"] if own_words else {}, {}
+    titles = status["own_words"] if own_words else {}
+    roles = {}
     for node in status["nodes"]:
         word = node["role"] if partition is None else node["groups"].get(topology.groups[partition].name)
-        if word is not None and (node["kind"] == role if role else node["role"] != "proxy"):
+        is_selected = node["kind"] == role if role else node["role"] != "proxy"
+        if word is not None and is_selected:
             roles[node["node"]] = titles.get(word, word) if node["state"] == "running" else node["state"]
     return roles
 
@@ -132,16 +139,17 @@ class ExpectedLine:
     @property
     def node(self) -> str:
         """The name of the node that has logged it."""
-        node = self._result()[0]
+        node = self._node_and_text()[0]
         self._on_use(node)
         return node
 
     @property
     def text(self) -> str:
         """The whole line."""
-        return self._result()[1]
+        return self._node_and_text()[1]
 
-    def _result(self) -> tuple[str, str]:
+    def _node_and_text(self) -> tuple[str, str]:
+        """Return the node and the text of the line. Raises PlanError while the block has not ended."""
         if self._found is None or not self._is_final:
             raise PlanError("the line is known only after the end of the `with cluster.expect_log(…)` block")
         return self._found
@@ -157,10 +165,12 @@ def expected_line(
     the node's name when the caller asks for it. Raises UnprovenError if there is no such line ``timeout`` seconds after
     the block.
     """
-    pattern, line = parsed_pattern(text), ExpectedLine(on_use)
+    pattern = parsed_pattern(text)
+    line = ExpectedLine(on_use)
     is_over = threading.Event()
 
     def read_until_found(tails: Mapping[str, LogTails]) -> None:
+        """Poll the logs in a thread until one has a matching line, or the wait is over."""
         while line._found is None and not is_over.wait(POLL_S):
             line._found = _first_match(pattern, tails)
 
@@ -186,4 +196,5 @@ def _first_match(pattern: LogPattern, tails: Mapping[str, LogTails]) -> tuple[st
 
 
 def _decoded(line: bytes) -> str:
+    """Return a line of a log as text, without its line end. Invalid bytes are replaced."""
     return line.decode(errors="replace").strip()

@@ -52,6 +52,7 @@ class Fault:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+        """Heal the fault. If the block has raised an error, a failure of the healing does not replace it."""
         with contextlib.suppress(*([] if error is None else [LabError])):  # the test's own error is the one to report
             self.heal()
 
@@ -98,6 +99,8 @@ class ArmedFault:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+        """Wait for the fault, and heal it. After an error in the block, it is healed only if it is known to have
+        struck."""
         if error is None:
             self.heal()
         elif self._fault is not None:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from checkers.check_names import CheckCode
 from checkers.programs.observations import Flow, Obstacle
-from checkers.programs.result import Finding, FlowFigures, result_in
+from checkers.programs.result import Finding, FlowFigures, parse_programs_result
 from checkers.verdict import Severity
 from lab.cluster_server.cluster import Cluster
 from lab.cluster_server.startup import with_spare_hosts
@@ -171,7 +171,7 @@ def _judged_trial(cluster: Cluster) -> Trial:
     verdict_json = cluster.reporter.judge_programs().encode()
     stored = msgspec.json.decode(verdict_json)
     details = (record["details"] for record in stored["records"] if record["checker"] == CheckCode.PROGRAMS_GO_ON)
-    result = result_in(next(details, {}))
+    result = parse_programs_result(next(details, {}))
     figures = next(iter(result.flows), FlowFigures())
     findings = list(result.findings)
     if stored["verdict"] != "valid" and not figures.lost and all(one.severity is Severity.NOTE for one in findings):

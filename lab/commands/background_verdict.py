@@ -27,9 +27,9 @@ def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -
             sizes = drain_cluster(partial(ask, folder), show)
         except (LabError, LabBugError):
             with contextlib.suppress(LabError):
-                _stop(folder)
+                _stop_cluster(folder)
             raise
-        _stop(folder)
+        _stop_cluster(folder)
         plan = stored_plan(folder)
         verdict = judge_recording(folder, sizes, plan.judge.remove, show)
         write_index(out)
@@ -38,5 +38,6 @@ def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -
     return verdict_output(verdict, folder, plan, as_json=as_json, verbose=verbose)
 
 
-def _stop(folder: RunDir) -> None:
+def _stop_cluster(folder: RunDir) -> None:
+    """Ask the background process of a cluster to take it down, and wait until that process has ended."""
     wait_for_end(int(ask(folder, {"do": "down"})["pid"]))

@@ -33,14 +33,17 @@ def commented_plan(configuration: Configuration, file: Path) -> str:
     tables = _tables_to_write(configuration.tables, file, omitted)
     head = "\n".join(_head_lines(configuration, omitted))
     scalars = {key: value for key, value in tables.items() if not isinstance(value, dict | list)}
-    names = sorted(tables.keys() - scalars.keys(), key=lambda name: _position(name, [*tables]))
+    names = sorted(tables.keys() - scalars.keys(), key=lambda name: _table_position(name, [*tables]))
     parts = (_table_text(name, tables[name], configuration.value_origins) for name in names)
     return "\n\n".join(filter(None, [head, tables_text(scalars).strip(), *parts])) + "\n"
 
 
 def _tables_to_write(tables: Mapping[str, Any], file: Path, omitted: Sequence[Slot]) -> dict[str, Any]:
-    """Return the tables with a name, without the omitted settings, and with a system's path relative to the plan. A
-    secret outside of the settings, as in the command of a monitor, is masked."""
+    """Return the tables as the plan's file gets them: with a name, without the ``omitted`` settings, and with a
+    system's path relative to ``file``.
+
+    A secret outside of the settings, as in the command of a monitor, is masked.
+    """
     written: dict[str, Any] = {"name": plan_name(file), **masked_tables(tables)}
     for table, key in omitted:
         written[table] = {other: value for other, value in written[table].items() if other != key}
@@ -49,7 +52,7 @@ def _tables_to_write(tables: Mapping[str, Any], file: Path, omitted: Sequence[Sl
     return written
 
 
-def _position(name: str, names: Sequence[str]) -> int:
+def _table_position(name: str, names: Sequence[str]) -> int:
     """Return the place of a table in the file: the settings stand between the topology and the load."""
     settings = [other for other in names if other not in (*FIRST_TABLES, *LAST_TABLES)]
     return [*FIRST_TABLES, *settings, *LAST_TABLES].index(name)
@@ -82,7 +85,7 @@ def _head_lines(configuration: Configuration, omitted: Sequence[Slot]) -> Iterat
 
 
 def _table_text(name: str, table: Any, origins: Origins) -> str:
-    """Return one table as TOML, with the origin of each setting behind it."""
+    """Return one table of a plan as TOML, with a comment behind each setting that says where its value comes from."""
     remarks = dict(REMARKS)
     for slot in slots_in({name: table}):
         if slot in origins:

@@ -37,22 +37,25 @@ ASSUMED_ELECTION_S: Final = 120.0
 
 
 def runnable_configuration(configuration: Configuration) -> Configuration:
-    """Return the configuration with the tables of a whole plan, apart from its name, and with sentences about what
-    was added. Raises PlanError."""
+    """Complete a user's configuration to a plan that can run: add a load, consumers, the settings that the lab needs,
+    and an example fault.
+
+    The result has all tables of a plan apart from its name, and sentences about what was added. Raises PlanError.
+    """
     tables = {**RUN, **configuration.tables}
-    tables["load"] = _with_defaults(tables.get("load", {}), COMMON_LOAD | OWN_LOAD)
-    plan = _plan(tables, configuration)
+    tables["load"] = _add_defaults(tables.get("load", {}), COMMON_LOAD | OWN_LOAD)
+    plan = _parse_plan(tables, configuration)
     product = product_of(plan)
     if product.survey is not None:
         return replace(configuration, tables=tables | {"fault": [PLAIN_KILL]})
 
-    tables["load"] = _with_defaults(tables["load"], product.usual_load(plan))
+    tables["load"] = _add_defaults(tables["load"], product.usual_load(plan))
     tables = _add_consumers(tables, configuration)
-    plan = _plan(tables, configuration)
+    plan = _parse_plan(tables, configuration)
     settings = product.resolved_settings(plan, configuration.value_origins)
     claims = _claims(plan, settings)
     if claims.successor == "by-hand":
-        tables["cluster"] = _with_defaults(tables["cluster"], BY_HAND)
+        tables["cluster"] = _add_defaults(tables["cluster"], BY_HAND)
     assumed = [*configuration.assumed]
     if claims.consuming_removes and plan.load.consumers and plan.load.rate:
         tables = _slow_down_consumers(tables, plan, claims)
@@ -63,24 +66,28 @@ def runnable_configuration(configuration: Configuration) -> Configuration:
     tables = savings.apply(with_changes(tables, added.changes))
     return replace(
         configuration,
-        tables=tables | {"fault": _kill_of_leader(plan, settings)},
+        tables=tables | {"fault": _leader_kill_steps(plan, settings)},
         assumed=[*assumed, *added.assumed, *savings.assumed],
         conditions=[*configuration.conditions, *added.conditions],
         value_origins=origins_with_added(configuration, tables),
     )
 
 
-def _with_defaults(table: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
+def _add_defaults(table: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
     """Return a table that has the missing keys of `defaults` after its own."""
     return {**table, **{key: value for key, value in defaults.items() if key not in table}}
 
 
-def _plan(tables: Mapping[str, Any], configuration: Configuration) -> Plan:
+def _parse_plan(tables: Mapping[str, Any], configuration: Configuration) -> Plan:
+    """Return the plan that these tables describe. Raises PlanError, which names the user's files as the source."""
     return plan_to_show(tables, mistake_source(configuration))
 
 
 def _claims(plan: Plan, settings: Resolved) -> Claims:
-    """Return the claims with their outlook. Without its server or client library, a system's timers are unknown."""
+    """Return what a plan's cluster promises, including the bounds of loss that its settings give. Raises PlanError.
+
+    Without its server or client library, a system's timers are unknown, so a time for the election is assumed.
+    """
     product = product_of(plan)
     try:
         stated = product.stated_claims(plan, settings)
@@ -94,9 +101,9 @@ def _claims(plan: Plan, settings: Resolved) -> Claims:
 
 def _add_consumers(tables: dict[str, Any], configuration: Configuration) -> dict[str, Any]:
     """Return the tables with a consumer group, if the lab has consumers for this cluster."""
-    consumed = tables | {"load": _with_defaults(tables["load"], CONSUMERS)}
+    consumed = tables | {"load": _add_defaults(tables["load"], CONSUMERS)}
     try:
-        _plan(consumed, configuration)
+        _parse_plan(consumed, configuration)
     except PlanError:
         return tables
     return consumed
@@ -110,7 +117,7 @@ def _slow_down_consumers(tables: dict[str, Any], plan: Plan, claims: Claims) -> 
     return tables | {"load": tables["load"] | pace, "drain": drain}
 
 
-def _kill_of_leader(plan: Plan, settings: Resolved) -> list[Step]:
+def _leader_kill_steps(plan: Plan, settings: Resolved) -> list[Step]:
     """Return the faults of the event kill-leader: they last until the cluster has reacted, and an operator promotes a
     follower where no node takes over by itself."""
     target = Target(

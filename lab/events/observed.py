@@ -11,7 +11,7 @@ from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
 from checkers.facts.fault_sends import FaultSends
 from checkers.facts.group_outages import GroupOutage
 from checkers.history.older_verdicts import handover_in
-from checkers.programs.result import result_in
+from checkers.programs.result import parse_programs_result
 from checkers.risk import RiskGap
 from checkers.summary import Interval, RecoveryState
 from lab.finished_runs.outcome import Outcome
@@ -116,7 +116,7 @@ def observed_from(verdict: Mapping[str, Any]) -> Observed:
     anomalies = {(each["type"], each["severity"]) for record in records for each in record["anomalies"]}
     counts = {record["checker"]: record["counts"] for record in records}.get(HISTORY_SOUND, {})
     programs = (record["details"] for record in records if record["checker"] == CheckCode.PROGRAMS_GO_ON)
-    flows = result_in(next(programs, {})).flows
+    flows = parse_programs_result(next(programs, {})).flows
     return Observed(
         faults={fault["id"]: _fault(fault) for fault in verdict["faults"]},
         unsupported=" ".join(dict.fromkeys(filter(None, (way["unsupported"] for way in verdict.get("ways", ()))))),

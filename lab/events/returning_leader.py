@@ -31,8 +31,12 @@ ROUTE_POLL_S: Final = 1.0
 
 
 def _failover_and_failback(target: Target, *, is_prepared: bool) -> list[Step]:
-    """Return the steps of both failovers. An operator who `is_prepared` follows the system's procedure, and waits until
-    all replicas are level before the second one. Otherwise that comes as soon as sends are acknowledged."""
+    """Return the steps of two failovers: the leader dies with an unreplicated tail, returns as a follower, and takes
+    over again.
+
+    An operator who `is_prepared` follows the system's procedure, and waits until all replicas are level before the
+    second failover. Otherwise that comes as soon as sends are acknowledged.
+    """
     if not target.needs_operator:
         raise NotApplicableError("No operator promotes a follower in this cluster.")
     faults.refuse_untried(target.claims, faults.KILL)
@@ -53,40 +57,54 @@ def _failover_and_failback(target: Target, *, is_prepared: bool) -> list[Step]:
 
 
 def _second_promotion(target: Target) -> Step:
-    """The former leader takes over, unless the promise rests on the choice of the longest log."""
+    """Return the step that promotes a follower after the second kill.
+
+    The former leader takes over, unless the promise rests on the choice of the longest log.
+    """
     claims = target.claims
-    follower = "follower" if claims.replicas == 2 else LONGEST_LOG if claims.has_comparable_followers else RESTARTED
+    if claims.replicas == 2:
+        follower = "follower"
+    else:
+        follower = LONGEST_LOG if claims.has_comparable_followers else RESTARTED
     return {"id": OPERATOR, "kind": f"promote:{target.of_group(follower)}", "during": LEADER, "at": PROMOTION_DELAY}
 
 
-def _load(target: Target) -> dict[str, Any]:
-    """Clients ask for routes often, since the run would otherwise wait for them twice."""
+def _load_keys(target: Target) -> dict[str, Any]:
+    """Return the keys of [load] that let clients ask for routes often, since the run would otherwise wait for them
+    twice."""
     return {"route_poll": faults.duration(ROUTE_POLL_S)} if _has_slow_routes(target) else {}
 
 
 def _has_slow_routes(target: Target) -> bool:
+    """Return whether the clients ask name servers for routes less often than this event needs."""
     return target.claims.abilities.has_name_servers and target.route_poll_s > ROUTE_POLL_S
 
 
-def _with_procedure(target: Target) -> dict[str, str]:
+def _return_procedure_keys(target: Target) -> dict[str, str]:
+    """Return the key of [cluster] with which the former leader returns as the system's manual says, or else with its
+    own store."""
     procedure = target.claims.return_procedure
     return {"returns": WITH_OWN_STORE if procedure is None else procedure.returns}
 
 
-def _operated(claims: Claims) -> Mapping[str, str]:
+def _operator_actions(claims: Claims) -> Mapping[str, str]:
+    """Return what the lab did in place of an operator, by kind of fault, with how the former leader returned after a
+    promotion."""
     procedure = claims.return_procedure
     done = "The former leader returned with its store." if procedure is None else procedure.done
     return {**claims.operated_faults, "promote": done}
 
 
 def _setup_notes(target: Target) -> Iterator[str]:
+    """Yield sentences about how the run of this event differs from the user's cluster in production."""
     yield "The lab acted without an operator's delays, so --downtime does not judge this event."
     if _has_slow_routes(target):
         yield f"Clients asked for routes every {ROUTE_POLL_S:g} s, and not every {target.route_poll_s:g} s."
 
 
 def _forecast(event: Event, claims: Claims) -> Forecast:
-    """The forecast is for the procedure, and says so."""
+    """Return the event's forecast. If the manual has a procedure for the return, the forecast is for that, and says
+    so."""
     forecast = forecast_of(replace(event, forecast=None), claims)
     if (procedure := claims.return_procedure) is None:
         return forecast
@@ -94,8 +112,12 @@ def _forecast(event: Event, claims: Claims) -> Forecast:
     return replace(forecast, extent=extent, why=f"{forecast.why} {procedure.risk}")
 
 
-def _fitted(event: Event, subject: Subject) -> Event:
-    """A cluster that acknowledges the tail loses it at the first promotion, as in the other event with a lag."""
+def _fit_to_subject(event: Event, subject: Subject) -> Event:
+    """Return the event, marked as accepted together with lag-then-lose-leader if the cluster would lose the same
+    messages in both.
+
+    A cluster that acknowledges the unreplicated tail loses it at the first promotion already.
+    """
     is_same_loss = not promises.with_lagging_followers(promises.with_promotion(subject.claims)).holds
     return replace(event, accepted_with="lag-then-lose-leader") if is_same_loss else event
 
@@ -111,7 +133,7 @@ WITHOUT_PROCEDURE: Final = Event(
     failures=(Failure.BROKER_DOWN, Failure.PROCESS_ENDS, Failure.LEADER_ALONE, Failure.SECOND_FAILURE),
     preparations=(LAG, FORMER_LEADER, FIRST_PROMOTION),
     load={"consumers": 0},
-    load_for=_load,
+    load_for=_load_keys,
     cluster=lambda _: {"returns": WITH_OWN_STORE},
     settings=lambda target: procedure.to_lengthen_tail if (procedure := target.claims.return_procedure) else {},
     operated=lambda _: {},
@@ -156,12 +178,12 @@ OLD_MASTER_RETURNS: Final = Event(
     operator=Operator.PROMOTES,
     failures=WITHOUT_PROCEDURE.failures,
     preparations=WITHOUT_PROCEDURE.preparations,
-    load_for=_load,
-    cluster=_with_procedure,
-    operated=_operated,
+    load_for=_load_keys,
+    cluster=_return_procedure_keys,
+    operated=_operator_actions,
     setup_notes=_setup_notes,
     forecast=_forecast,
-    fit=_fitted,
+    fit=_fit_to_subject,
     ages_log=True,
     is_long=True,
     without_procedure=WITHOUT_PROCEDURE,

@@ -22,9 +22,11 @@ def timer_spread_s(target: Target) -> float:
 
 
 def phase_delay_s(target: Target, sample: int) -> float:
-    """Return how long the fault of a sample waits. The first sample has the number 0, and does not wait.
+    """Return by how many seconds to delay the fault of a repeated run, so that the runs meet the cluster's timers in
+    different phases.
 
-    The delays divide the longest timer evenly. The added second divides a heartbeat of one second, too.
+    The first sample has the number 0, and does not wait. The delays divide the longest timer evenly. The added second
+    divides a heartbeat of one second, too.
     """
     longest_timer_s = math.ceil(max(target.claims.election_s, _route_poll_s(target)))
     period_s = min(max(longest_timer_s, SHORTEST_PERIOD_S), LONGEST_PERIOD_S)
@@ -32,7 +34,7 @@ def phase_delay_s(target: Target, sample: int) -> float:
 
 
 def delayed_steps(steps: Sequence[Step], delay_s: float) -> list[Step]:
-    """Return the faults of an event so that they begin later."""
+    """Return the faults of an event with the first one delayed by `delay_s`. The others count from it."""
     first, *further = steps
     return [first | {"at": f"{1000 * delay_s:.0f}ms"}, *further] if delay_s else [*steps]
 
@@ -49,4 +51,5 @@ def time_limit_for(steps: Sequence[Step]) -> str:
 
 
 def _route_poll_s(target: Target) -> float:
+    """Return the interval at which clients ask for routes; 0 in a system without name servers."""
     return target.route_poll_s if target.claims.abilities.has_name_servers else 0.0

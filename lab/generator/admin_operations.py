@@ -68,12 +68,16 @@ class Operation:
         return dataclasses.replace(self, words=words, rule=f"{self.rule} This cluster has {listed(words)}.")
 
 
-def _untried(claims: Claims, *kinds: str) -> str:
+def _why_refused(claims: Claims, *kinds: str) -> str:
+    """Return why the system refuses the first of these kinds of faults that it does refuse; empty if it takes all."""
     return next((claims.untried_faults[kind] for kind in kinds if kind in claims.untried_faults), "")
 
 
 def _why_no_promotion(plan: Plan, claims: Claims) -> str:
-    """A promoted follower has every acknowledged message only if each acknowledgement has waited for all followers."""
+    """Return why a search must not promote a follower in this cluster; empty if a promotion loses nothing.
+
+    A promoted follower has every acknowledged message only if each acknowledgement has waited for all followers.
+    """
     if claims.successor != "by-hand" or claims.replicas < 2:
         return "no operator chooses another leader"
     if claims.copies < claims.replicas:
@@ -84,14 +88,18 @@ def _why_no_promotion(plan: Plan, claims: Claims) -> str:
         return "the former leader would return as a second leader"
     if plan.cluster.promote_by == SWITCH:
         return f"cluster.promote_by = {SWITCH} needs a leader that answers"
-    return _untried(claims, PROMOTE, "kill")
+    return _why_refused(claims, PROMOTE, "kill")
 
 
 def _why_no_return_with_store(plan: Plan, claims: Claims) -> str:
+    """Return why a search must not promote a follower and let the former leader return with its own store; empty if it
+    may."""
     return _why_no_promotion(plan, claims) or _why_other_return(plan, WITH_STORE)
 
 
 def _why_no_empty_return(plan: Plan, claims: Claims) -> str:
+    """Return why a search must not promote a follower and let the former leader return with an empty store; empty if it
+    may."""
     if reason := _why_no_promotion(plan, claims):
         return reason
     if not claims.replaces_former_store:
@@ -100,6 +108,8 @@ def _why_no_empty_return(plan: Plan, claims: Claims) -> str:
 
 
 def _why_no_return_with_copy(plan: Plan, claims: Claims) -> str:
+    """Return why a search must not promote a follower and let the former leader return with a copy of its store; empty
+    if it may."""
     if reason := _why_no_promotion(plan, claims):
         return reason
     if not claims.replaces_former_store:
@@ -108,10 +118,13 @@ def _why_no_return_with_copy(plan: Plan, claims: Claims) -> str:
 
 
 def _why_other_return(plan: Plan, *fitting: str) -> str:
+    """Return a reason if the plan's `cluster.returns` is none of the `fitting` ways for a former leader to return; else
+    ""."""
     return "" if plan.cluster.returns in fitting else f"the plan has cluster.returns = {plan.cluster.returns}"
 
 
 def _why_no_member_change(plan: Plan, claims: Claims) -> str:
+    """Return why a search must not add and remove members of this cluster; empty if that loses nothing."""
     if not claims.successor_has_all:
         return "the next leader may lack messages" if claims.fails_over else "the system elects no leader"
     if not claims.written or claims.ephemeral:
@@ -120,12 +133,13 @@ def _why_no_member_change(plan: Plan, claims: Claims) -> str:
         return "a compose file has no spare node"
     if plan.cluster.nodes != (claims.replicas,):
         return "not every broker holds the same messages"
-    return _untried(claims, ADD, REMOVE, "kill")
+    return _why_refused(claims, ADD, REMOVE, "kill")
 
 
 def _why_no_topic_change(plan: Plan, claims: Claims) -> str:
-    reasons = [_untried(claims, word) for word in TOPIC_CHANGES]
-    return reasons[0] if all(reasons) else _untried(claims, ALTER)
+    """Return why a search cannot change topics in this cluster; empty if at least one kind of change works."""
+    reasons = [_why_refused(claims, word) for word in TOPIC_CHANGES]
+    return reasons[0] if all(reasons) else _why_refused(claims, ALTER)
 
 
 _PROMOTION_RULE: Final = (
@@ -177,7 +191,7 @@ OPERATIONS: Final = (
         words=(IDLE,),
         plural="idle phases",
         rule="The producers may be idle at any time, also during faults.",
-        refusal=lambda _, claims: _untried(claims, IDLE),
+        refusal=lambda _, claims: _why_refused(claims, IDLE),
         turns=(0, 3, 5, 9),
     ),
     Operation(
@@ -219,8 +233,11 @@ def operations_among(kinds: Iterable[str], returns: str) -> list[Operation]:
 
 
 def promoting_cluster(cluster: Cluster, returns: str = "") -> Cluster:
-    """Return the cluster with the procedure of a promotion, where it has the defaults: the follower restarts with the
-    settings of a leader, so that its acknowledgements promise the same."""
+    """Return the table [cluster] with the keys for a promotion filled in, where the plan has left their defaults.
+
+    The follower restarts with the settings of a leader, so that its acknowledgements promise the same. `returns` says
+    how the former leader comes back.
+    """
     usual = Cluster()
     return replace(
         cluster,
@@ -242,5 +259,6 @@ def keeps_operations_whole(plan: Plan, smaller: Plan) -> bool:
     for step in plan.fault:
         if step.during and effects_of(step.kind).has(Effect.PROMOTES) and (step.id in kept) != (step.during in kept):
             return False
-    kinds, kept_kinds = ({kind_of(step.kind) for step in one.fault} for one in (plan, smaller))
+    kinds = {kind_of(step.kind) for step in plan.fault}
+    kept_kinds = {kind_of(step.kind) for step in smaller.fault}
     return not (ADD in kinds - kept_kinds and REMOVE in kept_kinds)

@@ -62,24 +62,34 @@ class CrashEpisodes:
         """Return a crash, at times a second one during the recovery from it, and the changes that may provoke it."""
         word = self._rng.choice(self._words)
         is_alone = word.family in self._envelope.alone
-        steps = [crash := self._crash(word)]
+        crash = self._crash_step(word)
+        steps = [crash]
         if self._recovery_s is not None and not is_alone and self._rng.random() < SECOND_CRASH_SHARE:
             steps.append(replace(crash, aim=Aim.MOMENT, during=0, within_s=self._recovery_s))
-        steps += [
-            Step(change, Aim.AS_WRITTEN, None, delay_s=FIRST_CHANGE_S + number * CHANGE_PAUSE_S, provokes=0)
-            for number, change in enumerate(() if is_alone else self._changes)
-        ]
+        if not is_alone:
+            for number, change in enumerate(self._changes):
+                delay_s = FIRST_CHANGE_S + number * CHANGE_PAUSE_S
+                steps.append(Step(change, Aim.AS_WRITTEN, None, delay_s=delay_s, provokes=0))
         return Episode(tuple(steps), needs_level=is_alone)
 
     def note(self, recovery_s: float | None) -> None:
-        """Take note of how long the first crash of an episode took until its node answered; None if it never came."""
+        """Adapt the next episode to the last one: if its crash never came (None), wait for a wider set of calls.
+
+        ``recovery_s`` is how long the first crash of that episode took until its node answered. A second crash is aimed
+        at that time.
+        """
         self._recovery_s = recovery_s
         if self._rank == len(PREFERRED_CALLS):
             self._rank -= 1
         elif recovery_s is None:
             self._rank += 1
 
-    def _crash(self, word: FaultWord) -> Step:
+    def _crash_step(self, word: FaultWord) -> Step:
+        """Return the step that crashes a node at a file operation, from a fault as the plan writes it.
+
+        A fault that waits for a new kind of operation is narrowed to the calls that are preferred now. If none is left,
+        it waits for the next call of a random kind.
+        """
         options = dict(word.options)
         moment = FileMoment.parse(options.pop("when").removeprefix(f"{FILE}:"))
         if options.get("nth") == NEW:
@@ -88,7 +98,9 @@ class CrashEpisodes:
             else:
                 moment = replace(moment, calls=frozenset({self._rng.choice(sorted(moment.calls))}))
                 options["nth"] = "1"
-        aim, word = Aim.MOMENT, replace(word, options=tuple(options.items()))
+        aim = Aim.MOMENT
+        word = replace(word, options=tuple(options.items()))
         if self._envelope.reach[word.family] is not Reach.ANY:  # a leader would have to stay down until another leads
-            aim, word = Aim.VICTIM, replace(word, target="follower")
+            aim = Aim.VICTIM
+            word = replace(word, target="follower")
         return Step(word, aim, DOWN_S, moment=f"{FILE}:{moment.text}", within_s=WAIT_S)

@@ -26,12 +26,15 @@ ANY_NEW_KIND: Final = f"when={FILE}:{FileMoment(frozenset(FileCall), '*').text},
 
 
 def has_crash_turn(seed: int) -> bool:
-    """Return whether a search that shares its seeds gives this one to crashes at file operations."""
+    """Return whether this seed is one of those that a mixed search uses for crashes at file operations."""
     return seed % ROUND in TURNS
 
 
 def crashing_kind(envelope: Envelope, earlier_runs: int) -> str:
-    """Return the kind of fault for a run, after so many others with such crashes; empty if the envelope has none."""
+    """Return how the next run crashes its nodes, "kill" or "power"; empty if the system tolerates neither.
+
+    `earlier_runs` counts the runs with such crashes so far. Where both are tolerated, every third run cuts the power.
+    """
     kinds = [KILL] if KILL in envelope.reach else []
     if envelope.reach.get(POWER) is Reach.ANY:
         kinds.insert(0 if earlier_runs % POWER_EVERY == POWER_EVERY - 1 else 1, POWER)
@@ -49,15 +52,20 @@ def crash_plan(
     changes = topic_changes([word for operation in envelope.operations for word in operation.words])
     named = replace(base, nemesis=replace(base.nemesis, faults=(f"{kind}{state},{ANY_NEW_KIND}", *changes)))
     if ROLLED_FILE in signs:
-        named = _with_rolling_files(named, signs[ROLLED_FILE])
+        named = _make_files_roll(named, signs[ROLLED_FILE])
     plan = search_plan(named, envelope, seed, signs if base.aging.is_wanted else NO_SIGNS)
     nemesis = replace(plan.nemesis, crashed_at=tuple(sorted(crashed_at)), restarted_leads="transfer" in envelope.reach)
     return replace(plan, nemesis=nemesis)
 
 
-def _with_rolling_files(base: Plan, sign: AgingSign) -> Plan:
-    """Return the plan with small files, and with the smallest messages that fill one in time. Its own keys stay."""
-    load, groups = base.load, len(topology_of(base).groups)
+def _make_files_roll(base: Plan, sign: AgingSign) -> Plan:
+    """Return the plan changed so that its log often rolls to a new file: small files, and the smallest messages that
+    fill one in time.
+
+    What the plan sets itself stays.
+    """
+    load = base.load
+    groups = len(topology_of(base).groups)
     fitting = [size for size in MESSAGE_BYTES if MESSAGES_PER_FILE * size <= sign.file_bytes]
     if fitting and load.message_bytes == Load().message_bytes:
         filling = (size for size in fitting if ROLL_S * rate_for(size) * size >= groups * sign.file_bytes)

@@ -63,13 +63,17 @@ class DrivenSchedule:
         )
 
     def note_injection(self, step_id: str, at_ns: int) -> None:
-        """Take note that a step which can be healed has taken effect."""
+        """Record that a step which can be healed has taken effect. The next step counts its time from here."""
         self._begun_ns[step_id] = at_ns
         self._anchor = _Anchor(during=step_id, at_ns=at_ns)
 
     def note_completion(self, step_id: str, at_ns: int) -> None:
-        """Take note that a step which is never healed is done. A command gets twice the time that it has taken."""
-        step, took_s = self._steps[step_id], (at_ns - self._asked_ns[step_id]) / 1e9
+        """Record that a step which is never healed is done. The next step counts its time from here.
+
+        A slow command gets twice the time that it has taken as its timeout.
+        """
+        step = self._steps[step_id]
+        took_s = (at_ns - self._asked_ns[step_id]) / 1e9
         if step.run is not None and 2 * took_s > DEFAULT_TIMEOUT_S:
             self._steps[step_id] = replace(step, timeout=Duration.seconds(math.ceil(2 * took_s)))
         self._anchor = _Anchor(after=step_id, at_ns=at_ns)
@@ -80,8 +84,13 @@ class DrivenSchedule:
         self._steps[step_id] = replace(self._steps[step_id], exit_code=exit_code or None)
 
     def note_healing(self, step_id: str, asked_ns: int, healed_ns: int) -> None:
-        """Take note of a healing that was asked for at one time, and was proven at the other."""
-        anchor, end_ns = self._anchor, asked_ns
+        """Record a healing that was asked for at ``asked_ns`` and proven at ``healed_ns``: it gives the step its
+        duration in the plan.
+
+        If another step came shortly before, the duration is made longer, so that both keep their order in the next run.
+        """
+        anchor = self._anchor
+        end_ns = asked_ns
         if anchor is not None and anchor.during != step_id:
             end_ns = max(asked_ns, anchor.at_ns + ORDER_MARGIN_NS)
         self._added_ns += end_ns - asked_ns

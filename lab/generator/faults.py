@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from lab.errors import PlanError
-from lab.plans.command_keys import command_of
+from lab.plans.command_keys import parse_command
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import OF_DISKS, REACTIONS
 from lab.plans.fault_tables import spec_of as spec_of
@@ -90,7 +90,7 @@ def written_fault(plan: Plan, number: int, earlier: dict[str, FaultPlan]) -> lis
         until=step.until,
         await_recovery=step.await_recovery,
         await_service_ns=None if step.await_service is None else step.await_service.ns,
-        command=command_of(step),
+        command=parse_command(step),
     )
     turns = again(first, None if step.every is None else step.every.ns)
     if step.until:

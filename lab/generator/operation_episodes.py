@@ -76,7 +76,10 @@ class OperationEpisodes:
         return episodes
 
     def _failover_and_failback(self) -> list[Episode]:
-        """The second failover leaves only what the former leader has got since its return."""
+        """Return two episodes in which the leader fails and a follower is promoted.
+
+        The second failover leaves only what the former leader has got since its return.
+        """
         has_tail = self._returns == WITH_STORE and _CUT.family in self._envelope.reach
         first = self._failover_with_tail() if has_tail else self._failover(_KILL_AFTER_WINDOW)
         may_lose_disk = self._returns != COPIED and _DESTRUCTION.family in self._envelope.reach
@@ -85,12 +88,18 @@ class OperationEpisodes:
         return [Episode(first), Episode(second, max(copying_s, self._serving_s()))]
 
     def _failover(self, failure: FaultWord) -> tuple[Step, ...]:
-        """The leader's last sends reach no follower, so it must not have acknowledged them."""
+        """Return the steps of one failover: this fault of the leader, and the promotion of a follower while it lasts.
+
+        The leader's last sends reach no follower, so it must not have acknowledged them.
+        """
         return Step(failure, Aim.LEADER, DOWN_S, outlasts=(1,)), self._promotion(during=0)
 
     def _failover_with_tail(self) -> tuple[Step, ...]:
-        """The leader stores sends that no follower gets, and ends. The producers pause until it follows its successor,
-        so that its log is still the longer one then."""
+        """Return the steps of a failover after which the former leader returns with a longer log than its successor's.
+
+        The leader stores sends that no follower gets, and ends. The producers pause until it follows its successor, so
+        that its log is still the longer one then.
+        """
         return (
             Step(_CUT, Aim.AS_WRITTEN, self._tail_s, outlasts=(3,)),
             Step(_KILL, Aim.LEADER, DOWN_S, during=0, delay_s=self._tail_s, outlasts=(0, 3)),
@@ -99,12 +108,17 @@ class OperationEpisodes:
         )
 
     def _promotion(self, during: int) -> Step:
+        """Return the step that promotes a follower a short random time into the episode's step number ``during``."""
         return Step(FaultWord.parse(PROMOTE), Aim.FOLLOWER, None, during=during, delay_s=self._rng.uniform(*OPERATOR_S))
 
     def _member_change(self) -> list[Episode]:
-        """A member joins, and the larger group has to elect a leader. After a removal the newest member is made the
-        leader, so that clients read what it has copied. No fault follows the removal, since the removed node may
-        still count in another quorum."""
+        """Return the episodes that add a member, kill the leader, and then may remove a member and transfer the
+        leadership.
+
+        A member joins, and the larger group has to elect a leader. After a removal the newest member is made the
+        leader, so that clients read what it has copied. No fault follows the removal, since the removed node may still
+        count in another quorum.
+        """
         steps = [
             Step(FaultWord.parse(ADD), Aim.AS_WRITTEN, None),
             Step(_KILL, Aim.LEADER, DOWN_S, outlasts_failover=True),
@@ -116,4 +130,5 @@ class OperationEpisodes:
         return [Episode((step,), self._serving_s()) for step in steps]
 
     def _serving_s(self) -> float:
+        """Draw for how long a changed group must acknowledge sends before the next step."""
         return self._rng.uniform(*SERVING_S)

@@ -39,14 +39,18 @@ class TopicChangeEpisodes:
         self._repeatable = [word for word in words if not _adds_replicas(word)]
 
     def accompanied(self, episode: Episode) -> Episode:
-        """Return an episode of faults, at times with a change. Those that the run has not had come first."""
+        """Return an episode of faults, at times with a change of a topic before or during its first fault.
+
+        The changes that the run has not had come first.
+        """
         if self._untried:
             word = self._untried.pop()
         elif self._repeatable and self._rng.random() < CHANGED_SHARE:
             word = self._rng.choice(self._repeatable)
         else:
             return episode
-        first, change = episode.steps[0], Step(word, Aim.AS_WRITTEN, None)
+        first = episode.steps[0]
+        change = Step(word, Aim.AS_WRITTEN, None)
         may_overlap = first.word.family not in self._envelope.alone and not _adds_replicas(word)
         if may_overlap and first.lasting_s is not None and self._rng.random() < DURING_SHARE:
             overlapping = replace(change, during=0, delay_s=self._rng.uniform(0, first.lasting_s))
@@ -55,8 +59,12 @@ class TopicChangeEpisodes:
         return episode.preceded_by(change, lead_s)
 
     def closing(self) -> list[Episode]:
-        """Return the changes that the run has not had. The last one is followed at once by a failover or by a crash of
-        all replicas, if the system promises to survive that, since the run's own faults may restart no node."""
+        """Return the episodes that end a run: one for each change of a topic that it has not had, or else one repeated
+        change.
+
+        The last one is followed at once by a failover or by a crash of all replicas, if the system promises to survive
+        that, since the run's own faults may restart no node.
+        """
         words = self._untried or self._rng.sample(self._repeatable, min(1, len(self._repeatable)))
         changes = [Step(word, Aim.AS_WRITTEN, None) for word in words]
         episodes = [Episode((change,)) for change in changes]
@@ -68,5 +76,5 @@ class TopicChangeEpisodes:
 
 
 def _adds_replicas(word: FaultWord) -> bool:
-    """That works only once in a run, and only while all brokers are there."""
+    """Return whether a change adds replicas. That works only once in a run, and only while all brokers are there."""
     return word.target == TopicChange.REPLICAS

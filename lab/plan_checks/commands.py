@@ -44,6 +44,7 @@ def wrong_commands(plan: Plan) -> Iterator[Mistake]:
 
 
 def _wrong_arguments(step: FaultStep, *, has_target: bool) -> Iterator[str]:
+    """Yield a message for each mistake in the key `run` of a command: its program, its length, and its variables."""
     if not step.run or not step.run[0]:
         yield f"a command needs a program, as in {_EXAMPLE}"
         return
@@ -64,7 +65,7 @@ def _wrong_arguments(step: FaultStep, *, has_target: bool) -> Iterator[str]:
 
 
 def _wrong_values(step: FaultStep) -> Iterator[tuple[str, str]]:
-    """Yield each key with a wrong value, and the mistake."""
+    """Yield the key and a message for each wrong value among a command's `exit_code`, `timeout` and `may_remove`."""
     if step.exit_code not in (None, ANY_EXIT_CODE, *range(256)):
         yield "exit_code", f'exit_code = {step.exit_code!r}: write a number from 0 to 255, or "{ANY_EXIT_CODE}"'
     if step.timeout is not None and not Duration(0) < step.timeout <= LONGEST_WAIT:
@@ -75,6 +76,7 @@ def _wrong_values(step: FaultStep) -> Iterator[tuple[str, str]]:
 
 
 def _wrong_host(host: str, plan: Plan, *, has_target: bool) -> str:
+    """Return a message if the key `host` of a command names no host of the plan's cluster; else ""."""
     if host == TARGET_HOST:
         return "" if has_target else f'host = "{TARGET_HOST}" needs a target, such as target = "leader"'
     if not host or not product_of(plan).knows_nodes(plan) or host in (hosts := topology_of(plan).hosts):

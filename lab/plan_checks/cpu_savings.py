@@ -35,9 +35,11 @@ class CpuSavings:
 
 
 def cpu_savings(plan: Plan, values: Resolved, *, is_upgraded: bool = False) -> CpuSavings:
-    """Return the savings for a plan whose settings have these values. What the user has set stays as it is.
+    """Return the changes that let a plan's nodes and clients need less CPU time: coarser timers, no unused features,
+    and batched polls.
 
-    A cluster that `is_upgraded` keeps its idle features, since the other version has to read their files, too.
+    `values` are the plan's settings; what the user has set stays as it is. A cluster that `is_upgraded` keeps its idle
+    features, since the other version has to read their files, too.
     """
     product = product_of(plan)
     settings: dict[str, str] = {}
@@ -49,7 +51,8 @@ def cpu_savings(plan: Plan, values: Resolved, *, is_upgraded: bool = False) -> C
             f"The servers' timers fired up to {product.timer_slack} late (`cluster.timer_slack` in the plans), since "
             "their idle threads would otherwise take much of this machine's CPU time."
         )
-    for feature in () if is_upgraded else product.idle_features(plan):
+    idle_features = () if is_upgraded else product.idle_features(plan)
+    for feature in idle_features:
         value = values.in_force(feature.setting)
         if value is None or not value.is_given:
             settings[feature.setting] = feature.off

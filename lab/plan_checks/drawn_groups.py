@@ -15,13 +15,18 @@ _ROLE_IN_ANY_GROUP: Final = re.compile(r"(?:^|[:+\[,]|isolate-)(master|leader|sl
 
 
 def drawn_group_warnings(topology: Topology, faults: Sequence[FaultPlan]) -> list[str]:
-    """Return a warning for each of the first pairs of such faults; none unless there are groups on separate nodes."""
+    """Return warnings about overlapping faults that each draw their group at random, and so may hit different ones.
+
+    Only the first few pairs are named. There are none unless the cluster has groups on separate nodes.
+    """
     if len({group.nodes for group in topology.groups}) < 2:
         return []
-    return list(islice(_warnings(topology, sorted(faults, key=lambda fault: fault.at_ns)), WARNINGS_SHOWN))
+    return list(islice(_overlap_warnings(topology, sorted(faults, key=lambda fault: fault.at_ns)), WARNINGS_SHOWN))
 
 
-def _warnings(topology: Topology, faults: Sequence[FaultPlan]) -> Iterator[str]:
+def _overlap_warnings(topology: Topology, faults: Sequence[FaultPlan]) -> Iterator[str]:
+    """Yield a warning for each two overlapping faults of which one names a role without a group. `faults` are in the
+    order of time."""
     roles = {fault.id: _drawn_role(fault) for fault in faults}
     groups = {fault.id: _named_group(topology, fault) for fault in faults}
     for first, second in combinations([fault for fault in faults if roles[fault.id] or groups[fault.id]], 2):
@@ -41,10 +46,13 @@ def _drawn_role(fault: FaultPlan) -> str:
 
 
 def _named_group(topology: Topology, fault: FaultPlan) -> str:
+    """Return the group that a fault names, by itself or by one of its nodes; empty if it names none."""
     names = set(parse(fault.spec).names)
     return next((group.name for group in topology.groups if names & {group.name, *group.nodes}), "")
 
 
 def _is_active(fault: FaultPlan, at_ns: int) -> bool:
     """Tell whether a fault that has begun still lasts at an instant. A promotion is over at once."""
-    return not fault.effects.has(Effect.PROMOTES) if fault.heal_ns is None else at_ns < fault.heal_ns
+    if fault.heal_ns is None:
+        return not fault.effects.has(Effect.PROMOTES)
+    return at_ns < fault.heal_ns

@@ -32,8 +32,11 @@ def refuse_weakening_rolls(plan: Plan, steps: Sequence[FaultStep]) -> None:
 
 
 def _is_weakened(calm: Plan, rolled: Plan) -> bool:
-    return any(changes_of(rolled)) and _promise(rolled) != _promise(calm)
+    """Return whether the rolling changes of the plan `rolled` give it another promise than `calm`, the same plan
+    without faults."""
+    return any(changes_of(rolled)) and _promise_strength(rolled) != _promise_strength(calm)
 
 
-def _promise(plan: Plan) -> tuple[int, bool, bool, int]:
+def _promise_strength(plan: Plan) -> tuple[int, bool, bool, int]:
+    """Return what an acknowledgement promises with the weakest settings of a plan, as a value that can be compared."""
     return product_of(plan).claims(plan).strength

@@ -7,7 +7,7 @@ from lab.plans.fault_tables import ANY_EXIT_CODE, FaultStep
 from nemesis.command_lever import DEFAULT_TIMEOUT_S, Command, Removal
 
 
-def command_of(step: FaultStep) -> Command | None:
+def parse_command(step: FaultStep) -> Command | None:
     """Return the command of a step; None if it has no program. Words that the plan's checks refuse have no effect."""
     if step.run is None:
         return None

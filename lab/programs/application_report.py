@@ -46,6 +46,7 @@ class ApplicationRecording:
     def __init__(
         self, answer: Mapping[str, Any], ask: Callable[[Mapping[str, Any]], dict[str, Any]], *, has_topics: bool = True
     ) -> None:
+        """Begin an empty recording, and take the cluster's timers and caveats from its ``answer``."""
         self._ask = ask
         self.start_ns = int(answer["start_ns"])
         self.guide = ProgramGuide(**answer["guide"])
@@ -60,24 +61,32 @@ class ApplicationRecording:
         self.redelivery_s: float = (claims.get("consumer_timer") or {}).get("seconds", 0.0)
         self.caveats: list[str] = claims.get("caveats", [])
         """What a reader of any result must know about the cluster."""
-        settings = {k: v for k, v in self.guide.changed_settings.items() if has_topics or not k.startswith("topic.")}
+        settings = {
+            key: value
+            for key, value in self.guide.changed_settings.items()
+            if has_topics or not key.startswith("topic.")
+        }
         if changed := ", ".join(f"{key}={shlex.quote(value)}" for key, value in settings.items()):
             self.caveats = [*self.caveats, f"The servers differ from their vendor's defaults: {changed}."]
         self._cluster_meta: Mapping[str, Any] = {**answer["meta"], "claims": {**claims, "caveats": self.caveats}}
 
     def so_far(self) -> Recording:
-        """Return what the history would have now, with the times of the machine's monotonic clock."""
+        """Return what has been observed until now, in the form that the checkers judge. Its times are of the monotonic
+        clock."""
         return Recording(self._observations())
 
     def ask_pending(self, topic: str) -> Pending | None:
         """Return what the brokers say of a topic's pending messages; None on a system that can never tell."""
         if not (answer := self._ask({"do": "pending", "topic": topic})):
             return None
-        groups = _groups(answer.get("groups", ()))
+        groups = _parse_group_states(answer.get("groups", ()))
         return Pending(t_ns=time.monotonic_ns(), topic=topic, groups=groups, error=answer.get("unanswered", ""))
 
     def habits_observation(self, habits: Mapping[str, list[str]], topic: str = "") -> Habits:
-        """Return the observation of the habits of all programs, or of the consumers of a topic."""
+        """Return an event for the history with what the programs' connections have shown, and this system's remedies.
+
+        With a ``topic`` it is about the consumers of that topic, and otherwise about all programs.
+        """
         return Habits(
             t_ns=time.monotonic_ns(),
             topic=topic,
@@ -93,13 +102,14 @@ class ApplicationRecording:
     def key_times_ns(self) -> dict[str, int]:
         """Return, for each key, when a program or the test's producer acknowledged it first."""
         times = dict(self.sent_ns)
-        for key, t_ns in (entry for program in self.programs for entry in dict(program.times).items()):
-            times[key] = min(t_ns, times.get(key, t_ns))
+        for program in self.programs:
+            for key, t_ns in dict(program.times).items():
+                times[key] = min(t_ns, times.get(key, t_ns))
         return times
 
-    def losers(self) -> list[Program]:
+    def programs_with_lost_keys(self) -> list[Program]:
         """Return the programs that have acknowledged keys which a reading has not found."""
-        lost = {text for one in self.readings for text, keys in one.found.items() if not all(keys.values())}
+        lost = {text for reading in self.readings for text, keys in reading.found.items() if not all(keys.values())}
         return [program for program in self.programs if not lost.isdisjoint(dict(program.times))]
 
     def write_beside_load(self, folder: RunDir) -> None:
@@ -116,33 +126,37 @@ class ApplicationRecording:
             for key, t_ns in dict(program.times).items()
         ]
         looked_for = {text for reading in self.readings for text in reading.found}
-        own = [Acknowledgement(text, THE_TEST, t_ns) for text, t_ns in self.sent_ns.items() if text in looked_for]
+        sent_by_test = [
+            Acknowledgement(text, THE_TEST, t_ns) for text, t_ns in self.sent_ns.items() if text in looked_for
+        ]
         names = [program.name for program in self.programs]
-        if own or not names:
+        if sent_by_test or not names:
             names.append(THE_TEST)
         cluster_meta = self._cluster_meta
-        if acknowledgements or not own:
+        if acknowledgements or not sent_by_test:
             cluster_meta = with_other_client(cluster_meta, self.guide, habits)
         name, command = test_and_command()
         meta = application_meta(cluster_meta, name, {**started(self.start_ns), "command": command}, names)
         events = application_events(
-            [*acknowledgements, *own], self.readings, names, topic, self.start_ns, time.monotonic_ns()
+            [*acknowledgements, *sent_by_test], self.readings, names, topic, self.start_ns, time.monotonic_ns()
         )
         self._write_observations(folder)
         _write_journal(folder, SENDS, [meta, *events])
 
     def _write_observations(self, folder: RunDir) -> None:
+        """Write all observations and findings about the programs into their journal, in the order of time."""
         now_ns = time.monotonic_ns() - self.start_ns
         findings = [finding_event(note, now_ns) for note in self.notes if isinstance(note, Finding)]
         events = [*observation_events(self._observations(), self.start_ns), *findings]
         _write_journal(folder, PROGRAMS, sorted(events, key=lambda event: event["time"]))
 
     def _observations(self) -> list[Observation]:
+        """Return all that was observed of the programs, the faults and the topics, in the order of time."""
         observations = [seen for program in self.programs for seen in program.observations()]
         if self.sent_ns:
             observations.append(Start(t_ns=min(self.sent_ns.values()), program=THE_TEST))
         observations += map(fault_observation, self.faults)
-        observations += (_kill_at_work(fault) for fault in self.faults if AT_KILL in fault.seen)
+        observations += (_kill_observation(fault) for fault in self.faults if AT_KILL in fault.seen)
         observations += (note for note in self.notes if isinstance(note, Observation))
         return sorted(observations, key=lambda seen: seen.t_ns)
 
@@ -156,14 +170,20 @@ def test_and_command() -> tuple[str, str]:
     return program, masked_command([program, *sys.argv[1:]])
 
 
-def _groups(values: object) -> tuple[GroupState, ...]:
+def _parse_group_states(values: object) -> tuple[GroupState, ...]:
+    """Convert the states of consumer groups from plain JSON values to their type."""
     return msgspec.convert(values, tuple[GroupState, ...])
 
 
-def _kill_at_work(fault: FaultTimes) -> KillAtWork:
-    at_restart = _groups(fault.seen.get(AT_RESTART, ()))
-    return KillAtWork(t_ns=fault.at_ns, fault=fault.id, at_kill=_groups(fault.seen[AT_KILL]), at_restart=at_restart)
+def _kill_observation(fault: FaultTimes) -> KillAtWork:
+    """Return the observation of a consumer's kill, with what the brokers knew of its groups at the kill and at the
+    restart."""
+    at_restart = _parse_group_states(fault.seen.get(AT_RESTART, ()))
+    return KillAtWork(
+        t_ns=fault.at_ns, fault=fault.id, at_kill=_parse_group_states(fault.seen[AT_KILL]), at_restart=at_restart
+    )
 
 
 def _write_journal(folder: RunDir, name: str, events: Iterable[Event]) -> None:
+    """Replace a journal in the run's folder by these events, one line each."""
     replace_file(folder.journal(name), b"".join(encode_line(event) + b"\n" for event in events))

@@ -4,7 +4,8 @@ from typing import Final
 
 CONNECTED: Final = "connected"
 """The target word for the broker to which the producer is connected; of several, one that leads."""
-OWN_NODE_FREEZES, OWN_NODE_DIES = "own-node-freezes", "own-node-dies"
+OWN_NODE_FREEZES: Final = "own-node-freezes"
+OWN_NODE_DIES: Final = "own-node-dies"
 """The ids of two faults that hit the same broker, and only if the producer is connected to no other."""
 OF_SPARED_NODES: Final = ("spared-node-1", "spared-node-2")
 """The ids of faults that each hit the only broker of a program whose connections the earlier faults have spared."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from checkers.programs.handling import handled_counts, skipped_at_start, unhandled_keys
-from checkers.programs.keys import possible_keys, times_of_keys
+from checkers.programs.keys import possible_keys, printing_times_by_key
 from checkers.programs.observations import Awaited, Flow, LastKey, UnprovenStore
 from checkers.programs.standstill import RESUME_MIN_S
 from checkers.text.formatting import many
@@ -40,19 +40,20 @@ class RunningFlow:
 
 
 def usual_return_s(redelivery_s: float) -> float:
-    """Return `RunningFlow.return_s` on a cluster with this timer for redeliveries, unless the user sets it."""
+    """Return how long consumers get by default to come back for messages that they have passed, given the cluster's
+    timer for redeliveries."""
     return max(HANDLE_MIN_S, redelivery_s + RESUME_MIN_S)
 
 
 def finish_programs(cluster: ProgramCluster, flows: Sequence[RunningFlow], show: Show) -> None:
     """End the programs of these flows, and record what the verdict needs. Raises ProgramError if one does not end."""
     consumers = list(dict.fromkeys(consumer for flow in flows for consumer in flow.consumers))
-    _stop([producer for flow in flows for producer in flow.producers if producer not in consumers])
+    _stop_programs([producer for flow in flows for producer in flow.producers if producer not in consumers])
     endings = []
     for flow in flows:
         endings.append(_Ending(cluster, flow, show))
         endings[-1].await_consumers()
-    _stop(consumers)
+    _stop_programs(consumers)
     for ending in endings:
         ending.record_topic()
 
@@ -63,7 +64,8 @@ def record_stores(cluster: ProgramCluster) -> None:
         cluster.note(UnprovenStore(t_ns=time.monotonic_ns(), text=text))
 
 
-def _stop(programs: Sequence[Program]) -> None:
+def _stop_programs(programs: Sequence[Program]) -> None:
+    """Stop the programs that still run, and collect the exits of those that have ended."""
     for program in programs:
         if program.ended:
             program.wait()  # the verdict tells if it has failed
@@ -75,6 +77,7 @@ class _Ending:
     """The end of one flow, whose keys are those that its producers have printed by now."""
 
     def __init__(self, cluster: ProgramCluster, running: RunningFlow, show: Show) -> None:
+        """Fix the flow's keys as those that its producers have printed until now, and record that."""
         self._cluster = cluster
         self._running = running
         self._flow = running.flow
@@ -90,15 +93,16 @@ class _Ending:
 
     def await_consumers(self) -> None:
         """Wait until the consumers have handled all keys, or stall. Nobody waits for keys that turn out to be lost."""
-        consumers, printed, handle_s = self._consumers, self._printed, self._flow.handle_s
+        consumers = self._consumers
+        printed = self._printed
+        handle_s = self._flow.handle_s
         if not consumers:
             return
         first_wait_s = min(TOLD_AFTER_S, handle_s)
-        if await_handling(printed, consumers, first_wait_s) or await_shared_keys(
-            printed.counts, consumers, first_wait_s
-        ):
+        unhandled = await_handling(printed, consumers, first_wait_s)
+        if unhandled or await_shared_keys(printed.counts, consumers, first_wait_s):
             with contextlib.suppress(UnprovenError):  # the read after the wait tells it
-                self._look_up()
+                self._find_lost_keys()
         if self._running.have_consumers_hung:
             return
         stored = self._messages.last_stored
@@ -106,22 +110,24 @@ class _Ending:
         awaited = [key for key in keys if key not in self._lost]
         repeated = {} if self._lost else stored.repeated(keys, removes=self._messages.is_never_complete)
         # Consumers that have handled all later keys do not come back for those from before their start.
-        times_ns = times_of_keys(self._lines.first_ns)
+        times_ns = printing_times_by_key(self._lines.first_ns)
         skipped = set(skipped_at_start(unhandled_keys(awaited, consumers), times_ns, consumers))
         awaited = [key for key in awaited if key not in skipped]
         if behind := {*unhandled_keys(awaited, consumers), *await_shared_keys(repeated, consumers, 0)}:
             waiting = f"waiting for {many(len(behind), 'key')} to be handled"
             self._show.line(f"{waiting}, until none is for up to {handle_s:g} s (--resume-within)")
-            if self._unhandled_in_the_end(awaited) or await_shared_keys(repeated, consumers, handle_s):
+            if self._await_remaining_keys(awaited) or await_shared_keys(repeated, consumers, handle_s):
                 self._cluster.note(ended_wait(Awaited.ALL_KEYS, consumers, handle_s))
         await_handling(skipped, consumers, self._until_first_redelivery_s())
 
     def record_topic(self) -> None:
         """Record what the topic has of the keys, and which are still pending, after all programs have ended."""
-        cluster, messages, doubt = self._cluster, self._messages, ""
+        cluster = self._cluster
+        messages = self._messages
+        doubt = ""
         try:
             if not self._lost:
-                self._look_up()
+                self._find_lost_keys()
         except UnprovenError as error:
             doubt = str(error)
         acknowledged = (text for producer in self._running.producers for text in producer.acknowledged)
@@ -136,11 +142,16 @@ class _Ending:
             if not self._lost.issuperset(unhandled_keys(checked, self._consumers)):
                 self._record_pending()
 
-    def _look_up(self) -> None:
+    def _find_lost_keys(self) -> None:
+        """Read the topic, and remember which acknowledged keys it lacks. Raises UnprovenError if the read does not
+        tell."""
         self._lost = set(self._messages.missing_and_checked(self._printed)[0])
 
     def _record_pending(self) -> None:
-        """Brokers that are still recovering get some further chances to answer."""
+        """Ask the brokers which messages of the topic are unacknowledged, and record the answer.
+
+        Brokers that are still recovering get some further chances to answer.
+        """
         pending = self._cluster.recording.ask_pending(self._flow.topic)
         for _ in range(PENDING_ATTEMPTS - 1):
             if pending is None or not pending.error:
@@ -150,9 +161,10 @@ class _Ending:
         if pending is not None:
             self._cluster.note(pending)
 
-    def _unhandled_in_the_end(self, keys: Sequence[str]) -> list[str]:
+    def _await_remaining_keys(self, keys: Sequence[str]) -> list[str]:
         """Wait for these keys as long as the consumers may need, and return those that they have not handled."""
-        consumers, handle_s = self._consumers, self._flow.handle_s
+        consumers = self._consumers
+        handle_s = self._flow.handle_s
         return_s = min(self._running.return_s, handle_s)
         missing = await_handling(keys, consumers, return_s, renews=True)
         if not missing or self._messages.last_stored.were_passed(missing, handled_counts(consumers, set(keys))):
@@ -164,7 +176,8 @@ class _Ending:
     def _until_first_redelivery_s(self) -> float:
         """Return how much longer the cluster may take to deliver the first keys again. Until then they look as if the
         consumers had skipped them."""
-        redelivery_s, times_ns = self._cluster.recording.redelivery_s, self._lines.lines_ns
+        redelivery_s = self._cluster.recording.redelivery_s
+        times_ns = self._lines.lines_ns
         if not (redelivery_s and times_ns):
             return 0.0
         return min(self._flow.handle_s, redelivery_s + REDELIVERY_SLACK_S - (times_ns[-1] - times_ns[0]) / 1e9)

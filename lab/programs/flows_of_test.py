@@ -49,14 +49,21 @@ def finish_programs_of_test(
 
 
 def _await_resumption(cluster: ProgramCluster, running: RunningFlow, resume_s: float) -> None:
+    """Wait until the producers of a flow, and then its consumers, have gone on after the faults. Record each wait in
+    vain."""
     faults = cluster.recording.faults
     for producer in running.producers:
         if wait := await_interrupted_producer(producer, faults, resume_s):
             cluster.note(wait)
         elif faults:
-            handle_s = running.flow.handle_s
             programs = FaultedPrograms(
-                cluster, producer, running.consumers, resume_s, handle_s, Silent(), faults=faults
+                cluster=cluster,
+                producer=producer,
+                consumers=running.consumers,
+                resume_s=resume_s,
+                handle_s=running.flow.handle_s,
+                show=Silent(),
+                faults=faults,
             )
             programs.await_each_consumer()
 
@@ -64,14 +71,19 @@ def _await_resumption(cluster: ProgramCluster, running: RunningFlow, resume_s: f
 def _producers_by_topic(
     cluster: ProgramCluster, topics: Sequence[str], keys: Mapping[str, str | None]
 ) -> dict[str, list[Program]]:
-    """A program sends to the topic that the test has named for it, or else to the only one that can have its keys."""
+    """Return the test's producers by their topic, and record an obstacle for each whose topic is unclear.
+
+    A program sends to the topic that the test has named for it, or else to the only one that can have its keys.
+    """
     found: dict[str, list[Program]] = {}
-    for program in (program for program in cluster.recording.programs if program.is_producer):
+    for program in cluster.recording.programs:
+        if not program.is_producer:
+            continue
         named = cluster.recording.named_topics.get(program.name)
         possible = [named] if named else list(topics)
         if len(possible) > 1:
             messages = (cluster.messages(topic, key=keys.get("") or keys.get(topic)) for topic in possible)
-            possible = [one.topic for one in messages if one.has_any(program.acknowledged)]
+            possible = [candidate.topic for candidate in messages if candidate.has_any(program.acknowledged)]
         if len(possible) == 1:
             found.setdefault(possible[0], []).append(program)
             continue
@@ -85,21 +97,25 @@ def _producers_by_topic(
 def _consumers_by_topic(
     cluster: ProgramCluster, producers_by_topic: Mapping[str, Sequence[Program]]
 ) -> dict[str, list[Program]]:
-    """A program reads the topic that the test has named for it, or else those of which it has handled keys. If two of
-    these share keys, the handling of one message could hide that another was skipped."""
+    """Return the test's consumers by the topics that they read, and record an obstacle for each whose topic is unclear.
+
+    A program reads the topic that the test has named for it, or else those of which it has handled keys. If two of
+    these share keys, the handling of one message could hide that another was skipped.
+    """
     keys = {
         topic: {key for producer in producers for key in producer.acknowledged}
         for topic, producers in producers_by_topic.items()
     }
     found: dict[str, list[Program]] = {topic: [] for topic in keys}
-    for program in (program for program in cluster.recording.programs if program.is_consumer):
+    for program in cluster.recording.programs:
+        if not program.is_consumer:
+            continue
         named = None if program.is_producer else cluster.recording.named_topics.get(program.name)
         possible = [topic for topic in keys if named in (None, topic)]
         if len(possible) > 1:
             possible = [topic for topic in possible if len(unhandled_keys(keys[topic], [program])) < len(keys[topic])]
-        are_distinct = sum(len(keys[topic]) for topic in possible) == len(
-            set[str]().union(*map(keys.__getitem__, possible))
-        )
+        all_keys = [key for topic in possible for key in keys[topic]]
+        are_distinct = len(all_keys) == len(set(all_keys))
         if possible and are_distinct:
             for topic in possible:
                 found[topic].append(program)
@@ -113,4 +129,5 @@ def _consumers_by_topic(
 
 
 def _note_obstacle(cluster: ProgramCluster, text: str) -> None:
+    """Record something that keeps the lab from judging the programs, and so leaves the verdict undecided."""
     cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=text))

@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from checkers.programs.faults import FaultTimes, last_end_ns
-from checkers.programs.handling import handled_counts, handled_too_seldom
+from checkers.programs.handling import handled_counts, keys_handled_too_seldom
 from checkers.programs.keys import is_among
 from checkers.programs.observations import Awaited, Wait, WaitEnd
 from checkers.programs.standstill import interrupting_fault
@@ -17,13 +17,20 @@ POLL_S: Final = 0.05
 def await_handling(
     keys: Collection[str], programs: Sequence[Program], timeout_s: float, *, renews: bool = False
 ) -> list[str]:
-    """Return the keys that are not handled after the timeout, or when all programs have ended. With ``renews`` the
-    timeout begins again whenever one of the keys is handled."""
-    missing, known, deadline = list(keys), set(keys), time.monotonic() + timeout_s
+    """Wait until the programs have handled these keys, and return those that they have not.
+
+    The wait ends at the timeout, or when all programs have ended. With ``renews`` the timeout begins again whenever one
+    of the keys is handled.
+    """
+    missing = list(keys)
+    known = set(keys)
+    deadline = time.monotonic() + timeout_s
     while True:
-        ended, handled = all(program.ended for program in programs), handled_counts(programs, known)
-        count, missing = len(missing), [key for key in missing if not is_among(key, handled)]
-        if renews and len(missing) < count:
+        ended = all(program.ended for program in programs)
+        handled = handled_counts(programs, known)
+        missing_before = len(missing)
+        missing = [key for key in missing if not is_among(key, handled)]
+        if renews and len(missing) < missing_before:
             deadline = time.monotonic() + timeout_s
         if not missing or ended or time.monotonic() >= deadline:
             return missing
@@ -31,22 +38,30 @@ def await_handling(
 
 
 def await_shared_keys(acknowledged: Mapping[str, int], programs: Sequence[Program], timeout_s: float) -> list[str]:
-    """Return the keys that several messages share, and that were handled less often than acknowledged when the programs
-    had ended or had handled none of them for the timeout."""
-    last_count, deadline = -1, 0.0
+    """Wait until the keys that several messages share are handled as often as they were acknowledged; return those that
+    are not.
+
+    The wait ends when all programs have ended, or have handled none of these keys for the timeout.
+    """
+    last_count = -1
+    deadline = 0.0
     while True:
         ended = all(program.ended for program in programs)
-        behind = handled_too_seldom(acknowledged, programs)
+        behind = keys_handled_too_seldom(acknowledged, programs)
         if (count := sum(behind.values())) != last_count:
-            last_count, deadline = count, time.monotonic() + timeout_s
+            last_count = count
+            deadline = time.monotonic() + timeout_s
         if not behind or ended or time.monotonic() >= deadline:
             return list(behind)
         time.sleep(POLL_S)
 
 
 def await_interrupted_producer(program: Program, faults: Sequence[FaultTimes], resume_s: float) -> Wait | None:
-    """Wait for a further key of a program that a healed fault has interrupted; return the wait if none comes. One whose
-    last key the test has waited for may have done its work."""
+    """Wait until a producer that a healed fault has interrupted prints a further key; return the failed wait if none
+    comes.
+
+    A producer whose last key the test has waited for may have done its work, so it is not waited for.
+    """
     if not program.has_unawaited_keys or any(not (fault.lasts or fault.healed_ns) for fault in faults):
         return None
     last_ns = program.acknowledged_ns[-1]

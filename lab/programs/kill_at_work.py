@@ -41,20 +41,22 @@ class KillAtWorkFault(ProgramFault):
         self._phase = PHASES[attempt % len(PHASES)]
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """See `ProgramFault`. The brokers are asked while the consumer is frozen again, since some take its messages
-        back as soon as it is dead."""
+        """Let the frozen consumer work for a moment, and kill it. The evidence has what the brokers say that it holds.
+
+        They are asked while the consumer is frozen again, since some take its messages back as soon as it is dead.
+        """
         with contextlib.suppress(LeverError):  # the program has ended, which the kill reports
             await self._await_work(world)
         begun_ns = world.now_ns()
         with contextlib.suppress(LeverError):
             await self._supervisor.pause(self._name)
-        groups = await self._groups()
+        groups = await self._ask_group_states()
         done = await super().inject(world, fault_id)
         return replace(done, t_begun_ns=begun_ns, evidence={AT_KILL: groups})
 
     async def heal(self, world: World) -> Done:
-        """See `ProgramFault`."""
-        groups = await self._groups()
+        """Start the consumer again. The evidence has the state of the consumer groups just before that."""
+        groups = await self._ask_group_states()
         return replace(await super().heal(world), evidence={AT_RESTART: groups})
 
     async def _await_work(self, world: World) -> None:
@@ -68,12 +70,15 @@ class KillAtWorkFault(ProgramFault):
         await asyncio.sleep(self._phase * (world.now_ns() - first_ns) / 1e9)
 
     async def _await_line(self, world: World, size: int) -> int:
-        """Wait until the output has more than ``size`` bytes, and return how many it has."""
-        spec, deadline_ns = self._supervisor.spec(self._name), world.now_ns() + round(LINE_S * 1e9)
+        """Wait until the consumer's output has more than ``size`` bytes, for `LINE_S` at most, and return its size
+        then."""
+        spec = self._supervisor.spec(self._name)
+        deadline_ns = world.now_ns() + round(LINE_S * 1e9)
         while True:
             if (grown := output_size(spec)) != size or world.now_ns() >= deadline_ns:
                 return grown
             await asyncio.sleep(POLL_S)
 
-    async def _groups(self) -> list[Any]:
+    async def _ask_group_states(self) -> list[Any]:
+        """Ask the brokers for the state of the topic's consumer groups; none if they cannot tell."""
         return list((await pending_answer(self._cluster, self._cluster.roles.topic)).get("groups", ()))

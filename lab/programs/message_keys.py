@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from checkers.programs.keys import DELIMITERS, SHARE_MIN, found_too_seldom, single_keys
+from checkers.programs.keys import DELIMITERS, SHARE_MIN, keys_found_too_seldom, single_keys
 from checkers.programs.observations import KeyMessages
 from checkers.programs.stored_keys import StoredKeys
 from lab.errors import PlanError
@@ -106,7 +106,7 @@ class MessagesByKey(StoredKeys):
         found = Counter(removed)
         for key, messages in self._by_key.items():
             found[key] += len({message.message_id for message in messages})
-        return found_too_seldom(single_keys(acknowledged, found), found)
+        return keys_found_too_seldom(single_keys(acknowledged, found), found)
 
     def matched_elsewhere(self, acknowledged: Iterable[str]) -> list[str]:
         """Return the keys that are found only in a position in which most other keys are not found. If user 5 is stored

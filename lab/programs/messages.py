@@ -179,7 +179,7 @@ class Messages:
                 "that acknowledged= matches, and were not checked: for a batch use a pattern that matches "
                 "each of its keys separately, or all of them with commas between them"
             )
-        places = stored.places_of(acknowledged)
+        places = stored.places_by_text(acknowledged)
         places |= {key: {key: [(f"{self.topic}/handled/0", at)]} for at, key in enumerate(removed)}
         self._record(Reading(self.topic, begun_ns, time.monotonic_ns(), places))
         return missing, list(single_keys(acknowledged, {*stored}))

@@ -29,8 +29,9 @@ def judge_journals(folder: RunDir) -> "Verdict":
     return verdict
 
 
-def judge_journals_apart(folder: RunDir) -> Outcome | str:
-    """Do the same in another process, and return the outcome or the reason why there is none.
+def judge_journals_in_subprocess(folder: RunDir) -> Outcome | str:
+    """Judge a cluster's journals by `lab report` in another process, and return the outcome or the reason why there is
+    none.
 
     This is for a test that has not asked for a verdict, and that warnings from the checkers' imports could fail.
     """

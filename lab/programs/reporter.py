@@ -9,7 +9,7 @@ from checkers.summary import Summary
 from checkers.verdict import Verdict
 from lab.programs.application_report import ApplicationRecording
 from lab.programs.loss_explanation import render_loss, render_timeline
-from lab.programs.report_page import judge_journals, judge_journals_apart
+from lab.programs.report_page import judge_journals, judge_journals_in_subprocess
 from lab.recording.rundir import RunDir
 from nodes.terminal import visible
 
@@ -51,7 +51,8 @@ class Reporter:
         return verdict
 
     def take_verdict(self, verdict: Verdict) -> None:
-        """Let the story begin with the verdict that a test has asked for."""
+        """Keep the verdict that a test has asked for, with its reasons and advice, as the beginning of the failure's
+        explanation."""
         summary = verdict.summary
         self._is_judged = True
         self.report = self._folder.report
@@ -63,13 +64,19 @@ class Reporter:
         """Return the explanation of keys that a topic lacks, of so many that were checked, with the checkers' cause."""
         self._write_report(has_loss=True)
         recording = self._recording
-        times_ns, all_ns = recording.key_times_ns(), recording.acknowledged_ns()
+        times_ns = recording.key_times_ns()
+        all_ns = recording.acknowledged_ns()
         return render_loss(
             topic, lost, checked, times_ns, recording.faults, recording.start_ns, self._judgement, all_ns
         )
 
     def text(self, topics: Sequence[str], *, brief: bool, keeps_folder: bool) -> str:
-        """Return the story; see `Cluster.story`. ``topics`` are those that the lab has created."""
+        """Return the explanation of a failed test, for `Cluster.story`: the verdict, the faults, and the programs' last
+        output.
+
+        With ``brief`` the output is left out, and no report is written unless the folder is kept. ``topics`` are those
+        that the lab has created.
+        """
         recording = self._recording
         timeline = render_timeline(recording.faults, recording.start_ns, times=recording.acknowledged_ns())
         lines = [self.loss_text] if self.loss_text else list(timeline)
@@ -84,7 +91,8 @@ class Reporter:
             lines = [*(line for line in self._judgement if line not in self.loss_text), *lines]
         if brief:
             return visible("\n".join(lines))
-        for refusal in self._habits(*topics)["creates"] if topics else ():
+        refused_creations = self._habits(*topics)["creates"] if topics else ()
+        for refusal in refused_creations:
             lines.append(f"A program creates a topic that the lab has made ({refusal}): {OWN_TOPIC}")
         for program in recording.programs:
             last = program.output.splitlines()[-LAST_LINES:]
@@ -99,7 +107,7 @@ class Reporter:
         self._reported_notes = len(recording.notes)
         try:
             self._write_journals()
-            result = judge_journals_apart(self._folder)
+            result = judge_journals_in_subprocess(self._folder)
         except OSError as error:
             result = str(error)
         if isinstance(result, str):
@@ -108,11 +116,15 @@ class Reporter:
             self._take_summary(result, has_loss=has_loss)
 
     def _write_journals(self) -> None:
-        habits = self._habits(programs=self._recording.losers())["sends"]
+        """Write the recording into the cluster's journals, with how the programs that have lost keys were seen to
+        send."""
+        habits = self._habits(programs=self._recording.programs_with_lost_keys())["sends"]
         self._recording.write_without_load(self._folder, self.topic, habits)
 
     def _take_summary(self, summary: Summary, *, has_loss: bool) -> None:
+        """Keep the lines of a summary that the explanation shows: the causes of a loss, the advice, and the report's
+        path."""
         self.report = self._folder.report
-        causes = [one.text for one in summary.sentences if has_loss and one.kind not in _NO_CAUSES]
+        causes = [sentence.text for sentence in summary.sentences if has_loss and sentence.kind not in _NO_CAUSES]
         advice = [f"try: {command}" for command in summary.advice]
         self._judgement = [*causes, *summary.edits, f"report: {self.report}", *advice]

@@ -9,10 +9,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from checkers.programs.faults import FaultTimes, end_of, last_end_ns
-from checkers.programs.handling import silent_since, skipped_at_start, unhandled_keys
-from checkers.programs.keys import times_of_keys
-from checkers.programs.kills import are_convincing, holdings
+from checkers.programs.faults import FaultTimes, fault_end_ns, last_end_ns
+from checkers.programs.handling import consumers_silent_since, skipped_at_start, unhandled_keys
+from checkers.programs.keys import printing_times_by_key
+from checkers.programs.kills import are_convincing, holding_evidence
 from checkers.programs.observations import Awaited, FaultsEnd, KillAtWork, Obstacle, WaitEnd
 from checkers.programs.pending import pending_keys
 from checkers.programs.standstill import LATE_ANSWER_NS, producer_standstill
@@ -55,15 +55,17 @@ class FaultedPrograms:
         A fault waits until the programs have gone on after the earlier ones, since a new connection or a new process
         would hide their hang. All later times move with it.
         """
-        began, schedule = time.monotonic(), fault_schedule(plan, plan.seed or 0)
+        began = time.monotonic()
+        schedule = fault_schedule(plan, plan.seed or 0)
         aimed = {fault.plan.id: fault for fault in aimed_faults(schedule, self.producer, self.consumers)}
         play = self.cluster.play(list(aimed.values()), self.producer, self.consumers)
         self.faults = play.injected
         has_stalled = is_enough = False
         released = ""
-        while not (
-            state := self._exchange(play, released, stops=self.producer.ended or has_stalled or is_enough)
-        ).is_over:
+        while True:
+            state = self._poll_faults(play, released, stops=self.producer.ended or has_stalled or is_enough)
+            if state.is_over:
+                break
             if state.waiting and not (has_stalled or is_enough):
                 has_stalled = self._stalls_before(aimed[state.waiting])
                 is_enough = state.waiting in FURTHER_BACKLOGS and self._have_kills_shown_enough()
@@ -74,10 +76,10 @@ class FaultedPrograms:
         end = self._early_end(schedule, time.monotonic() - began) if is_early else FaultsEnd(t_ns=time.monotonic_ns())
         self.cluster.note(end)
         if not has_stalled and aimed.keys().isdisjoint(KILLS_AT_WORK):
-            self._wait(self._end_of_time_limit(plan, schedule, began))
+            self._wait(self._time_limit_deadline(plan, schedule, began))
         with contextlib.suppress(UnprovenError):  # the exchange tells it
             self.cluster.heal()  # a fault that is not proven may have taken effect in part
-        self._exchange(play)
+        self._poll_faults(play)
         if self.faults and not has_stalled and not self._has_producer_stalled():
             self.await_each_consumer()
 
@@ -89,24 +91,34 @@ class FaultedPrograms:
         deadline = since_ns / 1e9 + self.handle_s
 
         def silent() -> list[Program]:
-            consumers = silent_since(since_ns, self.consumers) if len(self.consumers) > 1 else []
+            """Return the running consumers that have handled nothing since the last fault; none if there is only one
+            consumer."""
+            consumers = consumers_silent_since(since_ns, self.consumers) if len(self.consumers) > 1 else []
             return [consumer for consumer in consumers if not consumer.ended]
 
         def are_standbys() -> bool:
-            has_any_worked = len(silent_since(since_ns, self.consumers)) < len(self.consumers)
-            return not silent() or (has_any_worked and not any(one.has_handled_since_start for one in silent()))
+            """Return whether all silent consumers may be standbys: none has handled a key since its start, and another
+            one works."""
+            has_any_worked = len(consumers_silent_since(since_ns, self.consumers)) < len(self.consumers)
+            return not silent() or (
+                has_any_worked and not any(consumer.has_handled_since_start for consumer in silent())
+            )
 
         if self._wait(min(deadline, time.monotonic() + TOLD_AFTER_S), lambda: not silent()) or are_standbys():
             return
         if (remaining_s := deadline - time.monotonic()) > 0:
             self.show.line(
-                f"waiting up to {remaining_s:.0f} s for a key from {', '.join(one.name for one in silent())}"
+                f"waiting up to {remaining_s:.0f} s for a key from {', '.join(consumer.name for consumer in silent())}"
             )
         if not self._wait(deadline, are_standbys):
             self.cluster.note(ended_wait(Awaited.EACH_CONSUMER, silent(), self.handle_s))
 
-    def _exchange(self, play: FaultPlay, released: str = "", *, stops: bool = False) -> PlayState:
-        """Show what the faults have done since the last call, and record what is not proven."""
+    def _poll_faults(self, play: FaultPlay, released: str = "", *, stops: bool = False) -> PlayState:
+        """Poll the background process for the state of the faults, show what they have done, and record what is not
+        proven.
+
+        ``released`` is the id of a waiting fault that may begin now. With ``stops``, no further fault begins.
+        """
         state = play.exchange(released, stops=stops)
         for half in state.halves:
             self.show.line(f"{half.spec} is healed" if half.is_healing else f"{half.spec}: {half.done}")
@@ -115,7 +127,8 @@ class FaultedPrograms:
         return state
 
     def _early_end(self, schedule: Sequence[FaultPlan], lived_s: float) -> FaultsEnd:
-        """Return the end of the faults with those that a producer which has ended by itself did not live to see."""
+        """Return the event that ends the faults when the producer has ended by itself, with the faults that it did not
+        live to see."""
         begun = {fault_id for fault in self.faults for fault_id in (fault.id, fault.id.rpartition(".")[0])}
         missed = (fault for fault in schedule if fault.id not in {*begun, *OPTIONAL_FAULTS})
         awaiting = {fault.id for fault in schedule if fault.until in REACTIONS}
@@ -127,7 +140,7 @@ class FaultedPrograms:
             cut_short=tuple(fault.id for fault in self.faults if fault.id in awaiting and fault.healed_ns is None),
         )
 
-    def _end_of_time_limit(self, plan: Plan, schedule: Sequence[FaultPlan], began: float) -> float:
+    def _time_limit_deadline(self, plan: Plan, schedule: Sequence[FaultPlan], began: float) -> float:
         """Return when the time limit is over. It moves with the last fault that has a fixed time."""
         fixed_ns = {fault.id: fault.at_ns for fault in schedule if not (fault.after or fault.during)}
         delayed = ((fault.asked_ns - fixed_ns[fault.id]) / 1e9 for fault in self.faults if fault.id in fixed_ns)
@@ -137,16 +150,22 @@ class FaultedPrograms:
         """Return whether the consumer has provably held a message at a kill, or has lost one."""
         so_far = self.cluster.recording.so_far()
         consumers = so_far.programs(consumer.name for consumer in self.consumers)
-        found = holdings(so_far.all(KillAtWork), so_far.faults, so_far.program(self.producer.name), consumers, {})
+        found = holding_evidence(
+            so_far.all(KillAtWork), so_far.faults, so_far.program(self.producer.name), consumers, {}
+        )
         return bool(found) and (are_convincing(found) or self._has_lost_key())
 
     def _has_lost_key(self) -> bool:
-        """Return whether the consumers have passed keys from before the last kill that the brokers no longer have for
-        them. Those from before their start do not count."""
-        times_ns, killed_ns = dict(self.producer.times), self.faults[-1].at_ns
+        """Return whether the last kill has lost a message: the consumers have passed an older key, and the brokers will
+        not deliver it again.
+
+        Keys from before the consumers' start do not count.
+        """
+        times_ns = dict(self.producer.times)
+        killed_ns = self.faults[-1].at_ns
         pending = self.cluster.recording.ask_pending(self.topic)
         missing = unhandled_keys(times_ns, self.consumers)
-        skipped = set(skipped_at_start(missing, times_of_keys(times_ns), self.consumers))
+        skipped = set(skipped_at_start(missing, printing_times_by_key(times_ns), self.consumers))
         older = [key for key in missing if times_ns[key] < killed_ns and key not in skipped]
         newer = sum(times_ns[key] >= killed_ns for key in missing)
         has_passed = newer < sum(t_ns >= killed_ns for t_ns in times_ns.values())
@@ -161,8 +180,10 @@ class FaultedPrograms:
         return min(self.producer.acknowledged_ns[-1], max(handled_ns, default=math.inf)) > since_ns
 
     def _stalls_before(self, fault: AimedFault) -> bool:
-        """Wait until those programs have gone on whose hang the fault could hide, if all earlier ones are healed.
-        Returns True if one has not."""
+        """Before the next fault, wait for the programs to go on after the earlier ones; return True if one does not.
+
+        Only those programs are waited for whose hang this fault could hide, and only if all earlier faults are healed.
+        """
         if not self.faults or any(earlier.healed_ns is None and not earlier.lasts for earlier in self.faults):
             return False
         awaits_all = fault.begins_series and not self._have_gone_on()
@@ -175,7 +196,8 @@ class FaultedPrograms:
 
     def _have_consumers_stalled(self) -> bool:
         """Wait until the consumers handle a further key, or have nothing to do. Returns True if they do not."""
-        since_ns, newest = time.monotonic_ns(), self.producer.acknowledged[-1:]
+        since_ns = time.monotonic_ns()
+        newest = self.producer.acknowledged[-1:]
         deadline = time.monotonic() + self.handle_s
         while self.consumers and await_handling(newest, self.consumers, POLL_S):
             if any(t_ns > since_ns for consumer in self.consumers for t_ns in consumer.handled_ns[-1:]):
@@ -190,11 +212,13 @@ class FaultedPrograms:
     def _has_producer_stalled(self) -> bool:
         """Wait for a further key of a producer that still runs, and return whether it has failed to go on in time. Keys
         that it printed right after a healing may have been answers to earlier sends, so they do not count."""
-        producer, now_ns = self.producer, time.monotonic_ns()
-        silent_from_ns = max(producer.acknowledged_ns[-1], *map(end_of, self.faults))
+        producer = self.producer
+        now_ns = time.monotonic_ns()
+        silent_from_ns = max(producer.acknowledged_ns[-1], *map(fault_end_ns, self.faults))
         deadline = silent_from_ns / 1e9 + self.resume_s
 
         def has_gone_on() -> bool:
+            """Return whether the producer has acknowledged a key since this wait began."""
             return producer.acknowledged_ns[-1] > now_ns
 
         if not self._wait(min(deadline, now_ns / 1e9 + TOLD_AFTER_S), has_gone_on) and deadline > time.monotonic():
@@ -207,7 +231,8 @@ class FaultedPrograms:
         return producer_standstill(wait, self.faults, producer.acknowledged_ns) is not None
 
     def _wait(self, until: float, is_done: Callable[[], bool] = lambda: False) -> bool:
-        """Wait until this moment. Returns True as soon as the producer has ended, or is done."""
+        """Wait until ``is_done`` holds or the producer has ended, and return True; return False at the monotonic time
+        ``until``."""
         while not (is_done() or self.producer.ended):
             if time.monotonic() >= until:
                 return False

@@ -21,8 +21,13 @@ from lab.programs.program_cluster import ProgramCluster
 def await_keys_of_test(
     cluster: ProgramCluster, keys: Iterable[object], programs: Sequence[Program], timeout_s: float
 ) -> tuple[list[str], str]:
-    """Return the keys that none of the programs has handled in time, and their explanation. Raises UnprovenError."""
-    recording, counts = cluster.recording, count_keys(keys)
+    """Wait until the programs have handled the keys that a test names; return those that stay unhandled, and their
+    explanation.
+
+    Raises UnprovenError if that cannot be decided, as while a fault of a consumer is not healed.
+    """
+    recording = cluster.recording
+    counts = count_keys(keys)
     expected = list(counts)
     if not expected or not programs:
         raise UnprovenError("unhandled() needs keys that were acknowledged, and programs that handle them")
@@ -58,7 +63,10 @@ def handling_advice(
 
 
 def _pending_answers(cluster: ProgramCluster) -> list[Pending]:
-    """Return what the brokers say of the test's topics. The test has its answer even if they say nothing."""
+    """Ask the brokers for the unacknowledged messages of each of the test's topics.
+
+    Topics without an answer are left out: the test has its result even if the brokers say nothing.
+    """
     with contextlib.suppress(LabError):
         answers = map(cluster.recording.ask_pending, cluster.topics)
         return [answer for answer in answers if answer is not None and not answer.error]

@@ -21,7 +21,8 @@ async def drain_run(load: LoadPhase, *, has_hit_stores: bool, before_end: Callab
     ``has_hit_stores`` says whether a fault has acted on a store; the proof that the messages lay there may stop all
     nodes. ``before_end`` may write further events.
     """
-    cluster, recording = load.cluster, load.recording
+    cluster = load.cluster
+    recording = load.recording
     _record_samples(load)
     outcome = await _read_back(load)
     await load.observers.stop()
@@ -45,7 +46,11 @@ def _record_samples(load: LoadPhase) -> None:
 
 
 async def _read_back(load: LoadPhase) -> Outcome:
-    cluster, plan, record = load.cluster, load.cluster.plan, load.recording.record
+    """Carry out the rules of the drain: heal all faults, wait until the cluster is ready, and read all messages
+    back."""
+    cluster = load.cluster
+    plan = load.cluster.plan
+    record = load.recording.record
     assert load.scheduler is not None, "the load has begun"
     load.show.line("load ends; now all faults are healed, the cluster gets ready, and all messages are read back")
     claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
@@ -80,7 +85,8 @@ async def _record_consumer_group(cluster: TestCluster, recording: RunRecording, 
 
 def _record_logs(cluster: TestCluster, recording: RunRecording) -> None:
     """Record the lines that the nodes must never log, and the elections that their logs report."""
-    declaration, record = cluster.system.declaration, recording.record
+    declaration = cluster.system.declaration
+    record = recording.record
     record.patterns(cluster.folder, cluster.supervisor.nodes(), declaration.log_patterns, declaration.log_files)
     if (logs := cluster.system.abilities.election_logs) is None:
         return

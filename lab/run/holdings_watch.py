@@ -26,37 +26,44 @@ class HoldingsWatch:
         self._before: dict[str, Holdings] = {}
 
     async def remember(self) -> None:
-        """Ask each broker what it has. Only that can vanish from it later."""
+        """Ask each broker whether it has the topic and the consumer group. Only what it has now can vanish from it
+        later."""
         for node in self._cluster.topology.brokers:
-            if (holdings := await self._ask(node)) is not None:
+            if (holdings := await self._ask_holdings(node)) is not None:
                 self._before[node] = holdings
 
     async def record_vanished(self, deadline_s: float) -> None:
-        """Record what crashed members lack. Until the deadline, by the monotonic clock, others may give it back."""
+        """Record each topic and consumer group that a crashed broker no longer has.
+
+        Other brokers may give it back, so this keeps asking until the deadline, which is a time of the monotonic clock.
+        """
         clock = self._cluster.clock
-        if not (vanished := await self._vanished()):
+        if not (vanished := await self._find_vanished()):
             return
         deadline_s = max(deadline_s, clock.monotonic() + CONFIRM_S)
-        while any(not one.is_recreated for one in vanished) and clock.monotonic() < deadline_s:
+        while any(not absence.is_recreated for absence in vanished) and clock.monotonic() < deadline_s:
             self._waits.note(f"{vanished[0].node} does not have {vanished[0].name}", int(deadline_s * 1e9))
             await asyncio.sleep(POLL_S)
-            vanished = await self._vanished()
+            vanished = await self._find_vanished()
         self._waits.end()
-        for one in vanished:
-            self._record(VANISHED, msgspec.to_builtins(one))
+        for absence in vanished:
+            self._record(VANISHED, msgspec.to_builtins(absence))
 
-    async def _vanished(self) -> list[Vanished]:
+    async def _find_vanished(self) -> list[Vanished]:
+        """Ask the brokers that have crashed, and return what they had before the load and lack now."""
         cluster = self._cluster
         members = {node for group in cluster.roles.used_groups() for node in cluster.members(group)}
         vanished: list[Vanished] = []
         for node, before in self._before.items():
             has_own_store = not cluster.supervisor.was_emptied(node)  # else it may need minutes to copy the topic
             is_at_risk = node in members and has_own_store and cluster.restarts.has_crashed(node)
-            if is_at_risk and (now := await self._ask(node)) is not None:
-                vanished += self._differences(node, before, now)
+            if is_at_risk and (now := await self._ask_holdings(node)) is not None:
+                vanished += self._lost_holdings(node, before, now)
         return vanished
 
-    def _differences(self, node: str, before: Holdings, now: Holdings) -> Iterator[Vanished]:
+    def _lost_holdings(self, node: str, before: Holdings, now: Holdings) -> Iterator[Vanished]:
+        """Yield the topic, or else the consumer group, if a node had it `before` and has lost it since. A recreated
+        topic counts."""
         load = self._cluster.plan.load
         is_recreated = now.topic_creations > before.topic_creations
         if before.has_topic and (is_recreated or not now.has_topic):
@@ -64,6 +71,8 @@ class HoldingsWatch:
         elif before.has_group and now.has_group is False:
             yield Vanished(node=node, missing=Missing.GROUP, name=load.group)
 
-    async def _ask(self, node: str) -> Holdings | None:
+    async def _ask_holdings(self, node: str) -> Holdings | None:
+        """Ask a broker whether it has the topic and the consumer group; None if it does not tell, or the system
+        cannot."""
         ask = self._cluster.system.abilities.holdings
         return None if ask is None else await ask(node)

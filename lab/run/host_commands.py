@@ -50,9 +50,13 @@ class HostCommands:
 
     def search_path(self) -> str:
         """Return PATH for commands: the vendor's tools of the release under test, the user's PATH, and the lab's own
-        commands."""
+        commands.
+
+        The first call writes a small script for each of the vendor's tools.
+        """
         guide = self._cluster.system.abilities.guide
-        for name, argv in guide().tools.items() if guide else ():
+        tools = guide().tools if guide else {}
+        for name, argv in tools.items():
             if not (script := self._folder / name).exists():
                 self._folder.mkdir(exist_ok=True)
                 script.write_text(f'#!/bin/sh\nexec {shlex.join(argv)} "$@"\n', "utf-8")
@@ -60,7 +64,10 @@ class HostCommands:
         return os.pathsep.join((str(self._folder), os.environ.get("PATH", os.defpath), os.path.dirname(sys.executable)))
 
     async def run(self, step_id: str, command: Command, target_node: str) -> CommandResult:
-        """See `Commands`."""
+        """Run a command on its host until it ends or its time is over, and return its result with all secrets masked.
+
+        Raises LeverError if it cannot be started.
+        """
         try:
             call = invocation(self._cluster, command.argv, target_node)
             executable = self._executable(call.argv[0])
@@ -92,7 +99,7 @@ class HostCommands:
         )
 
     async def _run_process(self, spec: NodeSpec, step_id: str, timeout_s: float) -> NodeExit | None:
-        """Return how the process has ended; None if it was killed at its time limit."""
+        """Start a process, wait for it, and return how it has ended; None if it was killed at its time limit."""
         supervisor = self._infrastructure.processes
         try:
             await supervisor.spawn(spec)
@@ -104,12 +111,16 @@ class HostCommands:
                 await supervisor.kill(spec.name, step_id)
 
     def _host(self, command: Command, target_node: str) -> str:
+        """Return the host on which a command runs: the one that it names, its target's, or the first client host.
+        Raises LeverError."""
         host = target_node if command.host == TARGET_HOST else command.host or self._cluster.topology.clients[0]
         if host not in self._cluster.hosts.names():
             raise LeverError(f"no host is called {host or command.host}")
         return host
 
     def _executable(self, program: str) -> str:
+        """Return the absolute path of a command's program. Raises PlanError, with the tools that the lab has, if there
+        is none."""
         executable = shutil.which(program, path=self.search_path())
         if executable is None:
             tools = ", ".join(sorted(script.name for script in self._folder.glob("*")))
@@ -118,4 +129,6 @@ class HostCommands:
         return os.path.abspath(executable)
 
     def _secrets(self, call: Invocation) -> set[str]:
+        """Return the secrets to mask in a command's record: those in its arguments, in its variables, and in the
+        plan."""
         return command_secrets(call.argv) | secrets_in(call.variables) | secrets_in(plan_tables(self._cluster.plan))

@@ -53,6 +53,10 @@ class Interruption:
             self._task.cancel()
 
     def _interrupt(self) -> None:
+        """Handle Ctrl-C or SIGTERM: stop the load, and leave a few seconds for the drain.
+
+        A second signal, or one before the load, ends the run at once.
+        """
         if self.has_come:
             self._give_up("interrupted again")
             return

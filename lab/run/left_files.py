@@ -14,7 +14,7 @@ FILES_READ: Final = 20_000
 
 
 def left_files(store: Path, near: str = "") -> tuple[tuple[str, int], ...]:
-    """Return path and size of a few files below a store, in the order of their paths.
+    """Return the path and the size of a few files in a crashed node's store, in the order of their paths.
 
     With ``near``, the path in the store of an operation's file, they are its neighbours by name in the same folder.
     Otherwise, and if that folder has no file, they are those that were changed last.

@@ -42,6 +42,7 @@ def log_end(views: Views) -> int | None:
 
 
 def _node_state(cluster: TestCluster, node: str) -> NodeState:
+    """Return a node's condition and its role in each group, from the state of its process and its last answer."""
     running = _RUNNING[cluster.roles.has_answered.get(node)]
     groups = {group.name for group in cluster.topology.groups} if cluster.system.has_leaders else set()
     roles = tuple(

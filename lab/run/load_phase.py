@@ -89,6 +89,7 @@ class LoadPhase:
         is_open_ended: bool,
         on_refusal: Callable[[SetupError], None],
     ) -> None:
+        """Set up the load's watchers, and connect the cluster to the pool of client workers. Nothing is started yet."""
         declaration = cluster.system.declaration
         self.cluster = cluster
         self.recording = recording
@@ -148,7 +149,8 @@ class LoadPhase:
 
     def world(self) -> World:
         """Return what faults act on under load: the cluster and the lab's clients."""
-        cluster, plan = self.cluster, self.cluster.plan
+        cluster = self.cluster
+        plan = self.cluster.plan
         world = cluster.world(self.recording.journal.now)
         sends = JournalSends([cluster.folder.journal(host) for host in self.pool.hosts])
         processes = NodesAndWorkers(world.processes, self.pool)
@@ -170,7 +172,7 @@ class LoadPhase:
         self.scheduler = scheduler
         self.limits = RecoveryLimits(self.cluster, self.recording.journal.now, lambda: scheduler.healed_ns)
         self.clock = LoadClock(begin_ns, self.cluster.clock)
-        self.pool.on_progress = self._take_progress
+        self.pool.on_progress = self._handle_progress
         self.pool.on_trouble = self.stop  # without all clients of the plan the run cannot be judged
         self.recording.record.phase("load-begin")  # written before the first operation, however slow the machine is
         is_idle = is_idle and not self.cluster.plan.aging.is_wanted
@@ -221,8 +223,10 @@ class LoadPhase:
     async def run_overtime(
         self, faults: Awaitable[object], await_recovery: Callable[[LoadClock], Awaitable[object]] | None = None
     ) -> None:
-        """Go on until the ``faults`` are done and, if all are healed, the cluster has recovered or a group has not done
-        so in its time; then stop."""
+        """Let the load go on past its time limit until the ``faults`` are done, and then stop it.
+
+        If all faults are healed, it also waits until the cluster has recovered, or a group has not done so in its time.
+        """
         self._line.is_overtime = True
         await faults
         if self.scheduler is not None and not self.scheduler.open:
@@ -236,9 +240,14 @@ class LoadPhase:
     # --- inside
 
     def _send_guarantees(self, by_address: Mapping[str, Guarantee]) -> None:
+        """Tell the workers what an acknowledgement of each broker promises now."""
         self.pool.send(Guarantees(dict(by_address)))
 
-    def _take_progress(self) -> None:
+    def _handle_progress(self) -> None:
+        """Handle a new report of a worker: stop the load if going on is pointless, and update the status line.
+
+        It is pointless if all sends are refused, if a group has not recovered in its time, or if none can recover.
+        """
         self._stop_if_refused()
         if self.limits is not None and not self.clock.stopped.is_set():
             self.limits.note_progress(self.pool.progress.values(), is_idle=self.pool.is_idle())
@@ -250,6 +259,7 @@ class LoadPhase:
             self._show_progress()
 
     def _stop_if_refused(self) -> None:
+        """Stop the load and report the error if the cluster has refused all sends before the first fault."""
         if self.scheduler is None or self.scheduler.has_begun or self.clock.stopped.is_set():
             return
         error = self.refusals.error()
@@ -258,6 +268,8 @@ class LoadPhase:
             self._on_refusal(error)
 
     def _show_progress(self) -> None:
+        """Show the status line with the clients' counts, the leaders and the open faults; on a terminal also a table of
+        the nodes."""
         cluster = self.cluster
         statuses = self.recording.present_statuses()
         leaders = leaders_of(cluster.topology.groups, statuses, cluster.supervisor.running_pids())

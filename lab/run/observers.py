@@ -39,15 +39,16 @@ class Observers:
         self._poller.start()
 
     async def stop(self) -> None:
-        """End both. Raises the error that ended the polling before, for example that of a full disk."""
+        """End the polling and the monitoring. Raises the error that ended the polling before, for example that of a
+        full disk."""
         await self._poller.stop()
         if self._monitoring is not None:
             await self._monitoring.stop()
 
-    def _report(self, f: str, value: object) -> None:
+    def _report(self, event_name: str, value: object) -> None:
         """Record an event of the monitoring, and show its alerts and failures."""
-        self._record.note(f, value)
-        if f == "alert" and isinstance(value, dict):
+        self._record.note(event_name, value)
+        if event_name == "alert" and isinstance(value, dict):
             self._show.line(f"monitoring: {value['name']} {value['state']}: {value['text'][:160]}")
-        elif f == "monitor-failed":
+        elif event_name == "monitor-failed":
             self._show.line(f"monitoring: {value}")

@@ -66,6 +66,7 @@ class Run:
         before_end: Callable[[], None] = lambda: None,
         on_phase_end: OnPhaseEnd | None = None,
     ) -> None:
+        """Build the cluster, the recording and the load of a checked plan. Nothing is started before `go`."""
         self.plan = plan = checked.plan
         self.folder = folder
         self.show = show
@@ -130,6 +131,7 @@ class Run:
     # --- inside the loop
 
     async def _run_in_loop(self, clients: ClientsFactory) -> None:
+        """Take the run through its start, load and drain, and take the cluster down however that ends."""
         try:
             with self._interruption.watching():
                 await self._start(clients)
@@ -146,7 +148,10 @@ class Run:
             self.timings.tear_down = time.monotonic() - before
 
     async def _start(self, clients: ClientsFactory) -> None:
-        cluster, load = self.cluster, self._load
+        """Start the nodes, record the meta event, check the plan's commands and settings, and wait until the clients
+        are ready."""
+        cluster = self.cluster
+        load = self._load
         self.show.line(f"starting {cluster.topology.size_text()}")
         load.pool.listen()
         try:
@@ -164,6 +169,7 @@ class Run:
         await load.observers.start_monitoring()
 
     def _record_meta(self) -> None:
+        """Record the history's first event, which describes the run, and give its gates to the load."""
         meta = meta_value(self.cluster, self.recording.run_id, self.cluster.seed, len(self._load.threads))
         self._load.gates = meta["gates"]
         self.recording.record.meta(meta)
@@ -171,7 +177,8 @@ class Run:
 
     async def _run_load(self) -> None:
         """Run the load with the plan's faults."""
-        plan, load = self.plan, self._load
+        plan = self.plan
+        load = self._load
         service = None
         if plan.awaits_service:
             service = ServiceWatch(self.cluster, load.pool.progress.values, load.report_operator, load.pool.is_idle)
@@ -189,6 +196,8 @@ class Run:
         self.timings.load_ended = self._elapsed_s()
 
     def _make_scheduler(self, service: ServiceWatch | None) -> FaultScheduler:
+        """Return the scheduler that injects the plan's faults. ``service`` lets faults wait until the clients are
+        served."""
         load = self._load
         return FaultScheduler(
             with_leader(self._faults, self.plan.nemesis.first_leader, load.first_leader()),
@@ -217,26 +226,30 @@ class Run:
     async def _end_load(self, faults: Awaitable[None], service: ServiceWatch | None) -> None:
         """Wait for the time limit, for the injections and healings that are under way, and for any overtime."""
         load = self._load
-        is_whole = await load.clock.until(self.plan.time_limit.ns)
-        if not is_whole or not self.plan.is_open_ended:
+        reached_limit = await load.clock.until(self.plan.time_limit.ns)
+        if not reached_limit or not self.plan.is_open_ended:
             load.stop()
-            if not is_whole or not product_of(self.plan).overtime_ns:
+            if not reached_limit or not product_of(self.plan).overtime_ns:
                 await faults
                 return
             load.renew_clock()
         await load.run_overtime(faults, None if service is None else service.recovery)
 
     def _fail(self, error: SetupError) -> None:
+        """End the run at once with this error."""
         self._interruption.fail(error)
 
     def _note_first_acknowledgement(self) -> None:
+        """Store in the timings how long after the run's request the first send was acknowledged."""
         first_ns = self._load.first_acknowledgement_ns()
         if first_ns is not None and not self.plan.simulated:
             self.timings.first_ack = (self.recording.journal.start_ns + first_ns) / 1e9 - self._began
 
     def _end_phase(self, phase: Phase) -> None:
+        """Record the time and the CPU use of a phase that has just ended. A simulated run measures none."""
         if self._meter is not None:
             self._meter.end(phase)
 
     def _elapsed_s(self) -> float:
+        """Return the seconds since the run was requested."""
         return time.monotonic() - self._began

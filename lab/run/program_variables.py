@@ -43,9 +43,13 @@ def program_variables(cluster: StartedCluster) -> dict[str, str]:
 
 
 def invocation(cluster: StartedCluster, argv: Iterable[str], target_node: str) -> Invocation:
-    """Return the variables of a command for this target, which may be empty, and its arguments with their values.
-    Raises PlanError for a variable that the cluster does not have."""
-    argv, load = tuple(argv), cluster.plan.load
+    """Return a command's arguments with their variables expanded, and all variables for its environment.
+
+    ``target_node`` is empty for a command without a target. Raises PlanError for a variable that the cluster does not
+    have.
+    """
+    argv = tuple(argv)
+    load = cluster.plan.load
     variables = {**program_variables(cluster), "TOPIC": load.topic, "GROUP": load.group}
     if target_node:
         address = cluster.address_of(target_node)

@@ -32,9 +32,8 @@ class RecoveryLimits:
         self._healed_ns = healed_ns
         self._acknowledged: Counter[str] = Counter()
         self._served_ns: dict[str, int] = {}
-        self._denial: tuple[int, int] | None = (
-            None  # the incarnation of a lone node that lacks its topic, and since when
-        )
+        self._denial: tuple[int, int] | None = None
+        """The incarnation of a lone node that lacks its topic, and since when."""
         self._first_starts = {node: len(starts) for node, starts in cluster.supervisor.starts.items()}
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
         self._timers_s = max(claims.recovery_s, claims.election_s, claims.lag_s) + MARGIN_S
@@ -46,8 +45,10 @@ class RecoveryLimits:
         return max(self._timers_s, JOINING_SHARE * self._cluster.system.declaration.recover_s)
 
     def note_progress(self, progress: Iterable[Progress], *, is_idle: bool) -> None:
-        """Take in the newest report of each worker. A group's silence shows nothing while the load ``is_idle``, or
-        before any send was acknowledged."""
+        """Update when each group last acknowledged a send, from the newest report of each worker.
+
+        A group's silence shows nothing while the load ``is_idle``, or before any send was acknowledged.
+        """
         counts: Counter[str] = Counter()
         for worker in progress:
             for queue, count in worker.acknowledged.items():
@@ -63,7 +64,7 @@ class RecoveryLimits:
         return min(self._silent_s(group), self._since_start_s())
 
     def remaining_s(self, group: str) -> float:
-        """Return how much of the group's time is left; negative if it is over."""
+        """Return how many seconds a group still has to recover; negative if its time is over."""
         cluster = self._cluster
         if (denied_s := self._denied_s()) is not None:
             return LONE_NODE_S - denied_s
@@ -87,19 +88,21 @@ class RecoveryLimits:
         return bool(failed) and not any(self._can_serve(group, failed) for group in self._cluster.roles.used_groups())
 
     def _can_serve(self, group: Group, failed: set[str]) -> bool:
+        """Return whether a group has enough members without the ``failed`` ones: a majority if it needs one, or else
+        any."""
         members = self._cluster.members(group)
         others = set(members) - failed
         return 2 * len(others) > len(members) if self._needs_majority else bool(others)
 
     def _note_denial(self) -> None:
-        """A plan that has changed `recover_within` gets that time."""
+        """Track since when the only node of a cluster says, after a crash, that it lacks the topic.
+
+        That shortens the wait for its recovery, unless the plan has changed `recover_within`: then it gets that time.
+        """
         cluster = self._cluster
         node, *others = cluster.topology.nodes
-        if (
-            others
-            or not cluster.restarts.has_crashed(node)
-            or cluster.plan.drain.recover_within != Drain().recover_within
-        ):
+        has_own_limit = cluster.plan.drain.recover_within != Drain().recover_within
+        if others or not cluster.restarts.has_crashed(node) or has_own_limit:
             return
         incarnation = cluster.supervisor.incarnation(node)
         is_answering = cluster.supervisor.state(node) is NodeState.RUNNING and cluster.roles.has_answered.get(node)
@@ -116,6 +119,7 @@ class RecoveryLimits:
         return (self._now_ns() - self._denial[1]) / 1e9
 
     def _silent_s(self, group: str) -> float:
+        """Return the seconds since a group last acknowledged a send, or since the last healing if that is later."""
         now_ns = self._now_ns()
         return (now_ns - max(self._served_ns.get(group, now_ns), self._healed_ns())) / 1e9
 

@@ -44,13 +44,15 @@ class RefusalWatch:
         )
 
     async def hold_fault(self, clock: LoadClock) -> bool:
-        """Wait while all sends are refused and the run may yet end for that; return whether the load goes on."""
+        """Delay a fault while all sends are refused, since the run may yet end for that; return whether the load goes
+        on."""
         while self._is_undecided():
             if not await clock.rest(POLL_S):
                 return False
         return True
 
     def _is_undecided(self) -> bool:
+        """Return whether all sends so far were refused, and it is too early to tell whether that will last."""
         is_recent = self._first_s is not None and self._now_s() - self._first_s < PATIENCE_S + MARGIN_S
         return is_recent and self._count_if_all_refused() > 0
 

@@ -20,7 +20,8 @@ class RunRecording:
     """
 
     def __init__(self, cluster: TestCluster, *, awaits_meta: bool) -> None:
-        plan, clock = cluster.plan, cluster.clock
+        plan = cluster.plan
+        clock = cluster.clock
         self._cluster = cluster
         self.journal = Journal(cluster.folder.journal("lab"), clock.monotonic_ns(), clock)
         self.record = LabJournal(self.journal, awaits_meta=awaits_meta)

@@ -34,7 +34,8 @@ def record_late_groups(cluster: TestCluster, record: LabJournal) -> None:
 
 async def record_odd_settings(cluster: TestCluster, record: LabJournal, show: Show) -> None:
     """Record and show each setting for which a node reports another value than the plan has."""
-    odd_settings, topology = cluster.system.abilities.odd_settings, cluster.topology
+    odd_settings = cluster.system.abilities.odd_settings
+    topology = cluster.topology
     if odd_settings is None:
         return
     for node in chain(topology.brokers, topology.namesrvs, *topology.others.values()):

@@ -58,13 +58,13 @@ class StoreAging:
 
     async def run(self) -> AgedStores:
         """Wait until the stores have aged, the time for that is over, or the load is stopped; return what was seen."""
-        lacking = await self._fill()
+        lacking = await self._await_messages()
         if not lacking and self._aging.until:
             lacking = self._why_unobservable() if self._sign is None else await self._await_files(self._sign)
         self._waits.end()
         return AgedStores(self._acknowledged(), self._aging.until, self._files, lacking)
 
-    async def _fill(self) -> str:
+    async def _await_messages(self) -> str:
         """Wait for the plan's messages, and at least for one; return what is lacking in the end."""
         wanted = max(self._aging.messages, 1)
         while (count := self._acknowledged()) < wanted:
@@ -76,46 +76,56 @@ class StoreAging:
     async def _await_files(self, sign: AgingSign) -> str:
         """Wait until the store of every replica shows its age; return what is lacking in the end."""
         until = self._aging.until
-        readers = {node: _reader_of(until, sign) for node in self._replicas}
-        for node, reader in readers.items():
-            await self._look(node, reader)
+        detectors = {node: _aging_detector(until, sign) for node in self._replicas}
+        for node, detector in detectors.items():
+            await self._inspect_store(node, detector)
         if until == CHECKPOINT:
             await self._request_checkpoints()
         while young := [node for node in self._replicas if node not in self._files]:
             lacking = f"{listed(young)} {'has' if len(young) == 1 else 'have'} not {_DONE[until]}"
             if not await self._pause(lacking):
-                return f"{lacking} in {self._clock.now() / 1e9:.0f} s{self._hint(sign)}"
+                return f"{lacking} in {self._clock.now() / 1e9:.0f} s{self._faster_aging_hint(sign)}"
             for node in young:
-                await self._look(node, readers[node])
+                await self._inspect_store(node, detectors[node])
         return ""
 
-    async def _look(self, node: str, reader: Checkpoints | RolledFiles) -> None:
+    async def _inspect_store(self, node: str, detector: Checkpoints | RolledFiles) -> None:
+        """Look once at a node's store, and remember the file that shows that it has aged, if there is one."""
         with contextlib.suppress(OSError):  # the next look finds the files as they are then
-            if file := await asyncio.to_thread(reader.shown_by, self._cluster.system.store_of(node)):
+            if file := await asyncio.to_thread(detector.shown_by, self._cluster.system.store_of(node)):
                 self._files[node] = file
 
     async def _request_checkpoints(self) -> None:
+        """Ask every replica to write a checkpoint now, if the system has a command for that."""
         if (checkpoint := self._cluster.system.abilities.checkpoint) is not None:
             for node in self._replicas:
                 with contextlib.suppress(LeverError):  # it may be writing one already; only its files count
                     await checkpoint(node)
 
     async def _pause(self, lacking: str) -> bool:
-        """Pause before the next look; return False if there is to be none."""
+        """Show what is ``lacking``, and pause before the next look; return False if the time is over or the load has
+        stopped."""
         self._waits.note(f"aging: {lacking}", self._clock.begin + self._aging.within.ns)
         return self._clock.now() < self._aging.within.ns and await self._clock.rest(POLL_S)
 
     def _why_unobservable(self) -> str:
+        """Return the reason for a system whose files do not show the goal of the aging."""
         system = "a simulated node" if self._cluster.plan.simulated else self._cluster.system.declaration.name
         return f"the lab cannot tell whether {system} has {_DONE[self._aging.until]}"
 
-    def _hint(self, sign: AgingSign) -> str:
+    def _faster_aging_hint(self, sign: AgingSign) -> str:
+        """Return a clause with the options that would let the stores age sooner; empty if the plan sets them
+        already."""
         options = [f"--set {key}={value}" for key, value in sign.sooner.items() if key not in self._cluster.plan.broker]
         return f"; it comes sooner with {' '.join(options)}" if options else ""
 
 
-def _reader_of(until: str, sign: AgingSign) -> Checkpoints | RolledFiles:
-    if until == CHECKPOINT:
+def _aging_detector(goal: str, sign: AgingSign) -> Checkpoints | RolledFiles:
+    """Return an object that finds, in one node's store, the file that shows the goal of the aging.
+
+    ``goal`` is that goal, a checkpoint or a rolled file, and ``sign`` says in which files the system shows it.
+    """
+    if goal == CHECKPOINT:
         return Checkpoints(sign.files, sign.part)
     return RolledFiles(sign.files, is_replaced=sign.is_replaced)
 

@@ -31,8 +31,13 @@ class TopicOperator:
         self._leaders: list[str] = []
 
     async def brokers(self) -> Sequence[str]:
-        """See `TopicAdmin`. In a system without leaders, any broker that answers stands for one."""
-        views, has_leaders = await self._roles.ask_all(), self._cluster.system.has_leaders
+        """Find the leader of each group for `send`, and return the brokers that may have the topic; none while a group
+        has no leader.
+
+        In a system without leaders, any broker that answers stands for one.
+        """
+        views = await self._roles.ask_all()
+        has_leaders = self._cluster.system.has_leaders
         leaders = []
         for group in self._roles.used_groups():
             leading = [view for view in views[group.name].values() if view.leads or not has_leaders]
@@ -43,23 +48,25 @@ class TopicOperator:
         return self._brokers()
 
     async def requests(self, change: TopicChange) -> Sequence[TopicRequest]:
-        """See `TopicAdmin`. If there is no other topic to delete, one is created first."""
+        """Return the requests that make a change now, in their order. If there is no other topic to delete, one is
+        created first."""
         match change:
             case TopicChange.LIMIT:
-                return [self._new_limit()]
+                return [self._limit_request()]
             case TopicChange.REPLICAS:
-                return [self._more_replicas()]
+                return [self._replicas_request()]
             case TopicChange.PARTITIONS:
-                return [self._further_partition()]
+                return [self._partition_request()]
             case TopicChange.CREATE_TOPIC:
-                return [self._new_topic()]
+                return [self._new_topic_request()]
             case TopicChange.DELETE_TOPIC:
-                creations = [] if await self._has_other_topic() else [self._new_topic()]
+                creations = [] if await self._has_other_topic() else [self._new_topic_request()]
                 topic = self._other_topics.pop()
-                return [*creations, TopicRequest(change, topic, 0, f"delete the {self._noun} {topic}")]
+                return [*creations, TopicRequest(change, topic, 0, f"delete the {self._topic_word} {topic}")]
 
     async def send(self, request: TopicRequest) -> None:
-        """See `TopicAdmin`. A first attempt goes to the leaders that `brokers` has found, a later one to new ones."""
+        """Send a request to the leaders that `brokers` has found. After a LeverError they are looked up again, for the
+        next attempt."""
         try:
             await self._calls.send(request, self._leaders, self._brokers())
         except LeverError:
@@ -67,11 +74,12 @@ class TopicOperator:
             raise
 
     async def reported(self, request: TopicRequest, node: str) -> int | None:
-        """See `TopicAdmin`."""
+        """Return what one broker reports in place of the request's value; None if that broker need not know it."""
         return await self._calls.reported(request, node)
 
     @property
-    def _noun(self) -> str:
+    def _topic_word(self) -> str:
+        """The system's word for a topic, such as "stream"."""
         return self._cluster.system.declaration.words.topic
 
     def _brokers(self) -> list[str]:
@@ -80,14 +88,22 @@ class TopicOperator:
         nodes = dict.fromkeys(node for group in groups for node in (*group.nodes, *self._roles.members(group)))
         return [node for node in nodes if node not in self._roles.excluded() and node not in self._roles.left]
 
-    def _new_limit(self) -> TopicRequest:
+    def _limit_request(self) -> TopicRequest:
+        """Return a request that sets the topic's limit to a harmless value that it has not had before."""
         self._limits_set += 1
-        topic, (setting, harmless) = self._roles.topic, self._calls.limit
+        topic = self._roles.topic
+        (setting, harmless) = self._calls.limit
         value = harmless + self._limits_set
         return TopicRequest(TopicChange.LIMIT, topic, value, f"set {setting} to {value} for {topic}")
 
-    def _more_replicas(self) -> TopicRequest:
-        topic, brokers, groups = self._roles.topic, self._cluster.topology.brokers, self._roles.used_groups()
+    def _replicas_request(self) -> TopicRequest:
+        """Return a request that gives every broker a replica of the topic.
+
+        Raises MissedError if all have one already, or if the brokers are no longer those of the start.
+        """
+        topic = self._roles.topic
+        brokers = self._cluster.topology.brokers
+        groups = self._roles.used_groups()
         if set(self._brokers()) != set(brokers):
             raise MissedError("brokers have joined or left the cluster")
         if all(set(self._roles.replicas(group)) == set(brokers) for group in groups):
@@ -97,24 +113,28 @@ class TopicOperator:
             TopicChange.REPLICAS, topic, len(brokers), f"raise the replicas of {topic} to {len(brokers)}"
         )
 
-    def _further_partition(self) -> TopicRequest:
+    def _partition_request(self) -> TopicRequest:
+        """Return a request that adds one partition to the topic."""
         self._partitions_added += 1
-        topic, count = self._roles.topic, self._cluster.plan.load.queues + self._partitions_added
+        topic = self._roles.topic
+        count = self._cluster.plan.load.queues + self._partitions_added
         queues = plural(self._cluster.system.declaration.words.queue)
         return TopicRequest(TopicChange.PARTITIONS, topic, count, f"raise the {queues} of {topic} to {count}")
 
-    def _new_topic(self) -> TopicRequest:
+    def _new_topic_request(self) -> TopicRequest:
+        """Return a request that creates a topic with a new name, and remember that name for a later deletion."""
         self._topics_named += 1
         self._other_topics.append(OTHER_TOPIC.format(number=self._topics_named))
-        return self._creation(self._other_topics[-1])
+        return self._creation_request(self._other_topics[-1])
 
-    def _creation(self, topic: str) -> TopicRequest:
-        return TopicRequest(TopicChange.CREATE_TOPIC, topic, 1, f"create the {self._noun} {topic}")
+    def _creation_request(self, topic: str) -> TopicRequest:
+        """Return the request that creates a topic with this name."""
+        return TopicRequest(TopicChange.CREATE_TOPIC, topic, 1, f"create the {self._topic_word} {topic}")
 
     async def _has_other_topic(self) -> bool:
         """Return whether a broker has the newest other topic. Only then does its absence prove a deletion."""
         if not self._other_topics:
             return False
-        creation = self._creation(self._other_topics[-1])
+        creation = self._creation_request(self._other_topics[-1])
         questions = (self._calls.reported(creation, node) for node in self._brokers())
         return creation.value in await asyncio.gather(*questions, return_exceptions=True)

@@ -20,13 +20,14 @@ class WorkerProducers:
         self._step_ids: set[str] = set()
 
     def stop(self, step_id: str) -> Sequence[str]:
-        """Let the workers leave out their sends."""
+        """Tell the workers to leave out their sends for an idle step, and return their hosts."""
         self._step_ids.add(step_id)
         self._pool.send(SetIdle(is_idle=True))
         return self._pool.hosts
 
     def resume(self, step_id: str) -> Sequence[str]:
-        """Let the workers send again, after the last step that has stopped them."""
+        """End an idle step. If it was the last one, tell the workers to send again, and return their hosts; else return
+        none."""
         self._step_ids.discard(step_id)
         if self._step_ids:
             return ()
@@ -34,8 +35,11 @@ class WorkerProducers:
         return self._pool.hosts
 
     async def silent_hosts(self) -> Sequence[str]:
-        """A worker reads its pipe in order, so its answer to a ping shows that it has obeyed the order before. One that
-        is paused finds the order when it goes on, and a new one gets it with its start."""
+        """Return the hosts whose running worker has not confirmed the last order to stop or resume, which a ping tests.
+
+        A worker reads its pipe in order, so its answer to a ping shows that it has obeyed the order before. One that is
+        paused finds the order when it goes on, and a new one gets it with its start.
+        """
         hosts = self._pool.hosts
         answers = await asyncio.gather(*map(self._is_silent, hosts))
         return [host for host, is_silent in zip(hosts, answers, strict=True) if is_silent]

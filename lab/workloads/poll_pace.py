@@ -5,7 +5,7 @@ from lab.workloads.load_clock import LoadClock
 
 
 async def rest_after_round(load: Load, clock: LoadClock, messages: int, began_ns: int) -> None:
-    """Wait after a round that began at `began_ns`, and has got and handled so many messages.
+    """Let a consumer pause after a round of polls that began at `began_ns`, and has got and handled so many `messages`.
 
     A round with fewer than `load.poll_batch` messages has left no backlog, so the next one can wait for more of them.
     The time for handling counts towards that wait, which therefore never slows down a busy consumer.

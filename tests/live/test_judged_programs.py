@@ -7,7 +7,7 @@ import pytest
 
 import brokerlab
 from checkers.history.builder import load_history
-from checkers.programs.result import result_in
+from checkers.programs.result import parse_programs_result
 from lab.cluster_server.cluster_pool import ClusterPool
 from lab.finished_runs.outcome import read_outcome
 from lab.finished_runs.unplanned import refuse_unplanned
@@ -32,7 +32,7 @@ def bill(cluster, *arguments):
 
 
 def flows_of(verdict):
-    return {flow.topic: flow for flow in result_in(verdict.record("programs-go-on").details).flows}
+    return {flow.topic: flow for flow in parse_programs_result(verdict.record("programs-go-on").details).flows}
 
 
 def test_programs_on_two_topics_have_one_verdict_which_no_plan_repeats(tmp_path):
@@ -103,7 +103,7 @@ def test_other_messages_in_the_topic_of_the_load_leave_the_verdict_unknown(tmp_p
             else:
                 cluster.producer().send("orders", "a book")
         verdict = cluster.judge()
-    shared_topic = result_in(verdict.record("programs-go-on").details).shared_topic
+    shared_topic = parse_programs_result(verdict.record("programs-go-on").details).shared_topic
     assert (verdict.valid.word, verdict.summary.why) == ("unknown", (shared_topic,))
 
 

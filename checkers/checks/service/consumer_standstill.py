@@ -166,7 +166,7 @@ def idle_without_backlog(facts: Facts, waits: Sequence[Scope]) -> IdleTime:
     """Return the idle time in which no message waited for a consumer. The scopes are from `message_waits`."""
     idle = facts.idle
     for scope in waits:
-        idle = idle.without_waits(scope.begin, scope.end)
+        idle = idle.subtract_waits(scope.begin, scope.end)
     return idle
 
 

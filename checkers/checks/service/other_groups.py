@@ -14,60 +14,69 @@ from checkers.facts.group_outages import has_independent_groups
 from checkers.summary import RecoveryState
 
 
-def without_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list[Recovery]:
-    """Return the rows without those that show a fault beside the outage of a group that only another fault has hit.
+def drop_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list[Recovery]:
+    """Return the recovery rows, without those that blame a fault for the outage of a group that it did not hit.
 
-    That other fault keeps a figure that is at least as long, so no outage escapes a bound.
+    The fault that did hit that group keeps a figure that is at least as long, so no outage escapes a bound.
     """
     meta = facts.history.meta
     if not has_independent_groups(meta):
         return measured
-    hit = {window.id: groups_hit(meta, window) for window in facts.windows}
+    groups_by_fault = {window.id: groups_hit(meta, window) for window in facts.windows}
     by_scope: dict[str, list[Recovery]] = {}
     by_fault: dict[str, list[Recovery]] = {}
     for row in measured:
         by_scope.setdefault(row.scope, []).append(row)
         by_fault.setdefault(row.window.id, []).append(row)
 
-    def is_of_other_group(row: Recovery) -> bool:
-        group, own_groups = _group_of_scope(row.scope), hit[row.window.id]
+    def is_caused_in_other_group(row: Recovery) -> bool:
+        """Tell whether the outage of a row is explained by another fault, which hit a group that this row's fault did
+        not."""
+        group = _scope_group(row.scope)
+        own_groups = groups_by_fault[row.window.id]
         if group in own_groups:
             return False
-        owners = (other for other in by_scope[row.scope] if _includes(other, row))
+        covering_rows = (other for other in by_scope[row.scope] if _covers_outage(other, row))
         if group:
-            return any(group in hit[owner.window.id] for owner in owners)
-        return any(own_groups.isdisjoint(hit[owner.window.id]) for owner in owners)
+            return any(group in groups_by_fault[covering.window.id] for covering in covering_rows)
+        return any(own_groups.isdisjoint(groups_by_fault[covering.window.id]) for covering in covering_rows)
 
     kept = []
     for row in measured:
-        if not is_of_other_group(row):
+        if not is_caused_in_other_group(row):
             kept.append(row)
-        elif not _group_of_scope(row.scope):
-            own_scopes = {f"{row.scope} {group}" for group in hit[row.window.id]}
-            kept.append(_own_share(row, [own for own in by_fault[row.window.id] if own.scope in own_scopes]))
+        elif not _scope_group(row.scope):
+            own_scopes = {f"{row.scope} {group}" for group in groups_by_fault[row.window.id]}
+            kept.append(
+                _limit_to_own_groups(row, [other for other in by_fault[row.window.id] if other.scope in own_scopes])
+            )
     return kept
 
 
-def _group_of_scope(scope: str) -> str:
+def _scope_group(scope: str) -> str:
     """Return the group of a scope such as `send broker-a` or `send lab/broker-a/0`; empty for a scope of all groups."""
     part = scope.partition(" ")[2]
     return split_queue(part)[1] if "/" in part else part
 
 
-def _includes(outer: Recovery, row: Recovery) -> bool:
+def _covers_outage(outer: Recovery, row: Recovery) -> bool:
     """Tell whether `outer` has an outage that overlaps the figure of `row`, and is no shorter at either end."""
     overlaps = outer.possible[0] < row.possible[1] and row.possible[0] < outer.possible[1]
     return outer.has_outage and overlaps and outer.lower >= row.lower and outer.upper >= row.upper
 
 
-def _own_share(whole: Recovery, of_own_groups: Sequence[Recovery]) -> Recovery:
-    """Return a fault's row for all groups, when a fault in another group has the same outage. Its sends were unserved
-    for no longer than those to its own groups. Its consumers have no figure if they had stalled before it."""
+def _limit_to_own_groups(whole: Recovery, own_group_rows: Sequence[Recovery]) -> Recovery:
+    """Return a fault's row for all groups, cut down to the part that this fault can have caused.
+
+    It is for an outage that a fault in another group has as well. Sends were unserved for no longer than those to the
+    fault's own groups. Consumers get no figure if they had stalled before the fault.
+    """
     begin = whole.window.inject_begin
     if whole.scope != DELIVERY:
-        own = max(of_own_groups, key=lambda row: row.upper, default=whole)
-        return replace(own, scope=whole.scope) if own.upper < whole.upper else whole
+        longest = max(own_group_rows, key=lambda row: row.upper, default=whole)
+        return replace(longest, scope=whole.scope) if longest.upper < whole.upper else whole
     if not whole.has_outage or whole.certain[0] >= begin:
         return whole
-    nothing, rest = (begin, begin), (begin, whole.possible[1])
+    nothing = (begin, begin)
+    rest = (begin, whole.possible[1])
     return replace(whole, state=RecoveryState.NO_DATA, certain=nothing, possible=rest, gap=nothing, began_before=True)

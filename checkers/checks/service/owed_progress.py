@@ -33,14 +33,18 @@ class Obligation:
 
 
 def participants(facts: Facts, group: str, at: int) -> Participants:
-    """Return who takes part in serving a group at an instant: the configured nodes, or those of the last committed
-    configuration."""
+    """Return the nodes and clients that take part in serving a group at an instant, and how many voters it needs.
+
+    The voters are the configured nodes, or those of the last committed change of members.
+    """
     meta = facts.history.meta
     configured = meta.groups[group]
-    voters, quorum = tuple(configured.electors), configured.votes
+    voters = tuple(configured.electors)
+    quorum = configured.votes
     for change in sorted(facts.observed.memberships, key=lambda membership: membership.time):
         if change.group == group and change.time <= at:
-            voters, quorum = change.voters, change.quorum
+            voters = change.voters
+            quorum = change.quorum
     has_grown_in_sync_set = meta.elects(group) == "in-sync" and len(voters) > len(configured.electors)
     if configured.needed_replicas is not None and (
         configured.needed_replicas != configured.votes or has_grown_in_sync_set
@@ -59,23 +63,28 @@ def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list
     Where faults take clients away, each host that sends is judged by itself, so that the absence of another one starts
     no grace period. Deliveries may wait until the group has given the messages of an absent consumer to another one.
     """
-    history, clients = facts.history, tuple(facts.history.meta.clients)
+    history = facts.history
+    clients = tuple(facts.history.meta.clients)
     absences = [window for window in facts.windows if absent_hosts(history, window)]
     if not absences:
-        return _obligations_to(facts, group, clients, every_client=every_client)
+        return _obligations_to_hosts(facts, group, clients, every_client=every_client)
     if every_client:
         wait_ns = round((history.meta.claims.redelivery_s or 0) * 1e9)
         waits = merge_spans((window.inject_begin, window.heal_end + wait_ns) for window in absences)
-        owed = _obligations_to(facts, group, clients, every_client=True)
+        owed = _obligations_to_hosts(facts, group, clients, every_client=True)
         spans = [span for obligation in owed for span in subtract_spans(waits, obligation.begin, obligation.end)]
     else:
         senders = history.sends.process[history.sends.sentinel == 0]
         hosts = [host for host in clients if runs_on(history, senders, [host]).any()] or clients
-        spans = merge_spans((o.begin, o.end) for host in hosts for o in _obligations_to(facts, group, (host,)))
+        spans = merge_spans(
+            (obligation.begin, obligation.end)
+            for host in hosts
+            for obligation in _obligations_to_hosts(facts, group, (host,))
+        )
     return [Obligation(group, *span) for span in spans]
 
 
-def _obligations_to(
+def _obligations_to_hosts(
     facts: Facts, group: str, clients: tuple[str, ...], *, every_client: bool = False
 ) -> list[Obligation]:
     """Return the spans in which a group must serve one of these client hosts, or every one. Each change that concerns
@@ -84,11 +93,14 @@ def _obligations_to(
     Producers may learn of a change only by sending, so their grace period counts under load. Consumers go on in idle
     time, also after the last send.
     """
-    idle, load_end = facts.idle, facts.span.load_end
-    begin, end = facts.span.load_begin, load_end if every_client and idle.covers(load_end - 1) else last_send(facts)
+    idle = facts.idle
+    load_end = facts.span.load_end
+    begin = facts.span.load_begin
+    end = load_end if every_client and idle.covers(load_end - 1) else last_send(facts)
     if participants(facts, group, begin).quorum > 1:  # the replaced leader need not become a follower
         end = min([end, *(window.inject_begin for window in promotions(facts, group))])
-    changes = sorted({c.time for c in facts.observed.memberships if c.group == group and begin < c.time < end})
+    memberships = facts.observed.memberships
+    changes = sorted({change.time for change in memberships if change.group == group and begin < change.time < end})
     grace = round(facts.history.meta.progress.grace_s * 1e9)
     starting = restarts(facts)
     result: list[Obligation] = []
@@ -98,15 +110,24 @@ def _obligations_to(
         for state in fault_states(facts, roles.names, low, high):
             if must_serve(facts, state, roles, every_client=every_client):
                 serving_state = after_restarts(facts, state, roles, starting, every_client=every_client)
-                spans = _under_healthy_leaders(facts, group, serving_state, roles)
+                spans = _spans_with_healthy_leader(facts, group, serving_state, roles)
                 for since, until in spans:
-                    owed_from = max(since, idle.first_load) + grace if every_client else idle.after_load(since, grace)
+                    if every_client:
+                        owed_from = max(since, idle.first_load) + grace
+                    else:
+                        owed_from = idle.after_load(since, grace)
                     result.append(Obligation(group, owed_from, until))
     return [obligation for obligation in result if obligation.begin < obligation.end]
 
 
-def _under_healthy_leaders(facts: Facts, group: str, state: FaultState, roles: Participants) -> list[tuple[int, int]]:
-    """Return when in a state no node can have led that cannot serve and is not replaced."""
+def _spans_with_healthy_leader(
+    facts: Facts, group: str, state: FaultState, roles: Participants
+) -> list[tuple[int, int]]:
+    """Return the parts of a fault state in which the group's leader can have served.
+
+    That is the whole state, unless a voter is stuck: it cannot serve, and would not be replaced if it led. Then only
+    the times count in which another voter is known to have led.
+    """
     if not (stuck := stuck_voters(facts, state, roles, facts.history.meta.elects(group))):
         return [(state.begin, state.end)]
     healthy = [node for node in roles.voters if node not in stuck]
@@ -122,7 +143,8 @@ def promotions(facts: Facts, group: str) -> list[Window]:
 
 def last_send(facts: Facts) -> int:
     """Return when the load sent its last message. After that it only waits for the last answers."""
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     begun = time[sends.invoked[sends.sentinel == 0]]
     begun = begun[begun <= facts.span.load_end]
     return int(begun.max()) if len(begun) else facts.span.load_end

@@ -18,7 +18,7 @@ from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING
 from checkers.programs.judge import judge_programs
 from checkers.programs.keys import keys_text
 from checkers.programs.observations import EVENTS
-from checkers.programs.recording import Recording, observation_in
+from checkers.programs.recording import Recording, parse_observation
 from checkers.programs.result import ACKNOWLEDGED_KEYS, LOST, LOST_KEYS, UNPROVEN, FlowFigures, ProgramsResult
 from checkers.programs.shared_topic import has_foreign_value, shared_topic_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -71,7 +71,7 @@ def check_programs(facts: Facts) -> Record:
 def _result_of(facts: Facts) -> ProgramsResult:
     history = facts.history
     events = sorted((event for name in EVENTS.values() for event in history.lab(name)), key=lambda event: event.index)
-    recording = Recording(observation_in(event.f, event.time, event.value) for event in events)
+    recording = Recording(parse_observation(event.f, event.time, event.value) for event in events)
     meta = history.meta
     result = judge_programs(recording, meta.gates.get("faults_with_risk", 1))
     if meta.workload == APPLICATION:

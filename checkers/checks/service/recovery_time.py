@@ -26,7 +26,7 @@ from checkers.checks.service.consumer_standstill import (
     waiting_scopes,
 )
 from checkers.checks.service.deregistration_time import deregistrations, longest_listing
-from checkers.checks.service.other_groups import without_outages_of_other_groups
+from checkers.checks.service.other_groups import drop_outages_of_other_groups
 from checkers.checks.service.recovery import Recovery, span_seconds
 from checkers.facts.client_absences import absences
 from checkers.facts.drain import split_queue
@@ -85,7 +85,7 @@ def _scope_of_sends(facts: Facts, name: str, rows: Mask, begin: Int, end: Int, a
     of_clients = frozenset(window.id for window in facts.windows) - {window.id for window in facts.cluster_windows}
     sends = facts.history.sends
     has_ended = (sends.sentinel == 0) & (end < NEVER)
-    idle = facts.idle.without_waits(begin[has_ended], end[has_ended])
+    idle = facts.idle.subtract_waits(begin[has_ended], end[has_ended])
     return Scope(name, begin[rows], end[rows], answer[rows], due=sends.intended[rows], harmless=of_clients, idle=idle)
 
 
@@ -320,7 +320,7 @@ def check_recovery_time(facts: Facts) -> Record:
     ]
     if _retries_at_any_queue(facts):
         measured = [_while_messages_waited(row, load[1]) for row in measured]
-    measured = without_outages_of_other_groups(facts, measured)
+    measured = drop_outages_of_other_groups(facts, measured)
     by_fault = _recoveries_by_fault(measured)
     of_sends = [row for row in measured if not row.scope.startswith(DELIVERY)]
     of_consumers = [row for rows in by_fault.values() for row in rows if row.scope == DELIVERY]

@@ -22,7 +22,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
 from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_windows import Proof, Window, skipped_faults, wanted_faults
-from checkers.facts.idle_time import sends_despite
+from checkers.facts.idle_time import sends_during_idle_step
 from checkers.facts.observations import as_strings
 from checkers.facts.restarts import Roll, rolls
 from checkers.facts.serving_conditions import answers_across_cut, answers_to_clients, answers_while_down, surely_down
@@ -88,7 +88,7 @@ def _has_tested(window: Window) -> bool:
 
 def _sends_while_idle(facts: Facts, findings: Findings, step: Window) -> None:
     """Report an idle step that counts as proven, and during which the producers went on."""
-    if step.injected.holds and len(invoked := sends_despite(facts.history, step)):
+    if step.injected.holds and len(invoked := sends_during_idle_step(facts.history, step)):
         since = seconds_text(step.inject_end)
         text = f"{step.title} ({step.id}) counts as proven from {since} on, but {len(invoked)} sends began during it"
         ops = tuple(sorted({*step.ops, int(invoked[0])}))

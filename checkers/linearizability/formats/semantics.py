@@ -190,7 +190,9 @@ class Semantics:
     def _take_refusals(self) -> None:
         """Take the changes that were answered with `false` as failed. A user's own model gets the answer instead."""
         if self.model is not None:
-            self.calls = refused_calls.with_refusals(self.raw_history, self.calls, self.model, _synonyms(self.model))
+            self.calls = refused_calls.mark_refused_calls(
+                self.raw_history, self.calls, self.model, _synonyms(self.model)
+            )
 
     def _take_keys_of_queues(self) -> None:
         """Move the keys out of `[key, value]` before batches are looked for, which are lists too."""

@@ -37,41 +37,51 @@ class FileCoverage(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def file_coverage(runs: Sequence[SearchRun]) -> FileCoverage:
-    """Return what these runs have covered."""
-    judged, hit = _judged(runs), _crashing_runs(runs).keys()
+    """Return which kinds of file operations these runs have crashed a node at, with or without a verdict, and which are
+    untried."""
+    judged = _judged_kinds(runs)
+    hit = _crash_runs_by_kind(runs).keys()
     return FileCoverage(
         crashed_at=tuple(sorted(judged)),
         without_verdict=tuple(sorted(hit - judged)),
-        untried=tuple(sorted(_seen(runs) - hit)),
+        untried=tuple(sorted(_seen_kinds(runs) - hit)),
     )
 
 
 def next_plan(
     base: Plan, envelope: Envelope, signs: AgingSigns, seeds: CrashSeeds, seed: int, runs: Sequence[SearchRun]
 ) -> Plan:
-    """Return the plan of a seed after these runs. If it crashes nodes at file operations, it leaves out the kinds that
-    they have settled."""
+    """Return the plan of a seed of a search, given the earlier `runs`.
+
+    If it is the seed's turn, the plan crashes nodes at file operations, and leaves out the kinds that need no further
+    crash. Otherwise it is an ordinary plan of the search.
+    """
     watched = [run for run in runs if run.outcome.file_operations and not run.is_repetition]
     is_due = seeds is CrashSeeds.ALL or (seeds is CrashSeeds.SOME and has_crash_turn(seed))
     if not is_due or not (kind := crashing_kind(envelope, len(watched))):
         return search_plan(base, envelope, seed, signs)
-    if len(_settled(watched)) >= MOSTLY_COVERED * len(_seen(watched)):
+    if len(_settled_kinds(watched)) >= MOSTLY_COVERED * len(_seen_kinds(watched)):
         watched = [run for run in watched if kind in run.outcome.proven]
-    return crash_plan(base, envelope, seed, signs, kind, _settled(watched))
+    return crash_plan(base, envelope, seed, signs, kind, _settled_kinds(watched))
 
 
-def _seen(runs: Sequence[SearchRun]) -> set[str]:
+def _seen_kinds(runs: Sequence[SearchRun]) -> set[str]:
+    """Return the kinds of file operations that came in any of these runs."""
     return {kind for run in runs for kind in run.outcome.file_operations}
 
 
-def _crashing_runs(runs: Sequence[SearchRun]) -> Counter[str]:
+def _crash_runs_by_kind(runs: Sequence[SearchRun]) -> Counter[str]:
+    """Return for each kind of file operation in how many of these runs a node crashed at it."""
     return Counter(kind for run in runs for kind, count in run.outcome.file_operations.items() if count.crashes)
 
 
-def _judged(runs: Sequence[SearchRun]) -> set[str]:
-    return set(_crashing_runs([run for run in runs if run.outcome.verdict in ("valid", "invalid")]))
+def _judged_kinds(runs: Sequence[SearchRun]) -> set[str]:
+    """Return the kinds of file operations at which a node crashed in a run that was valid or invalid."""
+    return set(_crash_runs_by_kind([run for run in runs if run.outcome.verdict in ("valid", "invalid")]))
 
 
-def _settled(runs: Sequence[SearchRun]) -> set[str]:
-    """Return the kinds that need no further crash."""
-    return _judged(runs) | {kind for kind, tries in _crashing_runs(runs).items() if tries >= TRIES_WITHOUT_VERDICT}
+def _settled_kinds(runs: Sequence[SearchRun]) -> set[str]:
+    """Return the kinds of file operations that need no further crash: one was judged, or several gave no verdict."""
+    return _judged_kinds(runs) | {
+        kind for kind, tries in _crash_runs_by_kind(runs).items() if tries >= TRIES_WITHOUT_VERDICT
+    }

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from checkers.programs.faults import FaultTimes, end_of
+from checkers.programs.faults import FaultTimes, fault_end_ns
 from checkers.programs.handling import handled_counts
 from checkers.programs.judge import fault_findings
 from checkers.programs.standstill import LATE_ANSWER_NS, longest_silence_s
@@ -126,7 +126,7 @@ def _played_faults(cluster: Cluster, plan: Plan, shops: Sequence[_Shop], show: S
 def _await_end(shops: Sequence[_Shop], faults: Sequence[FaultTimes]) -> None:
     """Wait until all programs have resumed and caught up, and give each shop its keys and its stalls. Producers go on
     meanwhile, so that no key counts which a library has only buffered when it is stopped."""
-    healed_ns = max(map(end_of, faults)) + LATE_ANSWER_NS
+    healed_ns = max(map(fault_end_ns, faults)) + LATE_ANSWER_NS
     _await(lambda: all(shop.has_sent_after(healed_ns) for shop in shops), RESUME_S)
     end_ns = time.monotonic_ns()
     for shop in shops:
@@ -144,7 +144,7 @@ def _await_end(shops: Sequence[_Shop], faults: Sequence[FaultTimes]) -> None:
             handling_stall_s=stall_of(list(shop.consumer.handled_ns)) if has_resumed and shop.has_caught_up() else None,
             exits=sum(program.exits for program in dict.fromkeys([shop.producer, shop.consumer])),
             faults=tuple(f"{fault.spec}: {fault.done}" for fault in faults),
-            longest_fault_s=round(max(end_of(fault) - fault.at_ns for fault in faults) / 1e9, 1),
+            longest_fault_s=round(max(fault_end_ns(fault) - fault.at_ns for fault in faults) / 1e9, 1),
         )
 
 

@@ -45,8 +45,10 @@ def this_architecture() -> Architecture:
 def launcher_command(
     descriptor: int, node: Mapping[str, object], argv: list[str], env: dict[str, str], *, with_writes: bool
 ) -> tuple[list[str], dict[str, str]]:
-    """Return the command line and the environment that run a command with the filter. Its listener and the description
-    ``node`` are sent to the socket with this descriptor."""
+    """Return the command line and the environment that run ``argv`` under the seccomp filter for file operations.
+
+    The launcher sends the filter's listener and the description ``node`` to the socket with this descriptor.
+    """
     architecture = this_architecture()
     program = filter_program(architecture, with_writes=with_writes)
     variables = {f"{name}": f"{value}" for name, value in env.items()}  # marshal takes no subclass of str
@@ -74,10 +76,10 @@ class FileGate:
 
     async def open(self, parent_thread: ParentThread) -> None:
         """Start the gate's process, which ends with the lab. Raises OSError."""
-        orders, its_orders = socket.socketpair()
-        self._launchers, its_launchers = socket.socketpair(type=socket.SOCK_SEQPACKET)
-        with its_orders, its_launchers:
-            descriptors = (its_orders.fileno(), its_launchers.fileno())
+        order_socket, child_orders = socket.socketpair()
+        self._launchers, child_launchers = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        with child_orders, child_launchers:
+            descriptors = (child_orders.fileno(), child_launchers.fileno())
             command = python_command("lab.cluster.file_calls.gate_process", *map(str, descriptors))
             self._process = await parent_thread.run(
                 lambda: subprocess.Popen(
@@ -88,8 +90,8 @@ class FileGate:
                     pass_fds=descriptors,
                 )
             )
-        reader, self._writer = await asyncio.open_unix_connection(sock=orders, limit=LINE_BYTES)
-        self._reading = asyncio.ensure_future(self._read(reader))
+        reader, self._writer = await asyncio.open_unix_connection(sock=order_socket, limit=LINE_BYTES)
+        self._reading = asyncio.ensure_future(self._read_messages(reader))
 
     async def close(self) -> None:
         """End the gate's process; the nodes must have ended."""
@@ -111,8 +113,10 @@ class FileGate:
             return argv, env, ()
         store_paths = [str(spec.store.parent.resolve() / spec.store.name), str(spec.store)]  # its disk may hang
         node = {"name": spec.name, "role": self._roles[spec.name], "incarnation": incarnation}
-        descriptor, description = self._launchers.fileno(), {**node, "store_paths": store_paths}
-        return *launcher_command(descriptor, description, argv, env, with_writes=self._with_writes), (descriptor,)
+        descriptor = self._launchers.fileno()
+        description = {**node, "store_paths": store_paths}
+        command, environment = launcher_command(descriptor, description, argv, env, with_writes=self._with_writes)
+        return command, environment, (descriptor,)
 
     def holds(self, node: str) -> bool:
         """Return whether a thread of the node is held at a call."""
@@ -121,7 +125,11 @@ class FileGate:
     # --- for faults and results
 
     async def arm(self, moment: FileMoment, nodes: Collection[str]) -> _Trap:
-        """See `FileWatch`."""
+        """Begin to wait for a file operation of one of ``nodes``, or of any if that is empty, and return the trap that
+        will hold the node there.
+
+        Raises LeverError if such operations or these nodes are not watched.
+        """
         if moment.calls & WRITES and not self._with_writes:
             raise LeverError("the nodes' writes are not watched; start the cluster with cluster.file_moments = true")
         if nodes and self._roles.keys().isdisjoint(nodes):
@@ -149,9 +157,12 @@ class FileGate:
     # --- inside
 
     def _send(self, number: int, order: Mapping[str, object]) -> None:
+        """Write an order to the gate's process, as one line of JSON with its number."""
         self._writer.write(json.dumps({**order, "number": number}).encode() + b"\n")
 
     async def _ask(self, number: int, order: Mapping[str, object]) -> Any:
+        """Send an order to the gate's process, and return its answer. Raises LeverError if it has ended or does not
+        answer."""
         if self.has_failed:
             raise LeverError(ENDED)
         answer = self._answers[number] = asyncio.get_running_loop().create_future()
@@ -164,10 +175,11 @@ class FileGate:
         finally:
             del self._answers[number]
 
-    async def _read(self, reader: asyncio.StreamReader) -> None:
+    async def _read_messages(self, reader: asyncio.StreamReader) -> None:
+        """Handle the messages of the gate's process until it ends; then fail all who wait for an answer or a trap."""
         with contextlib.suppress(ConnectionError):
             while (line := await reader.readline()).endswith(b"\n"):
-                self._take(json.loads(line))
+                self._handle_message(json.loads(line))
         self.has_failed = True
         for answer in self._answers.values():
             if not answer.done():
@@ -175,7 +187,8 @@ class FileGate:
         for trap in self._traps.values():
             trap.is_decided.set()
 
-    def _take(self, message: Mapping[str, Any]) -> None:
+    def _handle_message(self, message: Mapping[str, Any]) -> None:
+        """Handle one message of the gate's process: either a trap holds a node, or an order is answered."""
         if "trap" in message:
             if (trap := self._traps.get(message["trap"])) is not None:
                 trap.held = msgspec.convert(message["operation"], FileOperation)
@@ -194,13 +207,17 @@ class _Trap:
         self.is_decided = asyncio.Event()  # a node is held, or the gate's process has ended
 
     async def operation(self) -> FileOperation:
+        """Wait until a node is held, and return its file operation. Raises LeverError if the gate's process has
+        ended."""
         await self.is_decided.wait()
         if self.held is None:
             raise LeverError(ENDED)
         return self.held
 
     def note_crash(self, operation: FileOperation) -> None:
+        """Count a crash at this operation, so that its kind is not new any more."""
         self._gate.crashes[operation.kind.text] += 1
 
     def release(self) -> None:
+        """End the wait, and let a node that is held go on."""
         self._gate.release(self._number)

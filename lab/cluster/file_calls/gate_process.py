@@ -52,7 +52,8 @@ class Trap:
     released: threading.Event = field(default_factory=threading.Event)
 
     def springs_at(self, node: str, kind: OperationKind, path: str) -> bool:
-        """Count an operation, and return whether it is the awaited one."""
+        """Count a node's file operation if it matches this trap, and return whether it is the one that the trap waits
+        for."""
         if self.has_sprung or (self.nodes and node not in self.nodes) or not self.moment.matches(kind.call, path):
             return False
         self.matches[node] += 1
@@ -76,7 +77,7 @@ class Gate:
         with self._lab.makefile("rb") as orders:
             for order in map(json.loads, orders):
                 with self._lock:
-                    self._tell({"answers": order["number"], "value": self._result_of(order)})
+                    self._tell({"answers": order["number"], "value": self._carry_out(order)})
 
     def accept(self, launchers: socket.socket) -> None:
         """Start a thread for each node that a launcher hands over."""
@@ -86,7 +87,11 @@ class Gate:
                 return
             threading.Thread(target=self._serve, args=(listeners[0], json.loads(description)), daemon=True).start()
 
-    def _result_of(self, order: dict[str, Any]) -> object:
+    def _carry_out(self, order: dict[str, Any]) -> object:
+        """Carry out one order of the lab, and return the value of its answer.
+
+        It arms a trap, releases one, or takes the counts of operations since the last such order.
+        """
         if order["do"] == "arm":
             moment = FileMoment(frozenset(map(FileCall, order["calls"])), order["pattern"], order["nth"])
             trap = Trap(order["number"], moment, frozenset(order["nodes"]), frozenset(order["crashed_at"]))
@@ -94,27 +99,34 @@ class Gate:
         elif order["do"] == "release":
             self._traps.pop(order["trap"]).released.set()
         else:
-            counts, self._counts = self._counts, Counter()
+            counts = self._counts
+            self._counts = Counter()
             return {kind.text: count for kind, count in counts.items()}
         return None
 
     def _tell(self, message: dict[str, object]) -> None:
+        """Send a message to the lab, as one line of JSON."""
         self._lab.sendall(json.dumps(message).encode() + b"\n")
 
     def _serve(self, listener: int, node: dict[str, Any]) -> None:
-        """Answer the calls of one incarnation of a node, until its last process has ended."""
-        decoder, poll = Decoder(node["store_paths"]), select.poll()
+        """Answer the filtered system calls of one start of a node, until its last process has ended.
+
+        Each call is allowed to go on at once, unless a trap waits for it: then it is held until the lab releases the
+        trap.
+        """
+        decoder = Decoder(node["store_paths"])
+        poll = select.poll()
         poll.register(listener, select.POLLIN)
         with contextlib.suppress(OSError):
             fcntl.ioctl(listener, SET_FLAGS, SYNC_WAKE_UP)
         while not (events := poll.poll()[0][1]) & select.POLLHUP:
             notification = bytearray(NOTIFICATION.size)
-            if events & select.POLLIN and _exchange(listener, RECEIVE, notification):
+            if events & select.POLLIN and _seccomp_ioctl(listener, RECEIVE, notification):
                 identity, thread, number, *arguments = NOTIFICATION.unpack(notification)
                 for change in decoder.changes(thread, self._calls[number], arguments):
                     if (trap := self._sprung_trap(node, change)) is not None:
                         trap.released.wait()  # the calls of the node's other threads wait, too
-                _exchange(listener, SEND, bytearray(RESPONSE.pack(identity, 0, 0, CONTINUE)))
+                _seccomp_ioctl(listener, SEND, bytearray(RESPONSE.pack(identity, 0, 0, CONTINUE)))
         os.close(listener)
 
     def _sprung_trap(self, node: dict[str, Any], change: Change) -> Trap | None:
@@ -133,8 +145,11 @@ class Gate:
         return None
 
 
-def _exchange(listener: int, request: int, data: bytearray) -> bool:
-    """Receive a notification or answer one. Return False if a signal has ended the call meanwhile."""
+def _seccomp_ioctl(listener: int, request: int, data: bytearray) -> bool:
+    """Receive a seccomp notification into ``data`` (RECEIVE), or send ``data`` as the answer to one (SEND).
+
+    Returns False if a signal has ended the node's call meanwhile.
+    """
     while True:
         try:
             fcntl.ioctl(listener, request, data)

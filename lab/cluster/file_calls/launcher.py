@@ -52,7 +52,8 @@ def hand_over(listener: int, description: bytes, gate_descriptor: int) -> None:
 
 def main() -> None:
     """Run ``launcher DESCRIPTOR COMMAND...``; the descriptor is of a socket to the gate's process."""
-    request, argv = marshal.loads(binascii.a2b_base64(os.environ[REQUEST])), sys.argv[2:]
+    request = marshal.loads(binascii.a2b_base64(os.environ[REQUEST]))
+    argv = sys.argv[2:]
     try:
         hand_over(install_filter(request["seccomp"], request["program"]), request["node"], int(sys.argv[1]))
         for number in IGNORED_BY_PYTHON:

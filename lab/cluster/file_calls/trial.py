@@ -21,8 +21,11 @@ REMEDY: Final = "needs Linux 5.19 or newer, and in a container: --security-opt s
 
 
 def why_no_call_is_held(folder: Path) -> str:
-    """Return why `mkdir` cannot be held before it makes a folder in this one, with a remedy; empty if it can. Raises
-    LeverError and OSError."""
+    """Test whether this machine lets the lab hold a program at a file operation; return the reason and a remedy if not,
+    else "".
+
+    It runs `mkdir` in ``folder`` under the filter, and decodes its call. Raises LeverError and OSError.
+    """
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with ours, theirs:
         command = ["mkdir", str(folder / "made")]
@@ -46,7 +49,8 @@ def why_no_call_is_held(folder: Path) -> str:
 def _first_changes(listener: int, folder: Path) -> list[Change]:
     """Return what the first filtered call would change in the folder, and close the listener."""
     try:
-        poll, notification = select.poll(), bytearray(NOTIFICATION.size)
+        poll = select.poll()
+        notification = bytearray(NOTIFICATION.size)
         poll.register(listener, select.POLLIN)
         if not any(events & select.POLLIN for _, events in poll.poll(1000 * TRIAL_S)):
             return []

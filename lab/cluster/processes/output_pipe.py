@@ -19,11 +19,13 @@ class OutputPipe:
         self._capacity = fcntl.fcntl(self._read_fd, fcntl.F_GETPIPE_SZ)
 
     def __enter__(self) -> Self:
+        """Begin to read the pipe in the running event loop."""
         os.set_blocking(self._read_fd, False)
         asyncio.get_running_loop().add_reader(self._read_fd, self._read)
         return self
 
     def __exit__(self, *exception: object) -> None:
+        """Read what is left in the pipe, and close both of its ends."""
         asyncio.get_running_loop().remove_reader(self._read_fd)
         self._read()
         os.close(self._read_fd)
@@ -32,18 +34,19 @@ class OutputPipe:
     @property
     def text(self) -> str:
         """The end of the output."""
-        return self._kept().decode(errors="replace")
+        return self._whole_lines().decode(errors="replace")
 
     @property
     def omitted_bytes(self) -> int:
         """How much was written before `text`."""
-        return self._read_bytes - len(self._kept())
+        return self._read_bytes - len(self._whole_lines())
 
-    def _kept(self) -> bytes:
+    def _whole_lines(self) -> bytes:
         """Return the tail without a line that lacks its beginning, since a part of a secret could not be masked."""
         return self._tail if self._read_bytes == len(self._tail) else self._tail.partition(b"\n")[2]
 
     def _read(self) -> None:
+        """Read what the pipe has now, and keep only the end of all output so far."""
         with contextlib.suppress(BlockingIOError):
             data = os.read(self._read_fd, self._capacity)
             self._read_bytes += len(data)

@@ -136,7 +136,10 @@ class ComposeProduct(FileProduct):
         return replace(claims, edits=file.edits(advice), caveats=caveats, differences=file.differences())
 
     def aging_signs(self, plan: Plan) -> AgingSigns:
-        """The lab neither changes the settings of a compose file's services, nor knows all of them."""
+        """Return the files that show the age of a broker's store, without any settings that would let it age sooner.
+
+        The lab neither changes the settings of a compose file's services, nor knows all of them.
+        """
         signs = super().aging_signs(plan)
         return {word: AgingSign(sign.files, is_replaced=sign.is_replaced) for word, sign in signs.items()}
 

@@ -18,9 +18,13 @@ _EARLY_TASKS: Final = (
 """The option of one task does not reach the others, nor that of one app the tasks of another."""
 
 
-def celery_library(transport: str, of_producers: Option, setting: str, early: str, source: str) -> Library:
-    """Return Celery with one transport, whose defaults stand in ``source``. ``early`` is the value of the broker's
-    ``setting`` for an acknowledgement before the handling."""
+def celery_library(transport: str, producer_option: Option, setting: str, early: str, source: str) -> Library:
+    """Return the description by which the audit recognizes Celery with one transport in an application, and reads its
+    options.
+
+    ``producer_option`` is the transport's option for sending, and ``source`` says where its defaults stand. ``early``
+    is the value of the broker's ``setting`` for an acknowledgement before the handling.
+    """
     acks_late = Option(
         Side.CONSUMER,
         setting,
@@ -51,16 +55,19 @@ def celery_library(transport: str, of_producers: Option, setting: str, early: st
         cues=("from celery", "import celery"),
         produces=r"\bCelery\(|\.(?:delay|apply_async|send_task)\(",
         consumes=r"\bCelery\(|@(?:\w+\.task|shared_task)\b",
-        options=(of_producers, acks_late),
+        options=(producer_option, acks_late),
         rules=(lost_worker,),
         source=f"Celery, app/defaults.py; {source}",
-        fits=lambda has: _transport(has) == transport,
+        fits=lambda has: _detect_transport(has) == transport,
     )
 
 
-def _transport(has: Callable[[str], bool]) -> str:
-    """Return "amqp", "redis" or "sqs", given a search in an application and its requirements. An address in the source
-    counts before an extra, which may be there only for the results."""
+def _detect_transport(has: Callable[[str], bool]) -> str:
+    """Return which broker an application's Celery uses: "amqp", "redis" or "sqs".
+
+    ``has`` tells whether a regular expression occurs in the application or its requirements. An address in the source
+    counts before an extra of the package, which may be there only for the results.
+    """
     for transport, scheme in (("amqp", "amqps?"), ("redis", "(?:rediss?|sentinel|valkey)"), ("sqs", "sqs")):
         if has(rf"(?i)broker(?:_url)?\b(?:(?!backend).){{0,120}}?{scheme}://"):
             return transport

@@ -44,25 +44,27 @@ class PendingMessages:
         certain. True is certain only with `is_exact` and `ranges`."""
         if not self.unacknowledged:
             return False
-        return self.ranges is None or any(one.includes(partition, position, queue_id) for one in self.ranges)
+        return self.ranges is None or any(span.includes(partition, position, queue_id) for span in self.ranges)
 
 
-def too_many_groups(topic: str, count: int) -> str:
-    """Return why a topic with so many consumer groups is not answered for; nothing if it is."""
+def group_count_refusal(topic: str, count: int) -> str:
+    """Return a refusal if a topic has more consumer groups than the lab follows; else ""."""
     return f"{topic} has {count} consumer groups; the lab follows at most {GROUPS_MAX}" if count > GROUPS_MAX else ""
 
 
-def bounded(pending: PendingMessages) -> PendingMessages:
-    """Return the same, or with more than RANGES_MAX ranges a superset that has one range for each queue."""
+def limit_ranges(pending: PendingMessages) -> PendingMessages:
+    """Return the pending messages with a limited number of ranges: beyond RANGES_MAX, those of each queue are joined
+    into one."""
     if pending.ranges is None or len(pending.ranges) <= RANGES_MAX:
         return pending
     return replace(pending, ranges=_one_range_per_queue(pending.ranges), is_exact=False)
 
 
 def _one_range_per_queue(ranges: Iterable[PendingRange]) -> tuple[PendingRange, ...]:
+    """Return for each queue the smallest single range that covers all of its ranges."""
     widest: dict[tuple[str, int | None], PendingRange] = {}
-    for one in ranges:
-        known = widest.get((one.partition, one.queue_id), one)
-        end = None if known.end is None or one.end is None else max(known.end, one.end)
-        widest[one.partition, one.queue_id] = replace(one, first=min(known.first, one.first), end=end)
+    for span in ranges:
+        known = widest.get((span.partition, span.queue_id), span)
+        end = None if known.end is None or span.end is None else max(known.end, span.end)
+        widest[span.partition, span.queue_id] = replace(span, first=min(known.first, span.first), end=end)
     return tuple(widest.values())

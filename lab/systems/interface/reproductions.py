@@ -28,6 +28,7 @@ class Symptom:
     """False if the defect breaks no promise, so that the check stays valid, and only `figure` or `logged` shows it."""
 
     def __post_init__(self) -> None:
+        """Raise ValueError for a symptom that no run could show."""
         if not (self.fails_check or self.figure or self.logged):
             raise ValueError("a symptom that fails no check needs a `figure` or `logged`")
 
@@ -73,6 +74,7 @@ class Control:
     such as the unreplicated tail that a fixed release still loses."""
 
     def __post_init__(self) -> None:
+        """Raise ValueError unless the control either says what to run, or is of the kind NONE and says why."""
         if (self.kind is ControlKind.NONE) == bool(self.options or self.run):
             raise ValueError("a control has `options` or `run`, unless its kind is NONE")
         if self.kind is ControlKind.NONE and not self.reason:

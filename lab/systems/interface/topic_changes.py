@@ -12,7 +12,8 @@ from nemesis.vocabulary import declared_kind, kind_of, target_of
 
 
 def refused_steps(reasons: Mapping[TopicChange, str]) -> dict[str, str]:
-    """Return the changes that have a reason against them by their steps, as `Claims.untried_faults` has them."""
+    """Return the reason for each refused change of a topic, by its step (such as "alter:limit"). An empty reason means
+    no refusal."""
     return {change.step: reason for change, reason in reasons.items() if reason}
 
 

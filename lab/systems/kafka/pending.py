@@ -18,12 +18,12 @@ Commits = Mapping[str, Mapping[int, int]]
 
 
 def pending_messages(nodes: Sequence[Node], topic: str) -> list[Pending]:
-    """Return the state of each group that reads a topic, or may do so."""
+    """Return the unacknowledged messages of each consumer group that reads a topic, or may do so."""
     admin = AdminClient(options(nodes))
     names = _group_names(admin)
     descriptions = admin.describe_consumer_groups(names, request_timeout=REQUEST_S) if names else {}
-    commits = {name: _commits(admin, name) for name in names}
-    readers = [name for name in names if may_read(topic, commits[name], _assignments(descriptions[name].result()))]
+    commits = {name: _committed_offsets(admin, name) for name in names}
+    readers = [name for name in names if may_read(topic, commits[name], _assigned_topics(descriptions[name].result()))]
     ends = log_ends(nodes, topic)
     return [group_pending(name, commits[name].get(topic, {}), ends) for name in readers]
 
@@ -37,12 +37,15 @@ def may_read(topic: str, commits: Commits, assignments: Sequence[set[str]]) -> b
 
 
 def group_pending(group: str, committed: Mapping[int, int], ends: Sequence[int]) -> Pending:
-    """Return the state of a group, given its offset and the log's end for each partition.
+    """Return which messages a consumer group may still get, given its committed offset and the log's end for each
+    partition.
 
     Without an offset inside of the log, auto.offset.reset decides where a member begins. The brokers do not know that
     setting, so the whole partition may be pending.
     """
-    ranges, count, is_exact = [], 0, True
+    ranges = []
+    count = 0
+    is_exact = True
     for partition, end in enumerate(ends):
         first = committed.get(partition)
         if first is None or first > end:
@@ -54,7 +57,10 @@ def group_pending(group: str, committed: Mapping[int, int], ends: Sequence[int])
 
 
 def _group_names(admin: Any) -> list[str]:
-    """Each broker lists only the groups that it coordinates, so a group without a coordinator would be left out."""
+    """Return the names of all consumer groups. Raises LookupError or KafkaException if the list may be incomplete.
+
+    Each broker lists only the groups that it coordinates, so a group without a coordinator would be left out.
+    """
     offsets_topic = admin.list_topics(timeout=REQUEST_S).topics.get(OFFSETS_TOPIC)
     if offsets_topic and any(partition.leader < 0 for partition in offsets_topic.partitions.values()):
         raise LookupError(f"a partition of {OFFSETS_TOPIC} has no leader")
@@ -64,7 +70,8 @@ def _group_names(admin: Any) -> list[str]:
     return sorted({group.group_id for group in listing.valid})
 
 
-def _commits(admin: Any, group: str) -> Commits:
+def _committed_offsets(admin: Any, group: str) -> Commits:
+    """Return the offsets that a consumer group has committed, by topic and partition."""
     answers = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)], request_timeout=REQUEST_S)
     commits: dict[str, dict[int, int]] = {}
     for row in answers[group].result().topic_partitions:
@@ -75,7 +82,8 @@ def _commits(admin: Any, group: str) -> Commits:
     return commits
 
 
-def _assignments(description: Any) -> list[set[str]]:
+def _assigned_topics(description: Any) -> list[set[str]]:
+    """Return for each member of a consumer group the topics that it is assigned, from the group's description."""
     return [
         {row.topic for row in member.assignment.topic_partitions} if member.assignment else set()
         for member in description.members

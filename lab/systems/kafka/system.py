@@ -117,8 +117,12 @@ class System:
         return coordinator(node, group) == node_id(node)
 
     def aging_signs(self, settings: Settings) -> dict[str, AgingSign]:
-        """The checkpoint is that of the high watermarks, from which a restarted broker begins. The indexes of a segment
-        roll with it, and KRaft's metadata goes on in a new snapshot."""
+        """Return the files that show that a broker's log has rolled to a new segment, or that it has written a
+        checkpoint.
+
+        The checkpoint is that of the high watermarks, from which a restarted broker begins. The indexes of a segment
+        roll with it, and KRaft's metadata goes on in a new snapshot.
+        """
         period_ms = settings.get("replica.high.watermark.checkpoint.interval.ms", "5000")
         small = {"log.segment.bytes": str(SMALL_SEGMENT_BYTES)}
         snapshots = {} if has_zookeeper(settings.resolved(DECLARED)) else FREQUENT_SNAPSHOTS

@@ -34,7 +34,8 @@ def tools(version: str) -> dict[str, list[str]]:
         jars = server_folder("kafka", version)
     except SetupError:
         return {}
-    java, classes = [*jvm(), QUIET, "-cp", f"{jars}/*:{jars / TOOLS_FOLDER}/*"], _classes(jars)
+    java = [*jvm(), QUIET, "-cp", f"{jars}/*:{jars / TOOLS_FOLDER}/*"]
+    classes = _classes(jars)
     return {script: [*java, classes[name]] for script, name in MAIN_CLASSES.items() if name in classes}
 
 

@@ -31,7 +31,8 @@ ALREADY_DONE: Final = {
 
 
 def offered_changes(settings: Settings) -> dict[str, str]:
-    """Return all changes, each with the reason why it cannot work with these settings, or with an empty string."""
+    """Return each change of a topic that Kafka has, with the reason why it cannot work with these settings, or with ""
+    if it can."""
     reasons = dict.fromkeys(TopicChange, "")
     if by_age := [limit.setting for limit in limits_of(settings) if limit.age_s is not None]:
         reasons[TopicChange.LIMIT] = f"it changes {LIMIT}, which would overrule {by_age[0]}"
@@ -41,7 +42,10 @@ def offered_changes(settings: Settings) -> dict[str, str]:
 
 
 def alter(broker: Node, topic: str, change: TopicChange, value: int) -> None:
-    """Ask for a change. In mode zookeeper only the controller takes a reassignment."""
+    """Ask a broker to make one change to a topic. An error that only says that it is made already is ignored.
+
+    In mode zookeeper only the controller takes a reassignment.
+    """
     if change is TopicChange.REPLICAS:
         return reassignment.spread(broker, topic, range(value))
     if change is TopicChange.CREATE_TOPIC:
@@ -64,7 +68,11 @@ def alter(broker: Node, topic: str, change: TopicChange, value: int) -> None:
 
 
 def reported_value(broker: Node, topic: str, change: TopicChange) -> int:
-    """Return what this broker's own metadata says. Replicas count once they are in sync in every partition."""
+    """Return the value that a change sets, as this broker's own metadata has it: the limit, a count, or whether the
+    topic exists.
+
+    Replicas count once they are in sync in every partition.
+    """
     if change is TopicChange.LIMIT:
         return int(configs(broker, TOPIC_RESOURCE, topic)[LIMIT].value)
     if change is TopicChange.REPLICAS:

@@ -9,23 +9,29 @@ from lab.systems.system_files.api import Node, Pending
 
 
 async def pending_messages(node: Node, topic: str) -> list[Pending]:
-    """Return the state of each durable or ephemeral consumer, as its leader tells it."""
-    return pending_in(await request(node, f"CONSUMER.LIST.{topic}", {}, timeout_s=6))
+    """Return the unacknowledged messages of each durable or ephemeral consumer of a stream, as its leader tells
+    them."""
+    return parse_consumer_list(await request(node, f"CONSUMER.LIST.{topic}", {}, timeout_s=6))
 
 
-def pending_in(listing: Mapping[str, Any]) -> list[Pending]:
-    """Return the meaning of an answer to CONSUMER.LIST. Raises LookupError unless it describes all consumers."""
+def parse_consumer_list(listing: Mapping[str, Any]) -> list[Pending]:
+    """Return the unacknowledged messages of each consumer in an answer to CONSUMER.LIST. Raises LookupError unless it
+    describes all consumers."""
     consumers = listing["consumers"] or []
-    leaderless = [one["name"] for one in consumers if one.get("cluster") and not one["cluster"].get("leader")]
+    clustered = [consumer for consumer in consumers if consumer.get("cluster")]
+    leaderless = [consumer["name"] for consumer in clustered if not consumer["cluster"].get("leader")]
     if silent := [*(listing.get("missing") or ()), *leaderless]:
         raise LookupError(f"no leader answers for the consumer {silent[0]}")
     if len(consumers) < listing["total"]:
         raise LookupError(f"the server describes {len(consumers)} of {listing['total']} consumers")
-    return [_pending(consumer) for consumer in consumers]
+    return [_consumer_pending(consumer) for consumer in consumers]
 
 
-def _pending(consumer: Mapping[str, Any]) -> Pending:
-    """The server tells how many messages between the ack floor and the last delivery are held, but not which."""
+def _consumer_pending(consumer: Mapping[str, Any]) -> Pending:
+    """Return which messages one consumer may still get, from the server's description of it.
+
+    The server tells how many messages between the ack floor and the last delivery are held, but not which.
+    """
     config = consumer["config"]
     held = consumer["num_ack_pending"]
     undelivered = consumer["num_pending"]
@@ -50,12 +56,18 @@ def _pending(consumer: Mapping[str, Any]) -> Pending:
 
 
 def _skips_messages(config: Mapping[str, Any]) -> bool:
+    """Return whether a consumer's configuration lets it leave out messages of the stream, by a filter or by its
+    policy."""
     has_filter = bool(config.get("filter_subject") or config.get("filter_subjects"))
     return has_filter or config.get("deliver_policy") == "last_per_subject"
 
 
 def _redelivery_s(config: Mapping[str, Any]) -> float | None:
-    """The steps of a backoff take the place of ack_wait."""
+    """Return the longest time after which a consumer gets an unacknowledged message again; None if it acknowledges
+    nothing.
+
+    The steps of a backoff take the place of ack_wait.
+    """
     if config["ack_policy"] == "none":
         return None
     return float(max(config.get("backoff") or [config["ack_wait"]]) / SECOND)

@@ -135,6 +135,8 @@ class System:
         return bool(info.get("cluster", {}).get("leader") == node.access.get("server_name", node.name))
 
     def aging_signs(self, settings: Settings) -> dict[str, AgingSign]:
+        """Return the files that show that a stream has rolled to a new block, or that its index was written as a
+        checkpoint."""
         folder = f"**/streams/{settings.topic}/msgs"
         return {
             ROLLED_FILE: AgingSign(f"{folder}/*.blk", file_bytes=BLOCK_BYTES),

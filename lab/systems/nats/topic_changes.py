@@ -33,7 +33,10 @@ def offered_changes(values: Resolved, servers: int) -> dict[str, str]:
 
 
 async def alter(leader: Node, topic: str, change: TopicChange, value: int) -> None:
-    """Ask for a change through the leader of the load's stream. Another stream gets its storage and its replicas."""
+    """Make one change to a stream, by a request through the leader of the load's stream.
+
+    A new stream gets the storage and the replicas of the load's.
+    """
     if change is TopicChange.CREATE_TOPIC:
         values = leader.settings.resolved(DECLARED)
         fields = {name: api_value(values[f"topic.{name}"]) for name in ("storage", "num_replicas")}
@@ -51,7 +54,10 @@ async def alter(leader: Node, topic: str, change: TopicChange, value: int) -> No
 
 
 def reported_value(node: Node, topic: str, change: TopicChange) -> int | None:
-    """Return what a server says about its own replica. The leader counts the replicas that have caught up."""
+    """Return the value that a change sets, as one server reports it for its own replica; None if it need not know it.
+
+    The leader counts the replicas that have caught up.
+    """
     stream = stream_in(monitoring(node, "jsz?streams=true&config=true"), topic)
     if stream is None:
         return 0 if change in (TopicChange.REPLICAS, TopicChange.DELETE_TOPIC) else None

@@ -14,7 +14,7 @@ DEAD_LETTERING_QUEUES: Final = """
 
 
 def pending_messages(system: Servers, node: Node, virtual_host: str, topic: str) -> Pending:
-    """Return the state of a queue, whose consumers form one group.
+    """Return how many messages of a queue are unacknowledged. All its consumers form one group.
 
     Applications delay a retry in another queue, which dead-letters the message back. So the messages of all such queues
     may be pending, too. They are counted before and after the topic, since a message may move either way meanwhile.

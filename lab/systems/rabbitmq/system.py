@@ -189,7 +189,10 @@ class System:
             await client.close()
 
     def aging_signs(self, settings: Settings) -> dict[str, AgingSign]:
-        """When the write-ahead log of the quorum queues rolls, its entries move to the queues' segment files."""
+        """Return the files that show that a node's store has rolled over; none for classic queues.
+
+        When the write-ahead log of the quorum queues rolls, its entries move to the queues' segment files.
+        """
         if not is_quorum(self.values(settings)):
             return {}
         small = {"raft.wal_max_size_bytes": str(SMALL_WAL_BYTES)}

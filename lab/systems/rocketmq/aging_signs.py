@@ -15,7 +15,10 @@ OF_QUEUES: Final = (8, 16)
 
 
 def aging_signs(plan: Plan) -> AgingSigns:
-    """Return the signs of a plan's brokers. Our own nodes write a checkpoint only every 64 MB, and have none for it."""
+    """Return the files that show that a broker's commit log has rolled, or that it has written a checkpoint.
+
+    Our own nodes write a checkpoint only every 64 MB, so they have no sign for it.
+    """
     is_release = plan.cluster.system == ROCKETMQ
     log = "dledger-*/data/*" if is_release and plan.cluster.mode == DLEDGER else "commitlog/*"
     rolled = AgingSign(

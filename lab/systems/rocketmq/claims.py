@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from checkers.claims import Abilities, Claims, ConsumerTimer, Limit, Remedy, ReturnProcedure
 from checkers.remedy import REPLICAS
 from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, SAME, Plan
-from lab.systems.rocketmq.cleanup import cleanup_of
+from lab.systems.rocketmq.cleanup import earliest_cleanup
 from lab.systems.rocketmq.description import failover_s, recovery_s
 from lab.systems.rocketmq.migration import brokers_after_move
 from lab.systems.rocketmq.promise import send_ok_promise
@@ -78,7 +78,7 @@ def claims_of(plan: Plan) -> Claims:
         replaces_former_store=mode == MASTER_SLAVE,
         topic_copy_s=TOPIC_COPY_S if is_release else 0.0,
         untried_faults=member_refusals | refused_changes(plan),
-        cleanup=cleanup_of(plan),
+        cleanup=earliest_cleanup(plan),
         operated_faults={"promote": EMPTIED} if plan.cluster.returns == EMPTY else {},
         return_procedure=_return_procedure(plan),
         to_copy=_with_second_broker(plan, to_copy),

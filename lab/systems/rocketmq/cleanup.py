@@ -11,20 +11,25 @@ DEFAULT_HOURS: Final = 72
 HIGHEST_FORCING_PERCENT: Final = 85  # the default; a broker lowers higher values to it
 
 
-def cleanup_of(plan: Plan) -> Cleanup:
-    """Return the earliest cleanup of any master or slave, also after the plan's rolls. Only Apache's brokers delete
-    files that have not expired."""
+def earliest_cleanup(plan: Plan) -> Cleanup:
+    """Return from which age and disk usage on any broker of a plan may delete files of its commit log, also after the
+    plan's rolls.
+
+    Only Apache's brokers delete files that have not expired.
+    """
     at_start = [settings_of(plan, master=True), settings_of(plan, master=False)]
     tables = [*at_start, *({**table, **change.settings} for _, change in changes_of(plan) for table in at_start)]
-    hours = min(_number(table.get("fileReservedTime", ""), DEFAULT_HOURS) for table in tables)
+    hours = min(_integer_property(table.get("fileReservedTime", ""), DEFAULT_HOURS) for table in tables)
     forcing = [table for table in tables if table.get("cleanFileForciblyEnable", "true").lower() != "false"]
     if plan.cluster.system != ROCKETMQ or not forcing:
         return Cleanup(3600 * hours)
-    percents = [_number(table.get("diskSpaceCleanForciblyRatio", ""), HIGHEST_FORCING_PERCENT) for table in forcing]
+    percents = [
+        _integer_property(table.get("diskSpaceCleanForciblyRatio", ""), HIGHEST_FORCING_PERCENT) for table in forcing
+    ]
     return Cleanup(3600 * hours, min(HIGHEST_FORCING_PERCENT, *percents) / 100)
 
 
-def _number(text: str, default: int) -> int:
+def _integer_property(text: str, default: int) -> int:
     """Return the value of a property. For one that is no number, a broker takes the default."""
     try:
         return int(text)

@@ -63,6 +63,8 @@ class RocketMQNodes(ABC):
     ask_s: float
 
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> None:
+        """Give each broker its first role: the master of a group gets the id 0, and its slaves and spares the next
+        ones."""
         self._plan = plan
         self._topology = topology
         self._folder = folder
@@ -100,7 +102,8 @@ class RocketMQNodes(ABC):
         return self._assigned[node]
 
     def assign(self, node: str, part: Assigned) -> None:
-        """Change that role; this takes effect with `prepare` and the next start."""
+        """Give a broker another role and id in its configuration; this takes effect with `prepare` and the next
+        start."""
         self._assigned[node] = part
 
     def plan_of(self, node: str) -> Plan:
@@ -109,9 +112,10 @@ class RocketMQNodes(ABC):
 
     def use(self, node: str, plan: Plan) -> None:
         """Give the node the version and the settings of this plan; this takes effect with `prepare`."""
-        roles = [values_of(one)["brokerRole"] for one in (self.plan_of(node), plan)]
-        if roles[0] != roles[1] and node in self._assigned and self._assigned[node].master:
-            self._assigned[node] = Assigned(roles[1], 0)
+        old_role = values_of(self.plan_of(node))["brokerRole"]
+        new_role = values_of(plan)["brokerRole"]
+        if old_role != new_role and node in self._assigned and self._assigned[node].master:
+            self._assigned[node] = Assigned(new_role, 0)
         self._changed_plans[node] = plan
 
     @abstractmethod
@@ -120,14 +124,16 @@ class RocketMQNodes(ABC):
 
     def takes(self, node: str, key: str) -> bool:
         """Return whether the node's plan gives it a setting."""
-        plan, role = self.plan_of(node), self.role_of(node)
+        plan = self.plan_of(node)
+        role = self.role_of(node)
         if role == NAMESRV:
             return key in name_server_settings(plan)
         name = resolved(plan).declared.name_of(key)
         return name in settings_of(plan, master=role == MASTER) and (key != "brokerRole" or role == MASTER)
 
     def role_of(self, node: str) -> str:
-        """Return the table of a plan that has the node's own settings."""
+        """Return whether a node is a name server, a master or a slave, as the name of the plan's table with its
+        settings."""
         if node in self._topology.namesrvs:
             return NAMESRV
         return MASTER if self._assigned[node].master else SLAVE
@@ -154,7 +160,10 @@ class RocketMQNodes(ABC):
         asker: str | None = None,
         port: int | None = None,
     ) -> Command | None:
-        """Send a request from inside the node's own host, or from the host `asker` over the experiment's network."""
+        """Send a request to a node, and return its answer; None if none comes.
+
+        It is sent from inside the node's own host, or from the host `asker` over the experiment's network.
+        """
         timeout_s = self.ask_s if timeout_s is None else timeout_s
         route = (asker or node, node)
         client = self._clients.get(route)
@@ -173,6 +182,8 @@ class RocketMQNodes(ABC):
         async def call(
             address: str, command: Command, timeout_s: float | None = None, *, broker_name: str = ""
         ) -> Command:
+            """Send a request to the node named ``address``, and return its answer. Raises CommandFailed unless it is a
+            success."""
             answer = await self._call(address, command, limit_s if timeout_s is None else timeout_s, asker=asker)
             request_name = RequestCode(command.code).name
             if answer is None:
@@ -206,7 +217,7 @@ class RocketMQNodes(ABC):
 
     async def masters(self, namesrv: str) -> Mapping[str, str | None] | None:
         """Return the master of each group in the name server's cluster table; None if it does not answer."""
-        info = await answer_of(self._admin().cluster_info_at(namesrv))
+        info = await answer_or_none(self._admin().cluster_info_at(namesrv))
         if info is None:
             return None
         masters = {group.name: info.brokers.get(group.name, {}).get(MASTER_ID) for group in self._topology.groups}
@@ -278,14 +289,17 @@ class RocketMQNodes(ABC):
         """Return the parts of the line that a broker logs when a send has made it create the topic."""
 
     def _count_logged(self, node: str, parts: Sequence[str]) -> int:
-        count, needles = 0, [part.encode() for part in parts]
+        """Return how many lines in a node's logs contain all of these parts."""
+        count = 0
+        needles = [part.encode() for part in parts]
         with contextlib.closing(LogTails(self._folder.node(node), self.log_files, from_start=True)) as tails:
             while lines := tails.fresh():
                 count += sum(all(needle in line for needle in needles) for line in lines)
         return count
 
     async def create_group(self, node: str, group: str) -> str:
-        """Send UPDATE_AND_CREATE_SUBSCRIPTIONGROUP to one master."""
+        """Create a consumer group on one master (UPDATE_AND_CREATE_SUBSCRIPTIONGROUP); return why that failed, or
+        ""."""
         settings: dict[str, object] = {"groupName": group}
         settings["consumeMessageOrderly"] = group in self._plan.cluster.ordered_groups
         if self._plan.load.pops and group == self._plan.load.group:
@@ -302,7 +316,7 @@ class RocketMQNodes(ABC):
 
     async def topic_known(self, namesrv: str, topic: str, groups: int) -> bool:
         """Return whether the route of the topic (GET_ROUTEINFO_BY_TOPIC) has a master with queues in so many groups."""
-        route = await answer_of(self._admin().route_data_at(namesrv, topic))
+        route = await answer_or_none(self._admin().route_data_at(namesrv, topic))
         if route is None:
             return False
         groups_in_route = listings(route, self.node_at).values()
@@ -326,8 +340,12 @@ class RocketMQNodes(ABC):
 
     async def permissions(self, namesrv: str, topic: str) -> dict[str, int] | None:
         """Return the permission bits of the topic's queues by group; None if the name server does not tell."""
-        route = await answer_of(self._admin().route_data_at(namesrv, topic))
-        return None if route is None else {one["brokerName"]: int(one["perm"]) for one in route.get("queueDatas", [])}
+        route = await answer_or_none(self._admin().route_data_at(namesrv, topic))
+        return (
+            None
+            if route is None
+            else {queues["brokerName"]: int(queues["perm"]) for queues in route.get("queueDatas", [])}
+        )
 
     async def wipe_write_permission(self, namesrv: str, group: str) -> None:
         """Do what `mqadmin wipeWritePerm` does at one name server. Raises LeverError."""
@@ -372,7 +390,8 @@ class RocketMQNodes(ABC):
         """Return index entries of a queue from `offset` on, with the queue's first and end offset."""
 
     async def committed(self, node: str, group: str, topic: str, queue_id: int) -> int | None:
-        """Send QUERY_CONSUMER_OFFSET; a broker without a committed offset answers QUERY_NOT_FOUND."""
+        """Return a consumer group's committed offset of a queue (QUERY_CONSUMER_OFFSET); None without one, or without
+        an answer."""
         ext = {
             "consumerGroup": group,
             "topic": topic,
@@ -401,14 +420,19 @@ class RocketMQNodes(ABC):
         settings = read_back.with_file(resolved(self.plan_of(node)), self._settings(node))
         found = read_back.differences(settings, node, self.role_of(node), reported, self._compared_keys(node))
         group = self._topology.group_of(node)
-        return found + await self._odd_replicas(group) if group is not None and node == group.master else found
+        if group is not None and node == group.master:
+            return found + await self._replica_count_differences(group)
+        return found
 
     @abstractmethod
     def _compared_keys(self, node: str) -> set[str]:
         """Return the settings that a running node has to confirm."""
 
-    async def _odd_replicas(self, group: Group) -> list[str]:
-        """Ask until the group's master reports as many replicas as the plan has, since a busy one may answer late."""
+    async def _replica_count_differences(self, group: Group) -> list[str]:
+        """Return a sentence if a group's master does not report as many replicas as the plan has; else nothing.
+
+        It is asked until the time for a start is over, since a busy one may answer late.
+        """
         clock = asyncio.get_running_loop().time
         deadline = clock() + self.patience.start_s
         while (count := await self._count_replicas(group)) != len(group.nodes):
@@ -420,6 +444,7 @@ class RocketMQNodes(ABC):
         return []
 
     async def _count_replicas(self, group: Group) -> int | None:
+        """Return how many replicas a group's master reports, itself included; None if no master answers."""
         for node in group.nodes:
             status = await self.status(node)
             if status is None or not status.master:
@@ -431,11 +456,12 @@ class RocketMQNodes(ABC):
 
     async def close(self) -> None:
         """Close all connections of the side channel."""
-        clients, self._clients = list(self._clients.values()), {}
+        clients = list(self._clients.values())
+        self._clients = {}
         await asyncio.gather(*(client.close() for client in clients), return_exceptions=True)
 
 
-async def answer_of(question: Awaitable[T]) -> T | None:
+async def answer_or_none(question: Awaitable[T]) -> T | None:
     """Return the result of an admin request; None if the node did not answer, or refused."""
     try:
         return await question

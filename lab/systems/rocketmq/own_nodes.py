@@ -18,7 +18,7 @@ from lab.systems.rocketmq.node_calls import (
     OPEN_TRANSACTIONS,
     READ_TIMEOUT_S,
     RocketMQNodes,
-    answer_of,
+    answer_or_none,
 )
 from lab.systems.rocketmq.own_releases import CODE_FILE, code_folder, node_command
 from lab.systems.rocketmq.setting_values import (
@@ -143,7 +143,7 @@ class PythonSystem(RocketMQNodes):
 
     async def status(self, node: str) -> NodeStatus | None:
         """Return a broker's answer to LAB_STATUS; None if it does not answer."""
-        body = await answer_of(self._admin().lab_status(node))
+        body = await answer_or_none(self._admin().lab_status(node))
         return None if body is None else read_status(node, body, self._topology.group_of(node))
 
     async def reported_version(self, node: str) -> tuple[str, list[str]]:
@@ -223,7 +223,7 @@ class PythonSystem(RocketMQNodes):
 
     async def read_log(self, node: str, offset: int) -> LogPiece | None:
         """Send LAB_READ_LOG."""
-        part = await answer_of(self._admin().lab_read_log(node, offset, LOG_PIECE, READ_TIMEOUT_S))
+        part = await answer_or_none(self._admin().lab_read_log(node, offset, LOG_PIECE, READ_TIMEOUT_S))
         return None if part is None else LogPiece(part.data, part.next_offset, part.max_offset)
 
     async def indexed(self, status: NodeStatus) -> Collection[tuple[str, int]] | None:
@@ -234,7 +234,7 @@ class PythonSystem(RocketMQNodes):
     async def read_index(self, node: str, topic: str, queue_id: int, offset: int) -> tuple[bytes, int, int] | None:
         """Send LAB_READ_INDEX."""
         answer = self._admin().lab_read_index(node, topic, queue_id, offset, INDEX_PIECE, READ_TIMEOUT_S)
-        part = await answer_of(answer)
+        part = await answer_or_none(answer)
         return None if part is None else (part.data, part.min_offset, part.max_offset)
 
 

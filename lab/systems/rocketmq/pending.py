@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from lab.systems.interface.contract import TopicUnreadError
-from lab.systems.interface.pending import PendingMessages, PendingRange, bounded, too_many_groups
+from lab.systems.interface.pending import PendingMessages, PendingRange, group_count_refusal, limit_ranges
 from lab.systems.rocketmq.apache.system import REVIVE_TOPICS, waiting_timers
 from nodes.broker.limits import POP_MESSAGES_MAX
 from nodes.client.client import Client
@@ -39,7 +39,8 @@ class MasterState:
 async def pending_messages(
     client: Client, broker_groups: Sequence[str], topic: str, delayed: DelayedCount
 ) -> list[PendingMessages]:
-    """Return the state of each consumer group of a topic. Raises TopicUnreadError and CommandFailed."""
+    """Ask the masters, and return the unacknowledged messages of each consumer group of a topic. Raises
+    TopicUnreadError and CommandFailed."""
     brokers = (await NodeAdmin(client.call_ok).cluster_info_at(client.names.current)).brokers
     states = []
     for name in broker_groups:
@@ -50,13 +51,18 @@ async def pending_messages(
     if not states:
         raise TopicUnreadError(f"there is no topic {topic}")
     groups = sorted({group for state in states for group in state.consumer_groups})
-    return [bounded(group_pending(topic, group, states)) for group in groups]
+    return [limit_ranges(group_pending(topic, group, states)) for group in groups]
 
 
 def group_pending(topic: str, group: str, states: Sequence[MasterState]) -> PendingMessages:
-    """Return the state of one consumer group. It is never exact, since the group may filter, and a committed offset
-    stays at the oldest open message. A message that waits for a retry lies below that offset, at an unknown place."""
-    ranges, behind, retried = [], 0, 0
+    """Return which messages of a topic one consumer group may still get, from the states of all masters.
+
+    It is never exact, since the group may filter, and a committed offset stays at the oldest open message. A message
+    that waits for a retry lies below that offset, at an unknown place.
+    """
+    ranges = []
+    behind = 0
+    retried = 0
     for state in states:
         committed = state.offsets.get((topic, group), {})
         for row in state.queues[topic]:
@@ -75,17 +81,21 @@ def group_pending(topic: str, group: str, states: Sequence[MasterState]) -> Pend
 
 
 async def _master_state(client: Client, address: str, topic: str, delayed: DelayedCount) -> MasterState | None:
-    """Return None if the master lacks the topic. A retried message goes from behind a committed offset through a delay
-    to the end of a retry topic. Asking in that order misses none."""
+    """Ask one master for the consumer groups, offsets and waiting messages of a topic; return None if it lacks the
+    topic.
+
+    A retried message goes from behind a committed offset through a delay to the end of a retry topic. Asking in that
+    order misses none.
+    """
     admin = NodeAdmin(client.call_ok)
     if topic not in await admin.broker_topics(address):
         return None
     readers = await admin.ask(address, RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, {"topic": topic})
     groups = [str(group) for group in readers.get("groupList") or ()]
-    if refusal := too_many_groups(topic, len(groups)):
+    if refusal := group_count_refusal(topic, len(groups)):
         raise TopicUnreadError(refusal)
     offsets = await admin.committed_offsets(address)
-    hidden = await delayed(address) + await _timers(client, address)
+    hidden = await delayed(address) + await _count_timer_messages(client, address)
     hidden += await _unread_checkpoints(admin, address, offsets) * POP_MESSAGES_MAX
     wanted = {topic, *(name for group in groups for name in _retry_topics(topic, group))}
     existing = wanted.intersection(await admin.broker_topics(address))
@@ -96,7 +106,7 @@ async def _master_state(client: Client, address: str, topic: str, delayed: Delay
     return MasterState(consumer_groups=groups, offsets=offsets, queues=queues, hidden=hidden)
 
 
-async def _timers(client: Client, address: str) -> int:
+async def _count_timer_messages(client: Client, address: str) -> int:
     """Return how many messages may wait for a timer. Apache's broker commits what a POP delivers at once, and keeps a
     checkpoint in a timer until the invisible time ends."""
     runtime = await NodeAdmin(client.call_ok).broker_runtime(address)
@@ -125,10 +135,14 @@ def _retry_topics(topic: str, group: str) -> tuple[str, ...]:
 
 
 def _lag(rows: Sequence[TopicRow], committed: Mapping[int, int]) -> int:
+    """Return how many messages of these queues lie behind a consumer group's committed offsets."""
     return sum(row.max_offset - _first_pending(row, committed) for row in rows)
 
 
 def _first_pending(row: TopicRow, committed: Mapping[int, int]) -> int:
-    """Without an offset inside of the queue, a consumer may begin at the first message."""
+    """Return the first offset of a queue that a consumer group may still get: its committed one, if that is valid.
+
+    Without an offset inside of the queue, a consumer may begin at the first message.
+    """
     offset = committed.get(row.queue.queue_id, -1)
     return offset if row.min_offset <= offset <= row.max_offset else row.min_offset

@@ -147,6 +147,7 @@ class RocketMQProduct(Product):
         return claims_of(weakest_plan(plan))
 
     def aging_signs(self, plan: Plan) -> AgingSigns:
+        """Return the files that show that a broker's commit log has rolled, or that it has written a checkpoint."""
         from lab.systems.rocketmq.aging_signs import aging_signs
 
         return aging_signs(plan)

@@ -31,6 +31,7 @@ def _copy_sparse_file(source: str, target: str) -> None:
 
 
 def _written_ranges(descriptor: int) -> Iterator[tuple[int, int]]:
+    """Yield the begin and the end of each part of a sparse file that has data."""
     end = 0
     while True:
         try:

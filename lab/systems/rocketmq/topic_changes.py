@@ -24,18 +24,23 @@ class RocketMQTopicChanges:
         self._nodes = nodes
 
     async def send(self, request: TopicRequest, leaders: Sequence[str], brokers: Sequence[str]) -> None:
-        """See `TopicChanges`."""
-        nodes, topic = self._nodes, request.topic
+        """Send a change of a topic to the nodes that must get it: a limit to all brokers, anything else to the masters.
+
+        A deletion goes to the name servers, too. Raises LeverError.
+        """
+        nodes = self._nodes
+        topic = request.topic
         if request.change is TopicChange.LIMIT:
-            await _all_of(nodes.change_settings(node, {RETENTION: str(request.value)}) for node in brokers)
+            await _await_all(nodes.change_settings(node, {RETENTION: str(request.value)}) for node in brokers)
         elif request.change is TopicChange.DELETE_TOPIC:
-            await _all_of(nodes.delete_topic(node, topic) for node in leaders)
-            await _all_of(nodes.delete_topic(node, topic) for node in self._topology.namesrvs)
+            await _await_all(nodes.delete_topic(node, topic) for node in leaders)
+            await _await_all(nodes.delete_topic(node, topic) for node in self._topology.namesrvs)
         else:  # a new topic has one queue, which is also the value of its request
-            await _all_of(nodes.update_topic(node, topic, request.value) for node in leaders)
+            await _await_all(nodes.update_topic(node, topic, request.value) for node in leaders)
 
     async def reported(self, request: TopicRequest, node: str) -> int | None:
-        """See `TopicChanges`."""
+        """Return what one broker reports in place of the request's value; None for a slave, unless the change is of the
+        limit."""
         if request.change is TopicChange.LIMIT:
             hours = (await self._nodes.reported_settings(node)).get(RETENTION, "")
             return int(hours) if hours.isdecimal() else 0
@@ -47,7 +52,7 @@ class RocketMQTopicChanges:
         return queues if request.change is TopicChange.PARTITIONS else min(queues, 1)
 
 
-async def _all_of(calls: Iterable[Awaitable[None]]) -> None:
+async def _await_all(calls: Iterable[Awaitable[None]]) -> None:
     """Await all calls at once, and then raise the first error, so that a silent node keeps no other from its call."""
     for result in await asyncio.gather(*calls, return_exceptions=True):
         if isinstance(result, BaseException):

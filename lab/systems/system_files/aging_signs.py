@@ -9,7 +9,10 @@ from lab.systems.system_files.system_file import SystemFile
 
 
 def aging_signs(file: SystemFile, plan: Plan) -> AgingSigns:
-    """Return the signs for a plan's settings; none if the file has no such method. Raises PlanError."""
+    """Return the files that show the age of a node's store, as a system file names them for a plan's settings.
+
+    There are none if the file has no method `aging_signs`. Raises PlanError if that returns something else.
+    """
     if not file.has("aging_signs"):
         return {}
     method, settings = getattr(file.system, "aging_signs"), file.settings(plan)  # noqa: B009 - it is optional

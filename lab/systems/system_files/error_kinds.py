@@ -13,13 +13,16 @@ _CONNECTION_WORDS: Final = ("Connect", "Disconnect")
 
 def error_code(error: BaseException) -> str:
     """Return the code of an exception in the history: the same for all timeouts, otherwise the name of its class."""
-    return TIMEOUT if _is_named(error, _TIMEOUT_WORDS) else type(error).__name__
+    return TIMEOUT if _has_class_name_with(error, _TIMEOUT_WORDS) else type(error).__name__
 
 
 def is_answer(error: BaseException) -> bool:
     """Return whether an exception is neither a timeout nor a failure of the connection."""
-    return not isinstance(error, OSError | EOFError) and not _is_named(error, (*_TIMEOUT_WORDS, *_CONNECTION_WORDS))
+    return not isinstance(error, OSError | EOFError) and not _has_class_name_with(
+        error, (*_TIMEOUT_WORDS, *_CONNECTION_WORDS)
+    )
 
 
-def _is_named(error: BaseException, words: tuple[str, ...]) -> bool:
+def _has_class_name_with(error: BaseException, words: tuple[str, ...]) -> bool:
+    """Return whether the name of an exception's class, or of one of its bases, contains one of the words."""
     return any(word in kind.__name__ for kind in type(error).__mro__ for word in words)

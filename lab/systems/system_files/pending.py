@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from lab.systems.interface.contract import TopicUnreadError
-from lab.systems.interface.pending import PendingMessages, PendingRange, bounded, too_many_groups
+from lab.systems.interface.pending import PendingMessages, PendingRange, group_count_refusal, limit_ranges
 from lab.systems.system_files.api import Pending
 from lab.systems.system_files.connection import Connection, is_position
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
@@ -14,7 +14,8 @@ EXPECTED: Final = "a list of Pending, with whole numbers as counts and (partitio
 
 
 class FilePending:
-    """``connection`` and ``group_name`` are as for `FileSending`."""
+    """Asks a system file for the unacknowledged messages of a topic. ``connection`` and ``group_name`` are as for
+    `FileSending`."""
 
     def __init__(
         self,
@@ -30,7 +31,10 @@ class FilePending:
         self._first = 0  # the number of the broker with which the last successful call began
 
     async def pending(self, topic: str) -> list[PendingMessages]:
-        """See `Abilities`. Any broker may be down, so each is tried first once."""
+        """Return the unacknowledged messages of each consumer group of a topic. Raises TopicUnreadError.
+
+        Any broker may be down, so each is tried first once.
+        """
         reasons = []
         for first in range(self._first, self._first + self._broker_count):
             try:
@@ -39,24 +43,27 @@ class FilePending:
                 reasons.append(str(failure))
                 continue
             self._first = first % self._broker_count
-            if refusal := too_many_groups(topic, len(groups)):
+            if refusal := group_count_refusal(topic, len(groups)):
                 raise TopicUnreadError(refusal)
-            return [bounded(self._converted(group)) for group in groups]
+            return [limit_ranges(self._convert(group)) for group in groups]
         raise TopicUnreadError("; ".join(dict.fromkeys(reasons)))
 
     async def _ask(self, first: int, topic: str) -> list[Pending]:
-        """Return the file's checked answer. Raises CallFailedError."""
+        """Call the system file's method `pending`, beginning with the broker number ``first``, and return its checked
+        answer. Raises CallFailedError."""
         connection = self._connection(first)
         try:
             groups = await connection.pending(topic)
         finally:
             await connection.close()
-        if not isinstance(groups, list) or not all(map(_is_pending, groups)):
+        if not isinstance(groups, list) or not all(map(_is_valid_pending, groups)):
             system: Any = self._file.system
             raise self._file.wrong_result(system.pending, groups, EXPECTED)
         return groups
 
-    def _converted(self, pending: Pending) -> PendingMessages:
+    def _convert(self, pending: Pending) -> PendingMessages:
+        """Convert a system file's `Pending` to the lab's own type, whose ranges name their partitions instead of
+        numbering them."""
         ranges = None
         if pending.ranges is not None:
             ranges = tuple(PendingRange(self._group_name(number), first, end) for number, first, end in pending.ranges)
@@ -70,7 +77,9 @@ class FilePending:
         )
 
 
-def _is_pending(value: object) -> bool:
+def _is_valid_pending(value: object) -> bool:
+    """Return whether a value that a system file has returned is a `Pending` with consistent counts, timer and
+    ranges."""
     if not isinstance(value, Pending) or not isinstance(value.group, str) or not is_position(value.unacknowledged):
         return False
     if value.held is not None and not (is_position(value.held) and value.held <= value.unacknowledged):
@@ -81,10 +90,12 @@ def _is_pending(value: object) -> bool:
     if value.ranges is None:
         return True
     lacks_ranges = value.unacknowledged > 0 and not value.ranges
-    return isinstance(value.ranges, list | tuple) and not lacks_ranges and all(map(_is_range, value.ranges))
+    return isinstance(value.ranges, list | tuple) and not lacks_ranges and all(map(_is_valid_range, value.ranges))
 
 
-def _is_range(value: object) -> bool:
+def _is_valid_range(value: object) -> bool:
+    """Return whether a value is a range (partition, first, end) of whole numbers, whose end is None or not before its
+    first."""
     if not isinstance(value, list | tuple) or len(value) != 3:
         return False
     partition, first, end = value

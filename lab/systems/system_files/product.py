@@ -126,6 +126,7 @@ class FileProduct(Product):
         return replace(claims_of(file, plan, {}), outlook=Outlook(hazards=tuple(hazards_of(file.promise(plan)))))
 
     def aging_signs(self, plan: Plan) -> AgingSigns:
+        """Return the files that show the age of a node's store, as the plan's system file names them."""
         from lab.systems.system_files.aging_signs import aging_signs
 
         return aging_signs(self.system_file(plan), plan)

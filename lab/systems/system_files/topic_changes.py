@@ -28,12 +28,14 @@ class FileTopicChanges:
         self.has_added_partitions = False  # it has asked for that, whatever the outcome
 
     async def send(self, request: TopicRequest, leaders: Sequence[str], brokers: Sequence[str]) -> None:
-        """See `TopicChanges`."""
+        """Ask the first leader for a change of a topic, through the system file's method `alter_topic`. Raises
+        LeverError."""
         self.has_added_partitions |= request.change is TopicChange.PARTITIONS
         await self._ask(leaders[0], "alter_topic", SEND_S, request.topic, request.change.value, request.value)
 
     async def reported(self, request: TopicRequest, node: str) -> int | None:
-        """See `TopicChanges`."""
+        """Return what a node reports in place of the request's value, through the system file's method `topic_value`.
+        Raises LeverError."""
         value = await self._ask(node, "topic_value", READ_S, request.topic, request.change.value)
         if value is not None and not isinstance(value, int):
             method = getattr(self._file.system, "topic_value")  # noqa: B009 - it is optional
@@ -41,6 +43,7 @@ class FileTopicChanges:
         return None if value is None else int(value)
 
     async def _ask(self, node: str, method: str, timeout_s: float, *arguments: object) -> Any:
+        """Call a method of the system file about a node, and return its result. Raises LeverError if the call fails."""
         try:
             return await self._call(node, method, timeout_s, *arguments)
         except CallFailedError as failure:
@@ -64,7 +67,12 @@ def refused_changes(file: SystemFile, plan: Plan) -> dict[str, str]:
 
 
 def _offered_changes(file: SystemFile, plan: Plan) -> Mapping[str, object]:
-    method, settings = getattr(file.system, "topic_changes"), file.settings(plan)  # noqa: B009 - it is optional
+    """Return the result of the system file's method `topic_changes`: its changes, each with a reason against it or "".
+
+    Raises PlanError if it returns something else.
+    """
+    method = getattr(file.system, "topic_changes")  # noqa: B009 - it is optional
+    settings = file.settings(plan)
     offered = file.call_now("topic_changes", lambda: method(settings))
     known = [change.value for change in TopicChange]
     if not isinstance(offered, Mapping) or not all(word in known for word in offered):
@@ -74,8 +82,11 @@ def _offered_changes(file: SystemFile, plan: Plan) -> Mapping[str, object]:
 
 
 def _why_no_more_replicas(file: SystemFile, plan: Plan) -> str:
-    """A run is judged by the claims of its start, so further replicas must not weaken them. They do if they give a
-    topic its first failover, and the next leader may lack messages."""
+    """Return why the step alter:replicas cannot work with a plan; empty if it can.
+
+    A run is judged by the claims of its start, so further replicas must not weaken them. They do if they give a topic
+    its first failover, and the next leader may lack messages.
+    """
     promise = file.promise(plan)
     replicas = promise.replicas or plan.cluster.replicas
     if replicas >= plan.cluster.replicas:

@@ -21,7 +21,8 @@ return redis.call('XADD', KEYS[1], id, 'body', ARGV[1])
 
 
 def is_before_redis_7(server: Any) -> bool:
-    """Return whether the server of a connection is that old. During an upgrade that differs from server to server."""
+    """Return whether the server of a connection is older than Redis 7. During an upgrade that differs from server to
+    server."""
     return version_numbers(str(server.info("server")["redis_version"])) < REDIS_7
 
 

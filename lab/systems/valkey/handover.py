@@ -38,7 +38,11 @@ def fail_over_to(sentinel: Any, master_name: str, master: Any, replica: Any, add
         raise RuntimeError(f"Sentinels promote no replica with {PRIORITY} {NEVER_PROMOTED}")
     replica.config_set(PRIORITY, PROMOTED_FIRST)
     try:
-        _await("the Sentinel has not seen the priority", REFRESH_S, lambda: _is_first(sentinel, master_name, address))
+        _await(
+            "the Sentinel has not seen the priority",
+            REFRESH_S,
+            lambda: _has_seen_best_priority(sentinel, master_name, address),
+        )
         is_paused = begin_failover(sentinel, master_name, master)
         _await("the replica was not promoted", PROMOTION_S, lambda: replica.info("replication")["role"] == "master")
         if is_paused:  # a server that is paused applies nothing that its new master sends
@@ -49,9 +53,12 @@ def fail_over_to(sentinel: Any, master_name: str, master: Any, replica: Any, add
         replica.config_rewrite()  # the promotion has written the other priority to the file
 
 
-def _is_first(sentinel: Any, master_name: str, address: tuple[str, int]) -> bool:
-    known = (one for one in sentinel.sentinel_slaves(master_name) if (one["ip"], one["port"]) == address)
-    return any(str(one["slave-priority"]) == PROMOTED_FIRST for one in known)
+def _has_seen_best_priority(sentinel: Any, master_name: str, address: tuple[str, int]) -> bool:
+    """Return whether a Sentinel knows that the replica at this address has the priority to be promoted first."""
+    known = (
+        replica for replica in sentinel.sentinel_slaves(master_name) if (replica["ip"], replica["port"]) == address
+    )
+    return any(str(replica["slave-priority"]) == PROMOTED_FIRST for replica in known)
 
 
 def _await(failure: str, seconds: float, condition: Callable[[], bool]) -> None:

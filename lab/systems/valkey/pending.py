@@ -18,21 +18,26 @@ EntryId = tuple[int, ...]
 
 
 def pending_messages(server: Any, topic: str) -> list[Pending]:
-    """Return the state of each group of a stream, or of the workers of a list. A list vanishes with its last job, so a
-    topic without a key counts as a list. Raises LookupError for any other type, and if the topic may be in
-    another database."""
+    """Return the unacknowledged messages of each consumer group of a stream, or of the workers of a list.
+
+    A list vanishes with its last job, so a topic without a key counts as a list. Raises LookupError for any other type,
+    and if the topic may be in another database.
+    """
     kind = server.type(topic).decode()
     if kind == "stream":
-        return _stream_groups(server, topic)
+        return _stream_pending(server, topic)
     if kind not in ("list", "none"):
         raise LookupError(f"the lab reads only streams and lists, and {topic} is a {kind}")
     if kind == "none" and set(server.info("keyspace")) - {"db0"}:
         raise LookupError(f"db0 has no stream or list {topic}, and there are keys in other databases")
-    return [_list_workers(server, topic)]
+    return [_ask_list_pending(server, topic)]
 
 
-def _stream_groups(server: Any, topic: str) -> list[Pending]:
-    """An entry goes from undelivered to held to acknowledged. Asking in that order misses none that is pending."""
+def _stream_pending(server: Any, topic: str) -> list[Pending]:
+    """Return the unacknowledged entries of each consumer group of a stream.
+
+    An entry goes from undelivered to held to acknowledged. Asking in that order misses none that is pending.
+    """
     groups = server.xinfo_groups(topic)
     held = [server.xpending_range(topic, group["name"], "-", "+", HELD_MAX) for group in groups]
     entries = list(_entry_ids(server, topic)) if groups else []
@@ -43,11 +48,15 @@ def _stream_groups(server: Any, topic: str) -> list[Pending]:
 
 
 def group_pending(group: Mapping[str, Any], held: Collection[EntryId], entries: Iterable[EntryId]) -> Pending:
-    """Return the state of a group, given its row of XINFO GROUPS, the ids of XPENDING and those of the whole stream.
-    An entry's position is its rank in the stream. A held entry that was deleted cannot be delivered again."""
+    """Return which entries a consumer group may still get, given its row of XINFO GROUPS, the ids of XPENDING and those
+    of the whole stream.
+
+    An entry's position is its rank in the stream. A held entry that was deleted cannot be delivered again.
+    """
     name = group["name"].decode(errors="replace")
     last_delivered = entry_id(group["last-delivered-id"])
-    held_positions, undelivered_positions = [], []
+    held_positions = []
+    undelivered_positions = []
     for position, entry in enumerate(entries, 1):
         if entry in held:
             held_positions.append(position)
@@ -61,7 +70,7 @@ def group_pending(group: Mapping[str, Any], held: Collection[EntryId], entries: 
         group=name,
         unacknowledged=len(positions),
         held=len(held_positions),
-        ranges=_ranges(positions),
+        ranges=_consecutive_ranges(positions),
         is_exact=True,
     )
 
@@ -72,6 +81,7 @@ def entry_id(text: bytes) -> EntryId:
 
 
 def _entry_ids(server: Any, topic: str) -> Iterator[EntryId]:
+    """Yield the ids of all entries of a stream in their order, reading it page by page."""
     start = b"-"
     while entries := server.xrange(topic, min=start, count=PAGE):
         yield from (entry_id(name) for name, _ in entries)
@@ -80,7 +90,7 @@ def _entry_ids(server: Any, topic: str) -> Iterator[EntryId]:
         start = b"(" + entries[-1][0]
 
 
-def _ranges(positions: Iterable[int]) -> list[tuple[int, int, int]]:
+def _consecutive_ranges(positions: Iterable[int]) -> list[tuple[int, int, int]]:
     """Return the runs of consecutive numbers among rising positions, as ranges of partition 0."""
     ranges: list[tuple[int, int, int]] = []
     for position in positions:
@@ -90,8 +100,11 @@ def _ranges(positions: Iterable[int]) -> list[tuple[int, int, int]]:
     return ranges
 
 
-def _list_workers(server: Any, topic: str) -> Pending:
-    """Count all lists at one instant. Raises RuntimeError if a job may have moved into a list that was not counted."""
+def _ask_list_pending(server: Any, topic: str) -> Pending:
+    """Return how many jobs of a list are not done, including those that workers have moved to other keys.
+
+    All lists are counted at one instant. Raises RuntimeError if a job may have moved into a list that was not counted.
+    """
     names = sorted({topic, *keys_of_type(server, "list")})
     transaction = server.pipeline()
     for name in names:
@@ -106,10 +119,11 @@ def _list_workers(server: Any, topic: str) -> Pending:
 
 
 def list_pending(topic: str, lengths: Mapping[str, int], stashed: int, *, only_pops: bool) -> Pending:
-    """Return the state of a list's workers, given the length of every list, and how many jobs other keys may hold.
+    """Return how many jobs of a list are not done, given the length of every list, and how many jobs other keys may
+    hold (``stashed``).
 
     The server does not know which list is a processing list, so its name decides. Any other list may be one, too,
-    unless the server has seen pops and no move.
+    unless the server has seen pops and no move (``only_pops``).
     """
     others = {name: length for name, length in lengths.items() if name != topic}
     held = sum(length for name, length in others.items() if _is_processing_list(name, topic))
@@ -123,4 +137,5 @@ def list_pending(topic: str, lengths: Mapping[str, int], stashed: int, *, only_p
 
 
 def _is_processing_list(name: str, topic: str) -> bool:
+    """Return whether a list's name says that workers keep the topic's jobs there while they process them."""
     return name == "processing" or any(name.startswith(f"{topic}{mark}processing") for mark in ":-_.")

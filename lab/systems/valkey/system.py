@@ -190,8 +190,11 @@ class System:
         return "a snapshot"
 
     def aging_signs(self, settings: Settings) -> dict[str, AgingSign]:
-        """A rewrite of the append-only file goes on in a new one, which before Redis 7 replaces it. Snapshots come by
-        `begin_checkpoint`."""
+        """Return the file that shows the age of a server's store: a rewritten append-only file, or else a snapshot.
+
+        A rewrite of the append-only file goes on in a new one, which before Redis 7 replaces it. Snapshots come by
+        `begin_checkpoint`.
+        """
         values = settings.resolved(DECLARED)
         if values.has("appendonly", "yes"):
             small = {"auto-aof-rewrite-min-size": str(SMALL_AOF_BYTES)}

@@ -2,9 +2,9 @@
 
 import pytest
 
-from checkers.programs.kills import Holding, are_convincing, holdings
+from checkers.programs.kills import Holding, are_convincing, holding_evidence
 from checkers.programs.observations import FaultSeen, GroupState, Keys, KillAtWork, PendingSpan, Start
-from checkers.programs.recording import Recording, event_value, observation_in
+from checkers.programs.recording import Recording, event_value, parse_observation
 
 
 def state(*held, has_positions=True):
@@ -27,7 +27,9 @@ def found(*states, handled=(), other=None, copies=(), placed_ns=1):
         seen.append(Start(t_ns=t_ns + 10, program="one", handles=True))
     recording = Recording(sorted(seen, key=lambda one: one.t_ns))
     consumers = recording.programs(["one"] if other is None else ["one", "two"])
-    return holdings(recording.all(KillAtWork), recording.faults, recording.program("shop"), consumers, dict(copies))
+    return holding_evidence(
+        recording.all(KillAtWork), recording.faults, recording.program("shop"), consumers, dict(copies)
+    )
 
 
 NOTHING = ((), ())
@@ -66,5 +68,5 @@ def test_the_brokers_state_ends_the_kills_only_at_the_third():
 
 def test_an_event_keeps_its_observation_and_a_damaged_one_becomes_an_obstacle():
     kill = KillAtWork(t_ns=7, fault="kill-1", at_kill=state(4))
-    assert observation_in("program-kill", 7, event_value(kill)) == kill
-    assert type(observation_in("program-kill", 7, {"fault": 1})).__name__ == "Obstacle"
+    assert parse_observation("program-kill", 7, event_value(kill)) == kill
+    assert type(parse_observation("program-kill", 7, {"fault": 1})).__name__ == "Obstacle"

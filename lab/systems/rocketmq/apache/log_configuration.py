@@ -35,37 +35,41 @@ _LOGGERS_OF_5: Final = {
 
 
 def write_log_configuration(line: int, kind: str, folder: Path, conf: Path) -> tuple[str, ...]:
-    """Write the configuration of a program of RocketMQ 4 or 5 into `conf`, and return the JVM's options for it.
+    """Write the logging configuration of a program of RocketMQ 4 or 5 (`line`) into `conf`, and return the JVM's
+    options for it.
 
     4.x finds its file by name, and logs to `folder`. The jars of 5.x contain configurations that write below user.home.
     That of the broker has 20 files with a thread for each, which costs CPU time and loses the last lines at a kill.
     """
-    appender = _appender("file", str(folder / f"{kind}-release.log"), _PATTERN_OF_4)
-    (conf / f"logback_{kind}.xml").write_text(_configuration([appender], root="file"), encoding="utf-8")
+    appender = _appender_xml("file", str(folder / f"{kind}-release.log"), _PATTERN_OF_4)
+    (conf / f"logback_{kind}.xml").write_text(_logback_xml([appender], root="file"), encoding="utf-8")
     (conf / "logback_tools.xml").write_text(_NO_LOGGING, encoding="utf-8")  # for mqadmin
     if line == 4 or kind != "broker":
         return ()
     file = conf / "rmq.broker.logback.xml"
-    file.write_text(_broker_configuration_of_5(), encoding="utf-8")
+    file.write_text(_version_5_broker_xml(), encoding="utf-8")
     return (f"-Drmq.logback.configurationFile={file}",)
 
 
-def _broker_configuration_of_5() -> str:
+def _version_5_broker_xml() -> str:
+    """Return the logback XML for a broker of RocketMQ 5, which sends all its loggers to a few files."""
     logs = (*_LOGGERS_OF_5, _DEFAULT_LOG_OF_5)
-    appenders = [_appender(log, f"{_LOG_FOLDER_OF_5}/{log}.log", _PATTERN_OF_5) for log in logs]
+    appenders = [_appender_xml(log, f"{_LOG_FOLDER_OF_5}/{log}.log", _PATTERN_OF_5) for log in logs]
     loggers = [
         f'<logger name="Rocketmq{logger}" additivity="false"><appender-ref ref="{log}"/></logger>'
         for log, names in _LOGGERS_OF_5.items()
         for logger in names
     ]
-    return _configuration([*appenders, *loggers], root=_DEFAULT_LOG_OF_5)
+    return _logback_xml([*appenders, *loggers], root=_DEFAULT_LOG_OF_5)
 
 
-def _appender(name: str, file: str, pattern: str) -> str:
+def _appender_xml(name: str, file: str, pattern: str) -> str:
+    """Return the logback XML element that writes log lines in this pattern to a file."""
     content = f"<file>{escape(file)}</file><encoder><pattern>{pattern}</pattern></encoder>"
     return f'<appender name="{name}" class="ch.qos.logback.core.FileAppender">{content}</appender>'
 
 
-def _configuration(elements: list[str], root: str) -> str:
+def _logback_xml(elements: list[str], root: str) -> str:
+    """Return a whole logback XML file with these elements, whose root logger writes to the appender named `root`."""
     root_logger = f'<root level="INFO"><appender-ref ref="{root}"/></root>'
     return "\n".join(("<configuration>", *elements, root_logger, "</configuration>", ""))

@@ -23,15 +23,19 @@ _WAITING_NS: Final = 10_000_000_000
 
 
 def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A slave reported more than the master's log held even afterwards, and the master began to acknowledge the lost
+    """Return the log line that shows that a slave with a longer log than its master's confirmed the lost messages; else
+    None.
+
+    A slave reported more than the master's log held even afterwards, and the master began to acknowledge the lost
     messages before its log was as long. If the history proves that the slave was ahead, the master's last report is
-    enough, since it may have failed right after the slave had connected."""
+    enough, since it may have failed right after the slave had connected.
+    """
     if trace.outcome != LOST or trace.cause not in (FOLLOWER_AHEAD, UNKNOWN) or trace.claims.copies < 2:
         return None
     for master in sorted(trace.acknowledgers):
-        reports = [one for one in trace.logged(master, _FIRST_REPORT) if one[0] <= trace.last_ack]
-        in_force = [one for one in reports if one[0] <= trace.first_sent][-1:]
-        awaited = [one for one in reports if trace.first_sent < one[0] <= trace.first_sent + _WAITING_NS]
+        reports = [report for report in trace.logged(master, _FIRST_REPORT) if report[0] <= trace.last_ack]
+        in_force = [report for report in reports if report[0] <= trace.first_sent][-1:]
+        awaited = [report for report in reports if trace.first_sent < report[0] <= trace.first_sent + _WAITING_NS]
         for time, match, entry in (*in_force, *awaited):
             later = _first_bounds_after(trace, master, max(time + RESOLUTION_NS, trace.first_sent))
             if later is None and trace.cause == FOLLOWER_AHEAD:
@@ -42,29 +46,44 @@ def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def older_files_not_copied(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A master sent its log to an empty slave from a position on that follows the lost messages, and the log of that
-    slave began there when it led."""
+    """Return the log line that shows that an empty slave never got the part of the log with the lost messages; else
+    None.
+
+    A master sent its log to an empty slave from a position on that follows the lost messages, and the log of that slave
+    began there when it led.
+    """
     if trace.outcome != LOST or trace.cause not in (BEGINNING_NOT_COPIED, UNKNOWN):
         return None
     for master in trace.logs:
         for time, match, entry in trace.logged(master, _TO_EMPTY_SLAVE):
             begin = int(match["begin"])
-            if trace.last_ack <= time + RESOLUTION_NS and _precede(trace, begin) and _has_led_from(trace, begin, time):
+            if (
+                trace.last_ack <= time + RESOLUTION_NS
+                and _may_lie_before(trace, begin)
+                and _has_led_from(trace, begin, time)
+            ):
                 return (entry,)
     return None
 
 
 def _first_bounds_after(trace: LossTrace, node: str, time: int) -> LogBounds | None:
+    """Return the first report of where a node's log begins and ends, from a time on; None if there is none."""
     return next((bounds for bounds in trace.bounds.get(node, ()) if bounds.time >= time), None)
 
 
-def _precede(trace: LossTrace, position: int) -> bool:
-    """Return whether no node that acknowledged the messages had a log up to this position before the first was sent."""
-    earlier = (
-        [one for one in trace.bounds.get(node, ()) if one.time <= trace.first_sent] for node in trace.acknowledgers
-    )
-    return any(not reported or reported[-1].end < position for reported in earlier)
+def _may_lie_before(trace: LossTrace, position: int) -> bool:
+    """Return whether the lost messages can lie before a position of the log.
+
+    They can if a node that acknowledged them had not reported a log up to that position before the first was sent.
+    """
+    for node in trace.acknowledgers:
+        earlier = [bounds for bounds in trace.bounds.get(node, ()) if bounds.time <= trace.first_sent]
+        if not earlier or earlier[-1].end < position:
+            return True
+    return False
 
 
 def _has_led_from(trace: LossTrace, begin: int, since: int) -> bool:
-    return any(one.leads and one.begin == begin and one.time > since for each in trace.bounds.values() for one in each)
+    """Return whether some node led after the time `since` with a log that began at the position `begin`."""
+    reports = (bounds for node_reports in trace.bounds.values() for bounds in node_reports)
+    return any(bounds.leads and bounds.begin == begin and bounds.time > since for bounds in reports)

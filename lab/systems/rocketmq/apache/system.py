@@ -34,7 +34,7 @@ from lab.systems.rocketmq.node_calls import (
     OPEN_TRANSACTIONS,
     READ_TIMEOUT_S,
     RocketMQNodes,
-    answer_of,
+    answer_or_none,
 )
 from lab.systems.rocketmq.send_ok import copies_of
 from lab.systems.rocketmq.setting_values import name_server_settings, resolved, settings_of, values_of
@@ -436,7 +436,7 @@ class RocketMQSystem(RocketMQNodes):
         return StoreFiles(self.store_of(node))
 
     async def _knows(self, node: str, topic: str) -> bool:
-        return await answer_of(self._admin().topic_stats_at(node, topic)) is not None
+        return await answer_or_none(self._admin().topic_stats_at(node, topic)) is not None
 
     async def _role_and_id(self, node: str, boot: str) -> tuple[str, str] | None:
         """Return the broker's role and id. They are requested only once for each start, because a broker keeps them
@@ -452,7 +452,7 @@ class RocketMQSystem(RocketMQNodes):
         return role_and_id
 
     async def _effective(self, node: str) -> dict[str, str] | None:
-        return await answer_of(self._admin(READ_TIMEOUT_S).broker_config(node))
+        return await answer_or_none(self._admin(READ_TIMEOUT_S).broker_config(node))
 
     async def _ends(self, node: str) -> tuple[int, int] | None:
         """Return begin and end of the commit log, as the broker reports them."""
@@ -460,7 +460,7 @@ class RocketMQSystem(RocketMQNodes):
         return None if runtime is None else ends_of(runtime)
 
     async def _runtime(self, node: str) -> dict[str, str] | None:
-        return await answer_of(self._admin().broker_runtime(node))
+        return await answer_or_none(self._admin().broker_runtime(node))
 
     async def _slaves(self, master: str) -> tuple[Mapping[str, Any], ...]:
         """Return the slaves of a master's group: which of them are connected to it, and the log end of each."""

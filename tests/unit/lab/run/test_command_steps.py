@@ -11,7 +11,7 @@ from lab.errors import PlanError
 from lab.generator.faults import fault_schedule
 from lab.plan_checks.checks import mistakes_of
 from lab.plans import planfile
-from lab.plans.command_keys import command_keys, command_of
+from lab.plans.command_keys import command_keys, parse_command
 from lab.plans.duration import Duration
 from lab.plans.plan import FaultStep
 from lab.plans.planfile import plan_tables, write_plan
@@ -87,7 +87,7 @@ def test_a_value_stays_one_argument_and_is_not_expanded_again():
 
 @pytest.mark.parametrize("command", [FULL, Command(("cli",)), Command(("cli",), exit_code=3)])
 def test_a_command_survives_its_keys(command):
-    assert command_of(FaultStep(kind="command", at=Duration(0), **command_keys(command))) == command
+    assert parse_command(FaultStep(kind="command", at=Duration(0), **command_keys(command))) == command
 
 
 def test_written_and_smaller_plans_keep_the_command():

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.systems.interface.contract import TopicUnreadError
-from lab.systems.interface.pending import GROUPS_MAX, RANGES_MAX, PendingMessages, PendingRange, bounded
+from lab.systems.interface.pending import GROUPS_MAX, RANGES_MAX, PendingMessages, PendingRange, limit_ranges
 from lab.systems.kafka import pending as kafka
 from lab.systems.nats import pending as nats
 from lab.systems.rabbitmq import pending as rabbitmq
@@ -35,8 +35,8 @@ def test_without_ranges_any_message_may_be_pending_unless_none_is(count):
 
 def test_too_many_ranges_become_a_superset_that_is_marked():
     ranges = [PendingRange("a", 2 * number + 2, 2 * number + 3) for number in range(RANGES_MAX)]
-    assert bounded(pending_in(*ranges)) == pending_in(*ranges)
-    merged = bounded(pending_in(*ranges, PendingRange("b", 5, 6), PendingRange("b", 9)))
+    assert limit_ranges(pending_in(*ranges)) == pending_in(*ranges)
+    merged = limit_ranges(pending_in(*ranges, PendingRange("b", 5, 6), PendingRange("b", 9)))
     assert (merged.ranges, merged.is_exact) == ((PendingRange("a", 2, 2 * RANGES_MAX + 1), PendingRange("b", 5)), False)
 
 
