@@ -62,7 +62,7 @@ from checkers.linearizability.decision import (
     NullRead,
 )
 from checkers.linearizability.encoding import keyed_registers
-from checkers.linearizability.findings import Finding, with_findings
+from checkers.linearizability.findings import FileAnomaly, with_findings
 from checkers.linearizability.formats.ambiguities import Ambiguity, Interpretation, judges_reads_alone
 from checkers.linearizability.formats.fields import Fields
 from checkers.linearizability.formats.read import (
@@ -230,7 +230,7 @@ class History:
         return interpretations.without_failed_operations(decision, self.operations) if defaults else decision
 
     @property
-    def findings(self) -> Sequence[Finding]:
+    def findings(self) -> Sequence[FileAnomaly]:
         """Return the anomalies that the file itself reports besides the operations, as some test harnesses do."""
         return () if self._open is None else self._open.findings
 

@@ -16,15 +16,16 @@ Mark = tuple[str, int | None, Hashable]
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
-    """One such anomaly: its name, the marks of the operations that prove it, and a sentence about it."""
+class FileAnomaly:
+    """An anomaly other than a lack of linearizability: its name, the marks of the operations that prove it, and a
+    sentence about it."""
 
     anomaly: str
     marks: tuple[Mark, ...]
     text: str
 
 
-def with_findings(decision: Decision, findings: Sequence[Finding]) -> Decision:
+def with_findings(decision: Decision, findings: Sequence[FileAnomaly]) -> Decision:
     """Return the decision with the findings counted among its anomalies; any finding makes it invalid."""
     if not findings:
         return decision

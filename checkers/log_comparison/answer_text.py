@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from checkers.log_comparison.comparison import Comparison, Partition
+from checkers.log_comparison.comparison import LogComparison, Partition
 from checkers.log_comparison.log_tables import KEY_SEPARATOR, LogTable
 from checkers.text.escaping import clipped, visible
 from checkers.text.tables import render_columns
@@ -73,7 +73,7 @@ def examples_text(examples: Sequence[Any], count: int) -> str:
     return ", ".join(shown) + (f" and {more} more" if more > 0 else "")
 
 
-def render_reasons(comparison: Comparison, sent: LogTable, seen: LogTable) -> Iterator[str]:
+def render_reasons(comparison: LogComparison, sent: LogTable, seen: LogTable) -> Iterator[str]:
     """Yield a sentence for the lost messages, and one for each reason why others are undecided."""
     if comparison.lost:
         times = [
@@ -101,14 +101,14 @@ def render_reasons(comparison: Comparison, sent: LogTable, seen: LogTable) -> It
         yield f"{seen.log.name} holds no message"
 
 
-def render_interpretations(comparison: Comparison, command: str) -> Iterator[str]:
+def render_interpretations(comparison: LogComparison, command: str) -> Iterator[str]:
     """Yield the typed command with one more option for each interpretation that would decide undecided messages."""
     for reason in comparison.undecided:
         for interpretation, option in UNDECIDED[reason][1].items():
             yield f"{command} {option.format(apart=duration_text(comparison.clocks_apart_us))}   # {interpretation}"
 
 
-def render_partitions(comparison: Comparison, *, zoned: bool) -> Iterator[str]:
+def render_partitions(comparison: LogComparison, *, zoned: bool) -> Iterator[str]:
     """Yield the lines of a table with a row for each partition. If there are too many, those with losses are shown."""
     partitions: Sequence[Partition] = comparison.partitions
     if len(partitions) > PARTITIONS_SHOWN:

@@ -12,7 +12,7 @@ from typing import Any, Final
 import duckdb
 
 from checkers.log_comparison import answer_text
-from checkers.log_comparison.comparison import Comparison, Ids, compare
+from checkers.log_comparison.comparison import Ids, LogComparison, compare
 from checkers.log_comparison.log_format import (
     GROUPS,
     PARTITIONS,
@@ -68,7 +68,7 @@ class AuditOptions:
 class Audit:
     """The result: the counts, the verdict with its reasons, and notes on how the columns of the logs were read."""
 
-    comparison: Comparison
+    comparison: LogComparison
     sent: LogTable
     seen: LogTable
     validity: Validity
@@ -173,7 +173,7 @@ def audit(sent: Path, seen: Path, options: AuditOptions, *, command: str = "") -
 
 
 def _judge(
-    comparison: Comparison,
+    comparison: LogComparison,
     sent: LogTable,
     seen: LogTable,
     groups: Sequence[str],
@@ -278,7 +278,7 @@ def _status_column(
     return None if column is None else (column, ACKNOWLEDGED)
 
 
-def _notes(comparison: Comparison, sent: LogTable, seen: LogTable, options: AuditOptions) -> Iterator[str]:
+def _notes(comparison: LogComparison, sent: LogTable, seen: LogTable, options: AuditOptions) -> Iterator[str]:
     """Yield which columns were used and every other assumption, so that the user can correct a wrong one."""
     for table in (sent, seen):
         columns, name = table.columns, table.log.name

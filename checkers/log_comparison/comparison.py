@@ -38,7 +38,7 @@ class Partition:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Comparison:
+class LogComparison:
     """The counts of messages in both logs. `repeated` counts deliveries beyond the first of a message."""
 
     sent: int
@@ -80,7 +80,7 @@ def compare(
     drained: bool = False,
     resends: bool = False,
     ids: Ids | None = None,
-) -> Comparison:
+) -> LogComparison:
     """Compare the tables `sent` and `seen` of the database, which are dropped.
 
     `tolerance_us` says how far the clocks may be apart, `drained` that the consumer had read everything, `resends` that
@@ -127,7 +127,7 @@ def compare(
     unexpected = _fetch_row(database, "SELECT count(*) FROM matched WHERE sent = 0")[0]
     if unexpected and shortest is not None and longest <= 0 and shortest < -tolerance_us:
         undecided["swapped"] = unexpected  # if the two logs are swapped, these messages were sent and not seen
-    return Comparison(
+    return LogComparison(
         sent=sent.rows, seen=seen.rows, acknowledged=acknowledged, lost=lost,
         repeated=sum(partition.repeated for partition in partitions),
         out_of_order=sum(partition.out_of_order for partition in partitions),

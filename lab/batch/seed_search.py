@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from lab.batch.attempts import plan_digest
 from lab.batch.result_file import ResultFile
-from lab.batch.simulated_runs import CRASHED, Trial, run_trials, with_listed_faults
+from lab.batch.simulated_runs import CRASHED, SimulatedResult, run_trials, with_listed_faults
 from lab.batch.smaller_plans import render_faults, render_size, smaller
 from lab.generator.admin_operations import keeps_operations_whole, needs_pauses
 from lab.plan_checks.checks import mistakes_of
@@ -28,7 +28,7 @@ SHRINK_SEEDS: Final = 3
 class SeedSearch:
     """The simulated runs of one search. Their results are kept in a file, so that no later call repeats them."""
 
-    def __init__(self, results: ResultFile[Trial], jobs: int, show: Show) -> None:
+    def __init__(self, results: ResultFile[SimulatedResult], jobs: int, show: Show) -> None:
         self._results = results
         self._known = {trial.plan: trial for trial in results.results}
         self._jobs = jobs
@@ -45,16 +45,16 @@ class SeedSearch:
         self,
         seeds: Sequence[int],
         plan_of: Callable[[int], Plan],
-        found: Callable[[Plan, Trial], None],
+        found: Callable[[Plan, SimulatedResult], None],
         *,
         go_on: bool,
         within: Duration | None = None,
-    ) -> list[Trial]:
+    ) -> list[SimulatedResult]:
         """Try the seeds in their order, up to the first failure unless `go_on`; return their results.
 
         `found` is called with each run that is not valid. The first result after the time `within` is the last one.
         """
-        trials: list[Trial] = []
+        trials: list[SimulatedResult] = []
         counts: Counter[str] = Counter()
         with closing(self._trials(map(plan_of, seeds))) as results:
             for plan, trial in results:
@@ -71,7 +71,7 @@ class SeedSearch:
                     self._show.progress(f"{len(trials):,} of {len(seeds):,} seeds, {rate}: {render_counts(counts)}")
         return trials
 
-    def shrink(self, plan: Plan, failure: Trial) -> Plan:
+    def shrink(self, plan: Plan, failure: SimulatedResult) -> Plan:
         """Return the smallest plan in which a check still fails that has failed in `plan`."""
         is_adaptive = plan.nemesis.adaptive  # its faults are within the promise only as they were drawn
         while True:
@@ -89,7 +89,7 @@ class SeedSearch:
             plan = failing
             self._show.line(f"still fails: {render_faults(plan)}; {render_size(plan)}")
 
-    def _trials(self, plans: Iterable[Plan]) -> Generator[tuple[Plan, Trial], None, None]:
+    def _trials(self, plans: Iterable[Plan]) -> Generator[tuple[Plan, SimulatedResult], None, None]:
         """Yield each plan with its result, in their order. Stored results are those of the first plans, if any."""
         remaining = iter(plans)
         for plan in remaining:

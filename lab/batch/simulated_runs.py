@@ -49,7 +49,7 @@ copies of disks in trial crashes then cause no page faults."""
 ERROR_CHARS: Final = 1500
 
 
-class Trial(msgspec.Struct, frozen=True, kw_only=True):
+class SimulatedResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one simulated run. `plan` is the digest of its plan."""
 
     plan: str
@@ -89,15 +89,15 @@ def prepare_forks() -> None:
     gc.freeze()  # collections in a child would otherwise copy all pages of its parent
 
 
-def run_trials(plans: Iterable[Plan], jobs: int) -> Generator[tuple[Plan, Trial], None, None]:
+def run_trials(plans: Iterable[Plan], jobs: int) -> Generator[tuple[Plan, SimulatedResult], None, None]:
     """Yield each plan with its result, in the order of the plans; `jobs` of them run at a time.
 
     Runs that still go on are ended when the iterator is closed.
     """
     prepare_forks()
     waiting = enumerate(plans)
-    children: ForkedChildren[tuple[int, Plan], Trial] = ForkedChildren()
-    finished: dict[int, tuple[Plan, Trial]] = {}
+    children: ForkedChildren[tuple[int, Plan], SimulatedResult] = ForkedChildren()
+    finished: dict[int, tuple[Plan, SimulatedResult]] = {}
     due = 0
     with tempfile.TemporaryDirectory(prefix="brokerlab-") as scratch, children:
         while True:
@@ -112,20 +112,22 @@ def run_trials(plans: Iterable[Plan], jobs: int) -> Generator[tuple[Plan, Trial]
                 due += 1
 
 
-def _trial(plan: Plan, scratch: str) -> Trial:
+def _trial(plan: Plan, scratch: str) -> SimulatedResult:
     """Carry out and judge a plan in a child process, whose settings this changes."""
     tempfile.tempdir = scratch
     gc.set_threshold(COLLECT_AFTER)  # also after the simulation: this process ends soon, with all its garbage
     try:
         verdict = judge_simulated(plan)
     except SendsRefusedError as error:  # the plan's settings allow no send, which is no crash
-        return Trial(plan=plan_digest(plan), seed=plan.seed or 0, verdict=Validity.UNKNOWN.word, reason=str(error))
+        return SimulatedResult(
+            plan=plan_digest(plan), seed=plan.seed or 0, verdict=Validity.UNKNOWN.word, reason=str(error)
+        )
     except LabError as error:
         return _crash(plan, str(error))
     except Exception:
         return _crash(plan, traceback.format_exc())
     failed = [record.checker for record in verdict.records if record.valid is Validity.INVALID]
-    return Trial(
+    return SimulatedResult(
         plan=plan_digest(plan),
         seed=plan.seed or 0,
         verdict=verdict.valid.word,
@@ -134,5 +136,7 @@ def _trial(plan: Plan, scratch: str) -> Trial:
     )
 
 
-def _crash(plan: Plan, error: str) -> Trial:
-    return Trial(plan=plan_digest(plan), seed=plan.seed or 0, verdict=CRASHED, reason=error.strip()[-ERROR_CHARS:])
+def _crash(plan: Plan, error: str) -> SimulatedResult:
+    return SimulatedResult(
+        plan=plan_digest(plan), seed=plan.seed or 0, verdict=CRASHED, reason=error.strip()[-ERROR_CHARS:]
+    )

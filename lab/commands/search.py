@@ -129,14 +129,16 @@ def search(
     from lab.batch.termination import sigterm_as_interrupt
     from lab.commands.search_run import SearchOptions, render_json, render_text, run_search, tables_to_search
     from lab.plan_checks.options import RunOptions
-    from lab.plans.plan import MASTER_SLAVE, Cluster
+    from lab.plans.plan import MASTER_SLAVE, ClusterTable
 
     overrides = {key: asked.pop(key) for key in PLAN_OPTIONS}
     if plan is None and overrides["system"] is None and not real_nodes:
         raise click.UsageError("name a system or a plan: lab search --system nats --version 2.10.22")
     tables, source = tables_to_search(plan, RunOptions(**overrides))
     cluster = tables.get("cluster")
-    if real_nodes or (isinstance(cluster, dict) and cluster.get("system", Cluster().system) != Cluster().system):
+    if real_nodes or (
+        isinstance(cluster, dict) and cluster.get("system", ClusterTable().system) != ClusterTable().system
+    ):
         _search_real_servers({**tables, "simulated": False}, source, out, as_json=as_json, **asked)
     if overrides["aging"] is not None:
         raise PlanError("--aging is for real servers; add --real-nodes, or leave it out")

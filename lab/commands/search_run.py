@@ -18,7 +18,7 @@ from lab.batch.executors import cores
 from lab.batch.process import run_once
 from lab.batch.result_file import ResultFile
 from lab.batch.seed_search import FAILURES, SeedSearch, render_counts
-from lab.batch.simulated_runs import CRASHED, Trial, with_listed_faults
+from lab.batch.simulated_runs import CRASHED, SimulatedResult, with_listed_faults
 from lab.batch.smaller_plans import render_faults, render_size
 from lab.commands.run_and_judge import tables_of
 from lab.errors import ExitCode, PlanError, SetupError
@@ -26,7 +26,7 @@ from lab.plan_checks.checked_plan import plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options, default_tables
 from lab.plans.duration import Duration
 from lab.plans.mistakes import OPTIONS, Source
-from lab.plans.plan import MAX_TIME_LIMIT, PLAN_NAME, Cluster, Plan
+from lab.plans.plan import MAX_TIME_LIMIT, PLAN_NAME, ClusterTable, Plan
 from lab.plans.planfile import stands_for_default_plan, write_plan
 from lab.show import show_for
 from lab.systems.rocketmq.variations import variant
@@ -58,7 +58,7 @@ class SearchOptions:
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class FailedSeed:
     """A seed that was not valid, with the command that repeats its run exactly."""
 
     seed: int
@@ -83,8 +83,8 @@ class SearchResult:
 
     verdicts: Counter[str] = field(default_factory=Counter)
     seeds_an_hour: int = 0
-    findings: list[Finding] = field(default_factory=list)
-    smallest: Finding | None = None
+    findings: list[FailedSeed] = field(default_factory=list)
+    smallest: FailedSeed | None = None
     real: RealTry | None = None
 
     @property
@@ -106,7 +106,7 @@ def tables_to_search(path: Path | None, overrides: RunOptions) -> tuple[dict[str
         path, overrides = None, replace(overrides, system=str(path))
     if path is not None:
         return tables_of(path, overrides)
-    name = Path(overrides.system or Cluster().system).stem
+    name = Path(overrides.system or ClusterTable().system).stem
     tables = {"name": name if PLAN_NAME.fullmatch(name) else "system"}
     tables |= {key: value for key, value in default_tables(overrides).items() if key in ("name", "cluster")}
     return apply_options(tables, overrides), Source(OPTIONS)
@@ -128,22 +128,22 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
                 return plan_of_tables(variant(tables, base, seed, attempt), source)
         return plan_of_tables(variant(tables, base, seed, DRAWS), source)
 
-    def finding(plan: Plan, trial: Trial, name: str, reason: str) -> Finding:
+    def finding(plan: Plan, trial: SimulatedResult, name: str, reason: str) -> FailedSeed:
         file = folder / f"{name}.toml"
         try:
             replace_file(file, write_plan(plan).encode())
         except OSError as error:
             raise SetupError(f"cannot write {file}: {error.strerror}") from None
         checks = tuple(map(name_of, trial.checks))
-        return Finding(plan.seed or 0, trial.verdict, checks, reason, shlex.join(["lab", "run", str(file)]))
+        return FailedSeed(plan.seed or 0, trial.verdict, checks, reason, shlex.join(["lab", "run", str(file)]))
 
-    def found(plan: Plan, trial: Trial) -> None:
+    def found(plan: Plan, trial: SimulatedResult) -> None:
         result.findings.append(finding(plan, trial, f"seed-{trial.seed}", trial.reason))
         show.line(_render_finding(result.findings[-1]))
 
     batch = {"nodes": digest(), "first": options.first}
     try:
-        with ResultFile(folder / "results.jsonl", batch, Trial, show, fresh=options.fresh) as results:
+        with ResultFile(folder / "results.jsonl", batch, SimulatedResult, show, fresh=options.fresh) as results:
             if results.results:
                 show.line(f"continuing an earlier search after {len(results.results):,} runs (--fresh starts over)")
             search = SeedSearch(results, options.jobs or cores(), show)
@@ -170,7 +170,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
     return result
 
 
-def _try_in_real_lab(plan: Plan, failure: Trial, out: Path) -> RealTry:
+def _try_in_real_lab(plan: Plan, failure: SimulatedResult, out: Path) -> RealTry:
     plan = with_listed_faults(plan)  # the faults keep their times in the longer run
     longer = min(Duration(plan.time_limit.ns + REAL_RECOVERY.ns), MAX_TIME_LIMIT)
     outcome = run_once(msgspec.structs.replace(plan, simulated=False, time_limit=longer), out)
@@ -183,7 +183,7 @@ def _try_in_real_lab(plan: Plan, failure: Trial, out: Path) -> RealTry:
     return RealTry(None, f"undecided, one run was {outcome.verdict}: {' '.join(outcome.why[:2])}", outcome.report)
 
 
-def _render_finding(finding: Finding) -> str:
+def _render_finding(finding: FailedSeed) -> str:
     checks = f" ({', '.join(finding.checks)})" if finding.checks else ""
     reason = finding.reason.rpartition("\n")[2]
     return visible_line(f"seed {finding.seed}: {finding.verdict}{checks}: {clipped(reason, REASON_CHARS)}")

@@ -5,7 +5,7 @@ from typing import Any
 
 from checkers.text.escaping import printable
 from checkers.text.passwords import masked_tables
-from lab.plans.plan import Cluster
+from lab.plans.plan import ClusterTable
 from lab.plans.planfile import tables_text
 from lab.systems.config_parsing.configuration import Configuration
 
@@ -47,4 +47,4 @@ def configuration_json(configuration: Configuration) -> dict[str, Any]:
 
 def _system_name(configuration: Configuration) -> str:
     """Return the name of a configuration's system; for a system file or a compose file, without its folder."""
-    return Path(configuration.tables["cluster"].get("system", Cluster().system)).name
+    return Path(configuration.tables["cluster"].get("system", ClusterTable().system)).name

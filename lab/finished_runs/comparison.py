@@ -48,7 +48,7 @@ class Figure:
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class RunComparison:
     """Two runs with their folders, the settings that differ with both values, and the results.
 
     `notes` are sentences about data that one of the runs lacks. `latency` says whether their times really differ.
@@ -72,7 +72,7 @@ class Comparison:
         }
 
 
-def compare(first: Path, second: Path) -> Comparison:
+def compare(first: Path, second: Path) -> RunComparison:
     """Compare the runs in two folders. Missing or damaged files become notes, and the rest is still compared."""
     folders = (RunDir(first.resolve()), RunDir(second.resolve()))
     notes: list[str] = []
@@ -87,7 +87,7 @@ def compare(first: Path, second: Path) -> Comparison:
             notes.append(f"{run.name} has no readable verdict: {run.state}")
     settings = differences(*plans) if len(plans) == len(folders) else {}
     figures = tuple(_figures(runs[0].outcome, runs[1].outcome))
-    return Comparison(runs, folders, settings, figures, tuple(notes), compare_latency(folders, runs))
+    return RunComparison(runs, folders, settings, figures, tuple(notes), compare_latency(folders, runs))
 
 
 def _read_judged(folder: RunDir, notes: list[str]) -> StoredRun:

@@ -5,11 +5,11 @@ from pathlib import Path
 
 from checkers.safe_files import replace_file
 from lab.errors import PlanError, SetupError
-from lab.finished_runs.comparison import Comparison
+from lab.finished_runs.comparison import RunComparison
 from lab.finished_runs.html_pages import can_replace, render_page
 
 
-def write_page(comparison: Comparison, path: Path) -> None:
+def write_page(comparison: RunComparison, path: Path) -> None:
     """Write the page.
 
     Raises PlanError instead of replacing a file of the user, SetupError if the file cannot be written.

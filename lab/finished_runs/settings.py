@@ -12,7 +12,7 @@ from typing import Any, Final
 from checkers.safe_files import read_regular
 from checkers.text.passwords import declare_secrets_of_plan, masked_tables
 from lab.errors import PlanError
-from lab.plans.plan import JAVA_CLIENT, Cluster, Plan
+from lab.plans.plan import JAVA_CLIENT, ClusterTable, Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.planfile import build_plan, plan_tables, read_plan
 from lab.plans.shipped_plans import SHIPPED, SUFFIX
@@ -125,7 +125,7 @@ def _reference_tables(name: str, system: str, mode: str) -> dict[str, Any]:
         return plan_tables(plan_from_tables(shipped)[0])
     tables = plan_tables(plan_from_tables({"cluster": {"system": system, "mode": mode}})[0])
     default_mode = plan_from_tables({"cluster": {"system": system}})[0].cluster.mode
-    tables["cluster"] |= {"system": Cluster().system, "mode": default_mode}  # so that both count as changes
+    tables["cluster"] |= {"system": ClusterTable().system, "mode": default_mode}  # so that both count as changes
     return tables
 
 
@@ -135,7 +135,7 @@ def _shipped_tables() -> dict[tuple[str, str], dict[str, Any]]:
     shipped = {}
     for path in shipped_files():
         tables = tomllib.loads(path.read_text(encoding="utf-8"))
-        shipped[str(tables.get("name")), str(tables.get("cluster", {}).get("system", Cluster().system))] = tables
+        shipped[str(tables.get("name")), str(tables.get("cluster", {}).get("system", ClusterTable().system))] = tables
     return shipped
 
 

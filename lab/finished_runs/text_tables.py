@@ -12,7 +12,7 @@ from typing import Final
 from checkers.text.escaping import visible, visible_line
 from checkers.text.tables import GAP, column_widths, render_column_rows, render_columns
 from lab.finished_runs.assessments import StoredAssessment
-from lab.finished_runs.comparison import Comparison
+from lab.finished_runs.comparison import RunComparison
 from lab.finished_runs.formatting import NOTHING, ago, count, recovery
 from lab.finished_runs.index_page import INDEX
 from lab.finished_runs.listing import StoredRun
@@ -83,7 +83,7 @@ def _named_rows(rows: Sequence[Sequence[str]], right: Sequence[int], width: int 
     return [line for name, lines in zip(long_names, rendered, strict=True) for line in (name, *lines) if line]
 
 
-def comparison_text(comparison: Comparison, width: int | None = None) -> str:
+def comparison_text(comparison: RunComparison, width: int | None = None) -> str:
     """Render two runs as two columns: the settings that differ, then the results."""
     heads = [f"{letter}  {run.name}" for letter, run in zip("AB", comparison.runs, strict=True)]
     settings = [

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from checkers.claims import Claims
 from checkers.text.formatting import listed
-from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, SAME, SWITCH, Cluster, Plan
+from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, SAME, SWITCH, ClusterTable, Plan
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
 from nemesis.topic_lever import ALTER, TopicChange
@@ -21,7 +21,7 @@ from nemesis.topic_lever import ALTER, TopicChange
 ROUND: Final = 11
 """The operations take turns in rounds of so many seeds. It is a prime above the number of kinds of faults that take
 turns, so that each kind meets each operation, and also has seeds without it."""
-WITH_STORE: Final = Cluster().returns
+WITH_STORE: Final = ClusterTable().returns
 PROMOTE: Final = "promote"
 ADD: Final = "add"
 REMOVE: Final = "remove"
@@ -232,13 +232,13 @@ def operations_among(kinds: Iterable[str], returns: str) -> list[Operation]:
     return [operation for operation in OPERATIONS if operation.kinds & present and operation.returns in ("", returns)]
 
 
-def promoting_cluster(cluster: Cluster, returns: str = "") -> Cluster:
+def promoting_cluster(cluster: ClusterTable, returns: str = "") -> ClusterTable:
     """Return the table [cluster] with the keys for a promotion filled in, where the plan has left their defaults.
 
     The follower restarts with the settings of a leader, so that its acknowledgements promise the same. `returns` says
     how the former leader comes back.
     """
-    usual = Cluster()
+    usual = ClusterTable()
     return replace(
         cluster,
         promote_as=SAME if cluster.promote_as == usual.promote_as else cluster.promote_as,

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from lab.monitoring.polling import LOG_END, Broker, BrokerIdentity, Comparison, Details, Gap, Progress, Snapshot
+from lab.monitoring.polling import LOG_END, Broker, BrokerIdentity, Details, Gap, Progress, ReplicaComparison, Snapshot
 from nodes.client.routes import MASTER_ID
 
 TRACK_MAX: Final = 2000
@@ -126,7 +126,7 @@ class ClusterHistory:
         """By consumer group: when its last dead letter was added."""
         self.links: dict[str, int] = {}
         self.detail_gaps: tuple[Gap, ...] = ()
-        self.comparison = Comparison()
+        self.comparison = ReplicaComparison()
         self._details_s = 0.0
         self._unconfirmed: tuple[Progress, ...] = ()
         """The last known progress at broker groups that did not report it this time. It still counts for backlogs, so

@@ -13,9 +13,9 @@ from lab.monitoring.details import poll_details
 from lab.monitoring.polling import (
     Broker,
     BrokerIdentity,
-    Comparison,
     Details,
     NameServer,
+    ReplicaComparison,
     Snapshot,
     broker_settings,
     poll_broker,
@@ -34,7 +34,7 @@ CONTROLLED_KEY = "enableControllerMode"
 
 
 Answer = TypeVar("Answer")
-Result = TypeVar("Result", Details, Comparison)
+Result = TypeVar("Result", Details, ReplicaComparison)
 
 
 class PollRounds(Generic[Answer]):
@@ -120,7 +120,7 @@ class ClusterMonitor:
     _name_server_rounds: PollRounds[NameServer] = field(init=False)
     _broker_rounds: PollRounds[Broker] = field(init=False)
     _details: Survey[Details] = field(init=False)
-    _comparisons: Survey[Comparison] = field(init=False)
+    _comparisons: Survey[ReplicaComparison] = field(init=False)
     _settings_read_from: dict[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:

@@ -108,7 +108,7 @@ class Difference:
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class ReplicaComparison:
     """The result of comparing replicas with their masters."""
 
     differences: tuple[Difference, ...] = ()
@@ -124,7 +124,7 @@ class Snapshot:
     name_servers: tuple[NameServer, ...]
     brokers: tuple[Broker, ...]
     details: Details | None = None
-    comparison: Comparison | None = None
+    comparison: ReplicaComparison | None = None
 
     @property
     def registered(self) -> bool:

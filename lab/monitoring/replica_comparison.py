@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from lab.monitoring.polling import LOG_END, Broker, BrokerIdentity, Comparison, Difference, Gap, poll_broker
+from lab.monitoring.polling import LOG_END, Broker, BrokerIdentity, Difference, Gap, ReplicaComparison, poll_broker
 from lab.monitoring.read_only_client import ReadOnlyClient, ask_for_each
 from nodes.client.node_admin import TopicRow
 from nodes.client.results import CommandFailed
@@ -23,24 +23,24 @@ Queues = Mapping[tuple[str, int], TopicRow]
 """The bounds of queues at one broker, by topic and queue id."""
 
 
-async def compare_replicas(client: ReadOnlyClient, brokers: Sequence[Broker]) -> Comparison:
+async def compare_replicas(client: ReadOnlyClient, brokers: Sequence[Broker]) -> ReplicaComparison:
     """Compare every registered replica that reports its state with the master of its group."""
     members: dict[str, list[BrokerIdentity]] = {}
     for broker in brokers:
         if broker.identity.broker_id is not None and not broker.failure and not broker.refusal:
             members.setdefault(broker.identity.group, []).append(broker.identity)
     comparisons = await asyncio.gather(*(_compare_group(client, group) for group in members.values()))
-    return Comparison(
+    return ReplicaComparison(
         tuple(difference for comparison in comparisons for difference in comparison.differences),
         tuple(gap for comparison in comparisons for gap in comparison.gaps),
     )
 
 
-async def _compare_group(client: ReadOnlyClient, members: Sequence[BrokerIdentity]) -> Comparison:
+async def _compare_group(client: ReadOnlyClient, members: Sequence[BrokerIdentity]) -> ReplicaComparison:
     master = next((member for member in members if member.broker_id == MASTER_ID), None)
     replicas = [member for member in members if member.broker_id != MASTER_ID]
     if master is None or not replicas:
-        return Comparison()
+        return ReplicaComparison()
     differences: list[Difference] = []
     try:
         topics = await client.admin.broker_topics(master.address, client.table_timeout_s)
@@ -51,8 +51,8 @@ async def _compare_group(client: ReadOnlyClient, members: Sequence[BrokerIdentit
             if suspects and (texts := await _confirmed(client, master, replica, {topic for topic, _ in suspects})):
                 differences.append(Difference(master.address, replica.address, len(texts), texts[min(texts)]))
     except CommandFailed as error:
-        return Comparison(tuple(differences), (Gap(error.address, _UNKNOWN, error.reason),))
-    return Comparison(tuple(differences))
+        return ReplicaComparison(tuple(differences), (Gap(error.address, _UNKNOWN, error.reason),))
+    return ReplicaComparison(tuple(differences))
 
 
 async def _confirmed(

@@ -6,7 +6,7 @@ from typing import Any
 
 from checkers.text.passwords import masked_line
 from lab.errors import PlanError
-from lab.plans.plan import Cluster
+from lab.plans.plan import ClusterTable
 from lab.plans.spellings import as_meant
 from lab.plans.system_names import system_named
 from lab.settings.assignments import Layer, Origin, Slot
@@ -52,7 +52,7 @@ class RunOptions:
 def default_tables(options: RunOptions) -> dict[str, Any]:
     """Return the tables of the default plan of the system that the options name."""
     keys = [setting.partition("=")[0].strip() for setting in options.settings]
-    choices = Choices(system_named(options.system or Cluster().system), options.mode or "", keys, options.nemesis)
+    choices = Choices(system_named(options.system or ClusterTable().system), options.mode or "", keys, options.nemesis)
     return product_named(choices.system).default_tables(choices)
 
 
@@ -108,7 +108,7 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
     merged = as_meant(merged)
     if options.version:
         cluster = merged["cluster"]
-        cluster["version"] = version_named(str(cluster.get("system", Cluster().system)), cluster["version"])
+        cluster["version"] = version_named(str(cluster.get("system", ClusterTable().system)), cluster["version"])
     return merged
 
 

@@ -102,7 +102,7 @@ def names_folder(name: str) -> bool:
     return os.sep in name or (re.fullmatch(r"\d+(\.\d+)+", name) is None and Path(name).is_dir())
 
 
-class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The cluster to start: the number of broker groups, of replicas in each, and of name servers."""
 
     system: Annotated[
@@ -505,7 +505,7 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     simulated: Annotated[
         bool, key_doc("run in one process and in virtual time, without namespaces (docs/simulation.md)", True)
     ] = False
-    cluster: Cluster = Cluster()
+    cluster: ClusterTable = ClusterTable()
     load: Load = Load()
     broker: Annotated[
         dict[str, Setting],

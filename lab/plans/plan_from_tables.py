@@ -17,7 +17,7 @@ from lab.plans.plan import (
     DLEDGER,
     DLEDGER_REPLICAS,
     SYSTEM_FILE_DEFAULTS,
-    Cluster,
+    ClusterTable,
     FaultStep,
     Load,
     Plan,
@@ -75,7 +75,7 @@ def _durations(value: Any, given: Any, place: Place) -> Iterator[tuple[Place, An
 def _by_system(tables: Mapping[str, Any]) -> Mapping[str, Any]:
     """Add the defaults of a system that a system file describes."""
     cluster = tables.get("cluster")
-    if not isinstance(cluster, Mapping) or not Cluster(system=str(cluster.get("system"))).has_system_file:
+    if not isinstance(cluster, Mapping) or not ClusterTable(system=str(cluster.get("system"))).has_system_file:
         return tables
     given = {name: table for name in SYSTEM_FILE_DEFAULTS if isinstance(table := tables.get(name, {}), Mapping)}
     filled = {name: {**SYSTEM_FILE_DEFAULTS[name], **table} for name, table in given.items()}

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from lab.plans.mistakes import SYSTEM, Source, refusal, value_at
-from lab.plans.plan import Cluster, Plan
+from lab.plans.plan import ClusterTable, Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.synonyms import nearest as nearest
 from lab.plans.toml_reader import read_source
@@ -17,7 +17,7 @@ _ROCKETMQ_KEYS: Final = ("namesrvs", "topic_on_slaves", "promote_as", "promote_b
 
 def stands_for_default_plan(path: Path) -> bool:
     """Return whether a file that was given in place of a plan is a compose file, and means the default plan for it."""
-    return Cluster(system=path.name).names_compose_file
+    return ClusterTable(system=path.name).names_compose_file
 
 
 def read_plan(path: Path, folder: Path | None = None) -> dict[str, Any]:

@@ -8,8 +8,11 @@ from collections.abc import Callable, Collection, Sequence
 from lab.programs.fault_names import OF_SPARED_NODES, OWN_NODE_DIES, OWN_NODE_FREEZES
 
 
-class OwnNodes:
-    """``brokers_of`` returns the brokers to which the program with a name is connected now."""
+class ConnectedBrokers:
+    """Chooses, for each such fault, the broker to which a program is connected.
+
+    ``brokers_of`` returns the brokers to which the program with a name is connected now.
+    """
 
     def __init__(self, brokers_of: Callable[[str], Sequence[str]], producer: str, consumers: Sequence[str]) -> None:
         self._brokers_of, self._producer = brokers_of, producer

@@ -12,7 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from lab.generator.faults import FaultPlan, with_leader
-from lab.programs.connected_broker import OwnNodes
+from lab.programs.connected_broker import ConnectedBrokers
 from lab.programs.fault_names import KILLS_AT_WORK, OF_OWN_NODE
 from lab.programs.fault_play import AimedFault, Half, PlayState
 from lab.programs.hosted_programs import HostedPrograms
@@ -55,7 +55,7 @@ class PlayedFaults(FaultRecorder):
         self._failures: list[str] = []
         self._healings = 0  # those that are under way
         self._waiting: list[str] = []  # the ids of the faults that wait for their release
-        self._own_nodes = OwnNodes(programs.connected_brokers, self._producer, command["consumers"])
+        self._own_nodes = ConnectedBrokers(programs.connected_brokers, self._producer, command["consumers"])
         planned = tuple(fault.plan for fault in self._aimed.values())
         self.scheduler = FaultScheduler(
             with_leader(planned, cluster.plan.nemesis.first_leader, next(iter(self._leaders()), "")),

@@ -18,7 +18,7 @@ from lab.infrastructure import MACHINE_CLOCK, Clock
 from lab.plans.duration import Duration
 from lab.plans.plan import Drain as Bounds
 from lab.plans.topology import Group, Queue, Topology
-from lab.run.drain_protocols import Clients, Cluster, Recorder, Recovery
+from lab.run.drain_protocols import Clients, DrainedCluster, Recorder, Recovery
 from lab.run.readiness import replication_lag
 from lab.run.waits import Waits
 from lab.systems.interface.contract import Declaration, View, Views
@@ -81,7 +81,7 @@ class DrainPhase:
         self,
         topology: Topology,
         bounds: Bounds,
-        cluster: Cluster,
+        cluster: DrainedCluster,
         clients: Clients,
         record: Recorder,
         *,

@@ -10,7 +10,7 @@ from lab.systems.interface.contract import View, Views
 from lab.workloads.client_process import Sentinel
 
 
-class Cluster(Protocol):
+class DrainedCluster(Protocol):
     """The operations that the drain needs of the cluster: those of the run's own cluster, or of a fake in tests.
 
     Most return whether they succeeded, with a description.

@@ -1,5 +1,5 @@
-"""The cluster under test as the drain uses it (``lab.run.drain_protocols.Cluster``): heal faults, restart nodes, dump
-replicas."""
+"""The cluster under test as the drain uses it (``lab.run.drain_protocols.DrainedCluster``): heal faults, restart nodes,
+dump replicas."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence

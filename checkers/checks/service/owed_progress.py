@@ -54,7 +54,13 @@ def participants(facts: Facts, group: str, at: int) -> Participants:
     elif not meta.abilities.commits_by_majority:  # acknowledgements may wait for more nodes than elections
         quorum = min(max(quorum, configured.copies), len(voters))
     needed_roles = tuple((tuple(meta.roles.get(role, ())), count) for role, count in configured.needed_roles.items())
-    return Participants(voters, quorum, tuple(meta.clients), tuple(meta.entry_nodes()), needed_roles)
+    return Participants(
+        voters=voters,
+        quorum=quorum,
+        clients=tuple(meta.clients),
+        name_servers=tuple(meta.entry_nodes()),
+        needed_roles=needed_roles,
+    )
 
 
 def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list[Obligation]:

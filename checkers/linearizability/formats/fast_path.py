@@ -9,7 +9,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.linearizability.findings import Finding
+from checkers.linearizability.findings import FileAnomaly
 from checkers.linearizability.formats import json_lines
 from checkers.linearizability.formats.ambiguities import (
     FAILED_CAS_NOTE,
@@ -75,7 +75,7 @@ class PlainHistory:
     stated: Interpretation
     notes: Sequence[str] = ()
     doubts: Sequence[str] = ()
-    findings: Sequence[Finding] = ()
+    findings: Sequence[FileAnomaly] = ()
     omissions: Sequence[Omission] = ()
     real_time_doubt: str = ""
 

@@ -12,7 +12,7 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from checkers.linearizability.findings import Finding
+from checkers.linearizability.findings import FileAnomaly
 from checkers.linearizability.formats.calls import UNSET, Call, RawHistory, value_text
 from checkers.linearizability.formats.keys import is_key
 from checkers.linearizability.formats.recording import FAIL, INFO, NUMBER_MAX, OK
@@ -23,8 +23,8 @@ ASSIGNMENTS: Final = frozenset({"assign", "subscribe", "crash"})
 """Operations after which a consumer is assigned other partitions, or none."""
 
 
-def _finding(anomaly: str, calls: Sequence[Call], text: str) -> Finding:
-    return Finding(anomaly, tuple((call.f, call.line, _value(call)) for call in calls), text)
+def _finding(anomaly: str, calls: Sequence[Call], text: str) -> FileAnomaly:
+    return FileAnomaly(anomaly, tuple((call.f, call.line, _value(call)) for call in calls), text)
 
 
 def _value(call: Call) -> Hashable:
@@ -54,7 +54,7 @@ def _steps(value: Any) -> list[list[Any]] | None:
 
 def as_log_calls(
     raw_history: RawHistory, calls: Sequence[Call], unseen: str | None = None
-) -> tuple[list[Call], list[Finding], list[Call]]:
+) -> tuple[list[Call], list[FileAnomaly], list[Call]]:
     """Return sends and polls as appends and reads of logs, the anomalies found, and additional reads.
 
     The additional reads belong to the history if acknowledged messages that nobody polled count as lost. ``unseen``
@@ -63,7 +63,7 @@ def as_log_calls(
     names = {str(step[1]): step[1] for call in calls for step in _steps(call.argument) or () if len(step) > 1}
     log_calls: list[Call] = []
     polls: list[tuple[Call, dict[Any, list[Call]]]] = []
-    findings: list[Finding] = []
+    findings: list[FileAnomaly] = []
     transactions: list[list[Call]] = []
     for call in calls:
         if call.f in ASSIGNMENTS:
@@ -189,7 +189,7 @@ def _poll(
             yield replace(call, f="read", key=key, argument=[offset, None], result=[offset, value], sparse=True)
 
 
-def _disordered_sends(sends: Sequence[Call]) -> Iterator[Finding]:
+def _disordered_sends(sends: Sequence[Call]) -> Iterator[FileAnomaly]:
     """Yield the findings where a transaction's later message to a key has a smaller offset than its earlier one."""
     last: dict[Any, Call] = {}
     for send in sends:
@@ -205,7 +205,7 @@ def _disordered_sends(sends: Sequence[Call]) -> Iterator[Finding]:
             yield _finding("int-nonmonotonic-send", (earlier, send), text)
 
 
-def _uncommitted_reads(sends: Sequence[Call], reads_by_key: Mapping[Any, Sequence[Call]]) -> Iterator[Finding]:
+def _uncommitted_reads(sends: Sequence[Call], reads_by_key: Mapping[Any, Sequence[Call]]) -> Iterator[FileAnomaly]:
     """Yield the findings where a transaction polled a message that it had sent itself and not yet committed."""
     for send in sends:
         for read in reads_by_key.get(send.key, ()) if send.f == "append" else ():
@@ -242,7 +242,7 @@ def _logs(calls: Sequence[Call]) -> dict[Any, _Log]:
     return logs
 
 
-def _aborted(calls: Sequence[Call]) -> Iterator[Finding]:
+def _aborted(calls: Sequence[Call]) -> Iterator[FileAnomaly]:
     """Yield the findings where a poll returned a message whose send had failed."""
     sent = [call for call in calls if call.f == "append"]
     kept = {(call.key, hashable(call.argument[1])) for call in sent if call.kind != FAIL}
@@ -258,7 +258,9 @@ def _aborted(calls: Sequence[Call]) -> Iterator[Finding]:
             yield _finding("G1a", (failed[message], call), text)
 
 
-def _torn(logs: Mapping[Any, _Log], transactions: Sequence[Sequence[Call]]) -> tuple[list[Finding], list[Finding]]:
+def _torn(
+    logs: Mapping[Any, _Log], transactions: Sequence[Sequence[Call]]
+) -> tuple[list[FileAnomaly], list[FileAnomaly]]:
     """Return the findings where one message of a transaction was polled and another was not: those where consumers have
     passed the place of the other, and those of unknown outcome where they may not have read that far.
 
@@ -270,8 +272,8 @@ def _torn(logs: Mapping[Any, _Log], transactions: Sequence[Sequence[Call]]) -> t
     for key, log in logs.items():
         last_sent[key] = max((send.invoked for send in log.sent.values() if (key, _value(send)) in polled), default=-1)
     last_polled = {key: max(log.seen, default=-1) for key, log in logs.items()}
-    torn: list[Finding] = []
-    perhaps_torn: list[Finding] = []
+    torn: list[FileAnomaly] = []
+    perhaps_torn: list[FileAnomaly] = []
     for sends in transactions:
         reads = [polled.get((send.key, _value(send))) for send in sends]
         shown = next(filter(None, reads), None)
@@ -298,7 +300,7 @@ def _torn(logs: Mapping[Any, _Log], transactions: Sequence[Sequence[Call]]) -> t
     return torn, perhaps_torn
 
 
-def _duplicates(logs: Mapping[Any, _Log]) -> Iterator[Finding]:
+def _duplicates(logs: Mapping[Any, _Log]) -> Iterator[FileAnomaly]:
     """Yield the findings where a message has two offsets."""
     for key, log in logs.items():
         first: dict[Hashable, tuple[int, Call]] = {}
@@ -309,7 +311,7 @@ def _duplicates(logs: Mapping[Any, _Log]) -> Iterator[Finding]:
                 yield _finding("duplicate", (before, call), text)
 
 
-def _lost(logs: Mapping[Any, _Log]) -> Iterator[Finding]:
+def _lost(logs: Mapping[Any, _Log]) -> Iterator[FileAnomaly]:
     """Yield the findings where consumers passed an acknowledged message that no poll returned."""
     for key, log in logs.items():
         if not log.seen:
@@ -329,7 +331,7 @@ def _lost(logs: Mapping[Any, _Log]) -> Iterator[Finding]:
 
 def _consumer_anomalies(
     logs: Mapping[Any, _Log], polls: Sequence[tuple[Call, dict[Any, list[Call]]]]
-) -> Iterator[Finding]:
+) -> Iterator[FileAnomaly]:
     """Yield the findings where a consumer went back, or skipped a message that exists."""
     has_subscriptions = any(call.f == "subscribe" for call, _ in polls)
     known_offsets = {key: sorted({*log.sent, *log.seen}) for key, log in logs.items()}

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final, Literal, Protocol, get_args
 
-from checkers.linearizability.findings import Finding
+from checkers.linearizability.findings import FileAnomaly
 from checkers.linearizability.formats import (
     etcd,
     events,
@@ -85,7 +85,7 @@ class AmbiguousHistory(Protocol):
         """Return the ambiguities of the file."""
 
     @property
-    def findings(self) -> Sequence[Finding]:
+    def findings(self) -> Sequence[FileAnomaly]:
         """Return the anomalies that the harness names beside linearizability."""
 
     @property

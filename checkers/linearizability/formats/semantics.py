@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from checkers.linearizability.findings import Finding
+from checkers.linearizability.findings import FileAnomaly
 from checkers.linearizability.formats import (
     batches,
     final_reads,
@@ -86,7 +86,7 @@ class Semantics:
     format: str
     stated: dict[str, Any]
     calls: list[Call] = field(default_factory=list)
-    findings: list[Finding] = field(default_factory=list)
+    findings: list[FileAnomaly] = field(default_factory=list)
     unseen: list[Call] = field(default_factory=list)
     """Additional reads that find messages missing which nobody polled."""
     ambiguities: list[Ambiguity] = field(default_factory=list)

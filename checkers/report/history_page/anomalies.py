@@ -13,7 +13,7 @@ from checkers.linearizability.encoding import is_pending, return_time
 from checkers.linearizability.operations import Operation, Operations
 from checkers.linearizability.sentences import operation_text
 from checkers.report.history_page import cycles, register_anomalies
-from checkers.report.history_page.finding import Finding, at, call_at, who
+from checkers.report.history_page.finding import ExplainedAnomaly, at, call_at, who
 from checkers.report.history_page.labels import SHORT, comparable, label, shortened, shown
 
 WORDS_MAX: Final = 30
@@ -70,7 +70,7 @@ class Evidence:
         return [op for row in self.witness.rows if (op := self.rows.operation(row)) is not None]
 
 
-def describe(evidence: Evidence) -> Finding:
+def describe(evidence: Evidence) -> ExplainedAnomaly:
     """Return the most exact description whose sentence is short enough."""
     candidates = (*_by_model(evidence), *_in_the_checkers_words(evidence))
     finding = next((each for each in candidates if len(each.sentence.split()) <= WORDS_MAX), None)
@@ -78,7 +78,9 @@ def describe(evidence: Evidence) -> Finding:
         name = candidates[0].name if candidates else _name(evidence)
         count = len(evidence.example)
         sentence = f"No legal order explains {'this operation' if count == 1 else f'these {count} operations'}."
-        finding = replace(candidates[0], sentence=sentence) if candidates else Finding(name, sentence, None, ())
+        finding = (
+            replace(candidates[0], sentence=sentence) if candidates else ExplainedAnomaly(name, sentence, None, ())
+        )
     return finding
 
 
@@ -86,7 +88,7 @@ def _name(evidence: Evidence) -> str:
     return _NAMES.get(evidence.witness.anomaly, evidence.witness.anomaly.replace("-", " "))
 
 
-def _by_model(evidence: Evidence) -> Iterator[Finding]:
+def _by_model(evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     model, anomaly, proof = evidence.model, evidence.witness.anomaly, evidence.proof
     cycle: Sequence[Dependency] = evidence.witness.cycle
     if cycle:
@@ -101,7 +103,7 @@ def _by_model(evidence: Evidence) -> Iterator[Finding]:
         count, name = len(evidence.example), _name_of_illegal(evidence, failing)
         subject = "The initial state does not allow" if count == 1 else f"No order of these {count} operations allows"
         for operation in (label(failing, model), f"the {failing.f}"):
-            yield Finding(name, f"{subject} {operation} by {who(failing)}{at(failing)}.", failing, ())
+            yield ExplainedAnomaly(name, f"{subject} {operation} by {who(failing)}{at(failing)}.", failing, ())
 
 
 def _name_of_illegal(evidence: Evidence, failing: Operation) -> str:
@@ -117,7 +119,7 @@ def _name_of_illegal(evidence: Evidence, failing: Operation) -> str:
     return "impossible read" if reads else "illegal operation"
 
 
-def _in_the_checkers_words(evidence: Evidence) -> Iterator[Finding]:
+def _in_the_checkers_words(evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     """Yield the checker's own sentence, with shorter words for its operations and without clock times."""
     if evidence.witness.anomaly in SEARCHED:
         return
@@ -128,10 +130,10 @@ def _in_the_checkers_words(evidence: Evidence) -> Iterator[Finding]:
             text = text.replace(f"the {operation_text(evidence.rows, row)}", f"the {noun} of {who(op)}{at(op)}")
     text = re.sub(r" \(line \d+\)(?= (?:had |was )?(?:returned|called) at)", "", text)
     text = f"T{text[1:]}" if text.startswith(("the ", "this ")) else text
-    yield Finding(_name(evidence), f"{text}.", proof[-1] if proof else None, tuple(proof[:-1]))
+    yield ExplainedAnomaly(_name(evidence), f"{text}.", proof[-1] if proof else None, tuple(proof[:-1]))
 
 
-def _queue(anomaly: str, proof: list[Operation], _evidence: Evidence) -> Iterator[Finding]:
+def _queue(anomaly: str, proof: list[Operation], _evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     first, last = proof[0], proof[-1]
     value = shown(first.argument)
     enqueues = [op for op in proof if op.f == "enqueue"]
@@ -140,32 +142,32 @@ def _queue(anomaly: str, proof: list[Operation], _evidence: Evidence) -> Iterato
             f"The value {value} was enqueued once{at(first)} but delivered twice: to {who(proof[1])}{at(proof[1])} "
             f"and to {who(last)}{at(last)}."
         )
-        yield Finding("duplicate delivery", sentence, last, tuple(proof[:-1]))
+        yield ExplainedAnomaly("duplicate delivery", sentence, last, tuple(proof[:-1]))
     elif anomaly == "unexpected" and last.f == "dequeue":
         sentence = f"{who(last, capital=True)} dequeued {shown(last.result)}{at(last)}, which nobody enqueued."
-        yield Finding("unwritten value", sentence, last, ())
+        yield ExplainedAnomaly("unwritten value", sentence, last, ())
     elif anomaly == "premature":
         sentence = f"{who(last, capital=True)} received {value}{at(last)} before its enqueue began{call_at(first)}."
-        yield Finding("read from the future", sentence, last, (first,))
+        yield ExplainedAnomaly("read from the future", sentence, last, (first,))
     elif anomaly == "order":
         later = shown(proof[1].argument)
         sentence = (
             f"The value {value} was enqueued{at(first)} before {later}{call_at(proof[1])}, but {later} was "
             f"delivered{at(proof[2])} before {value}{call_at(last)}."
         )
-        yield Finding("out-of-order delivery", sentence, proof[2], (first, proof[1], last))
+        yield ExplainedAnomaly("out-of-order delivery", sentence, proof[2], (first, proof[1], last))
     elif anomaly == "lost":
         overtaking, delivery = enqueues[-1], proof[len(enqueues)]
         missing = f"The value {value} was acknowledged{at(first)} and never delivered"
         if len(enqueues) > 2:
             missing = f"{len(enqueues) - 1} acknowledged values, more than unanswered dequeues can explain, never came"
         sentence = f"{missing}, although {shown(overtaking.argument)}, enqueued later, was delivered{at(delivery)}."
-        yield Finding("lost write", sentence, delivery, tuple(enqueues))
+        yield ExplainedAnomaly("lost write", sentence, delivery, tuple(enqueues))
     elif anomaly == "empty":
         yield from _found_empty(proof, enqueues)
 
 
-def _found_empty(proof: list[Operation], enqueues: list[Operation]) -> Iterator[Finding]:
+def _found_empty(proof: list[Operation], enqueues: list[Operation]) -> Iterator[ExplainedAnomaly]:
     answered = [op for op in proof if op.f != "enqueue" and not is_pending(op)]
     empty = next((op for op in reversed(answered) if op.f == "drain" or op.result is None), None)
     if empty is None or not enqueues:
@@ -180,7 +182,7 @@ def _found_empty(proof: list[Operation], enqueues: list[Operation]) -> Iterator[
     else:
         reason = f"but {shown(value)}, acknowledged before{at(enqueues[0])}, was never delivered"
     name = "stale read" if is_delivered else "lost write"
-    yield Finding(name, f"{observation}{at(empty)}, {reason}.", empty, tuple(enqueues))
+    yield ExplainedAnomaly(name, f"{observation}{at(empty)}, {reason}.", empty, tuple(enqueues))
 
 
 def _values_taken(op: Operation) -> Sequence[Any]:
@@ -188,7 +190,7 @@ def _values_taken(op: Operation) -> Sequence[Any]:
     return values
 
 
-def _log(anomaly: str, proof: list[Operation], _evidence: Evidence) -> Iterator[Finding]:
+def _log(anomaly: str, proof: list[Operation], _evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     """Yield the description of an anomaly of a log: first by the nodes that answered, if the history names them."""
     for finding in _log_by_processes(anomaly, proof):
         culprit, other = finding.culprit, finding.cited[0]
@@ -206,7 +208,7 @@ def _log_answer(op: Operation) -> str:
     return f"{shortened(str(op.node), SHORT)} {'had nothing' if value is None else answer} at offset {offset}{at(op)}"
 
 
-def _log_by_processes(anomaly: str, proof: list[Operation]) -> Iterator[Finding]:
+def _log_by_processes(anomaly: str, proof: list[Operation]) -> Iterator[ExplainedAnomaly]:
     first, last = proof[0], proof[-1]
     offset, value = last.result or last.argument
     first_offset, first_value = first.result or first.argument
@@ -215,27 +217,27 @@ def _log_by_processes(anomaly: str, proof: list[Operation]) -> Iterator[Finding]
             f"Offset {offset} was acknowledged for {shown(first_value)}{at(first)} and again for "
             f"{shown(value)}{at(last)}, so one of the two is lost."
         )
-        yield Finding("lost write", sentence, last, (first,))
+        yield ExplainedAnomaly("lost write", sentence, last, (first,))
     elif anomaly == "disagreement" and first.f == "append" and return_time(last) < return_time(first):
         sentence = (
             f"{who(last, capital=True)} read {shown(value)} at offset {offset}{at(last)}, but that offset was later "
             f"acknowledged for {shown(first_value)}{at(first)}."
         )
-        yield Finding("dirty read", sentence, last, (first,))
+        yield ExplainedAnomaly("dirty read", sentence, last, (first,))
     elif anomaly == "disagreement":
         is_append = first.f == "append"
         sentence = (
             f"The value {shown(first_value)} was {'acknowledged' if is_append else 'read'} at offset "
             f"{offset}{at(first)}, but {who(last)} read {shown(value)} there{at(last)}."
         )
-        yield Finding("lost write" if is_append else "divergent reads", sentence, last, (first,))
+        yield ExplainedAnomaly("lost write" if is_append else "divergent reads", sentence, last, (first,))
     elif anomaly == "stale" and len(proof) > 1:
         shows = max((op for op in proof[:-1] if return_time(op) < last.invoked), key=return_time)
         sentence = (
             f"{who(last, capital=True)} found nothing at offset {offset}{at(last)}, although offset {shows.result[0]} "
             f"had been {'acknowledged' if shows.f == 'append' else 'read'}{at(shows)} before the read began."
         )
-        yield Finding("stale read", sentence, last, (shows,))
+        yield ExplainedAnomaly("stale read", sentence, last, (shows,))
     elif anomaly in ("order", "future"):
         earlier = [op for op in proof if op.result is not None and return_time(op) < first.invoked]
         if earlier:
@@ -245,10 +247,10 @@ def _log_by_processes(anomaly: str, proof: list[Operation]) -> Iterator[Finding]
                 f"Offset {shows.result[0]} was {'acknowledged' if shows.f == 'append' else 'read'}{at(shows)} before "
                 f"the append of {shown(first_value)} began{call_at(first)}, yet that value stands {place}."
             )
-            yield Finding(_NAMES[anomaly], sentence, first, (shows,))
+            yield ExplainedAnomaly(_NAMES[anomaly], sentence, first, (shows,))
 
 
-def _set(anomaly: str, proof: list[Operation], evidence: Evidence) -> Iterator[Finding]:
+def _set(anomaly: str, proof: list[Operation], evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     add, read = proof[0], proof[-1]
     if anomaly != "lost" or add.f != "add" or read.f != "read" or len(proof) < 2:
         return
@@ -265,10 +267,10 @@ def _set(anomaly: str, proof: list[Operation], evidence: Evidence) -> Iterator[F
         f"The read of {who(read)}{at(read)} lacks {shown(add.argument)}, although it had been "
         f"{'acknowledged' if known_by.f == 'add' else 'read'}{at(known_by)} before that read began."
     )
-    yield Finding("stale read" if is_read_later else "lost write", sentence, read, tuple(proof[:-1]))
+    yield ExplainedAnomaly("stale read" if is_read_later else "lost write", sentence, read, tuple(proof[:-1]))
 
 
-_DESCRIBERS: Final[dict[str | None, Callable[[str, list[Operation], Evidence], Iterator[Finding]]]] = {
+_DESCRIBERS: Final[dict[str | None, Callable[[str, list[Operation], Evidence], Iterator[ExplainedAnomaly]]]] = {
     "append-log": _log,
     "fifo-queue": _queue,
     "set": _set,

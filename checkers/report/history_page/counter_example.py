@@ -12,7 +12,7 @@ from checkers.linearizability.subhistory import prefix_until
 from checkers.report.history_page.anomalies import SEARCHED, Evidence, describe
 from checkers.report.history_page.checked import CheckedHistory, identity, key_name
 from checkers.report.history_page.failed_writes import last_refusal, read_of_failed_write
-from checkers.report.history_page.finding import Finding, at, who
+from checkers.report.history_page.finding import ExplainedAnomaly, at, who
 from checkers.verdict import Validity
 
 SHRINKING_S: Final = 3.0
@@ -30,7 +30,7 @@ class CounterExample:
     """
 
     operations: tuple[Operation, ...]
-    finding: Finding
+    finding: ExplainedAnomaly
     anomaly: str
     key: str
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from checkers.linearizability.decision import Dependency
 from checkers.linearizability.operations import Operation
-from checkers.report.history_page.finding import Edge, Finding, at, call_at
+from checkers.report.history_page.finding import Edge, ExplainedAnomaly, at, call_at
 from checkers.report.history_page.labels import SHORT, comparable, shortened, shown, transaction_steps
 
 _NAMES: Final = {
@@ -25,7 +25,9 @@ _CLAUSES: Final = {
 }
 
 
-def describe(anomaly: str, transactions: Sequence[Operation], cycle: Sequence[Dependency]) -> Iterator[Finding]:
+def describe(
+    anomaly: str, transactions: Sequence[Operation], cycle: Sequence[Dependency]
+) -> Iterator[ExplainedAnomaly]:
     """Yield descriptions of a cycle, the most detailed first. The transactions are called T1, T2, … in its order."""
     count = len(transactions)
     start = min(range(count), key=lambda place: transactions[place].invoked)
@@ -44,10 +46,10 @@ def describe(anomaly: str, transactions: Sequence[Operation], cycle: Sequence[De
         f"{facts}.",
         f"Each of these {count} transactions has to precede the next, and the last the first, so none can come first.",
     ):
-        yield Finding(name, sentence, None, transactions, tuple(edges))
+        yield ExplainedAnomaly(name, sentence, None, transactions, tuple(edges))
 
 
-def describe_lost_update(transactions: Sequence[Operation]) -> Iterator[Finding]:
+def describe_lost_update(transactions: Sequence[Operation]) -> Iterator[ExplainedAnomaly]:
     """Yield the description of two transactions that changed the same version of a key."""
     first, second = sorted(transactions, key=lambda op: op.invoked)
     for _, key, _ in transaction_steps(first):
@@ -62,7 +64,7 @@ def describe_lost_update(transactions: Sequence[Operation]) -> Iterator[Finding]
                 f"T1{at(first)} and T2{at(second)} both read {_key(key)} as {shown(reads[0][0])} and both changed it, "
                 "so neither saw the other's update."
             )
-            yield Finding("lost update", sentence, None, (first, second), edges)
+            yield ExplainedAnomaly("lost update", sentence, None, (first, second), edges)
             return
 
 

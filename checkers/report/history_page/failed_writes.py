@@ -13,7 +13,7 @@ from typing import Any, Final
 from checkers.linearizability.encoding import return_time
 from checkers.linearizability.operations import Operation
 from checkers.linearizability.refusals import is_refused
-from checkers.report.history_page.finding import Finding, at, who
+from checkers.report.history_page.finding import ExplainedAnomaly, at, who
 from checkers.report.history_page.labels import comparable, shown
 
 ABORTED_READ: Final = "aborted read"
@@ -25,7 +25,9 @@ Entry = tuple[Any, Any]
 """A key within the model, or None, and a value."""
 
 
-def read_of_failed_write(model: str | None, finding: Finding, history: Sequence[Operation]) -> Finding | None:
+def read_of_failed_write(
+    model: str | None, finding: ExplainedAnomaly, history: Sequence[Operation]
+) -> ExplainedAnomaly | None:
     """Return a more exact finding if the culprit has shown a value that only a failed operation had written."""
     read = finding.culprit
     if read is None or model in _WITHOUT_VALUES or finding.name not in _SUSPECTS:
@@ -49,7 +51,7 @@ def read_of_failed_write(model: str | None, finding: Finding, history: Sequence[
                 else f"had failed{at(write)}. A timeout must be logged as info: fail means that nothing was written."
             )
             sentence = f"{who(read, capital=True)} read {shown(value)}{at(read)}, but its {noun} {ending}"
-            return Finding(ABORTED_READ, sentence, read, (write,), suffices=True)
+            return ExplainedAnomaly(ABORTED_READ, sentence, read, (write,), suffices=True)
     return None
 
 

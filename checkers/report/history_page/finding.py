@@ -17,7 +17,7 @@ class Edge:
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class ExplainedAnomaly:
     """An anomaly by the field's name, and one sentence about it.
 
     `culprit` is the operation whose answer is impossible, and `cited` are the others that the sentence speaks of; with

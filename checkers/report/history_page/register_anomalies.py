@@ -8,7 +8,7 @@ from typing import Any, Final
 from checkers.linearizability.encoding import is_pending, return_time
 from checkers.linearizability.operations import Operation
 from checkers.report.history_page.checked import identity
-from checkers.report.history_page.finding import Finding, at, call_at, who
+from checkers.report.history_page.finding import ExplainedAnomaly, at, call_at, who
 from checkers.report.history_page.labels import comparable, label, shown
 
 MODELS: Final = ("register", "cas-register", "kv", "kv-append", "mutex")
@@ -19,7 +19,9 @@ OBSERVERS_TRIED: Final = 8
 _NOTHING: Final = object()
 
 
-def describe(model: str, example: Sequence[Operation], context: Sequence[Operation], init: Any) -> Iterator[Finding]:
+def describe(
+    model: str, example: Sequence[Operation], context: Sequence[Operation], init: Any
+) -> Iterator[ExplainedAnomaly]:
     """Yield descriptions of a counter-example, the most exact first.
 
     `context` holds it and every write to its object that matters; `init` is the object's initial value.
@@ -38,7 +40,7 @@ def describe(model: str, example: Sequence[Operation], context: Sequence[Operati
                 f"The {label(answered[0], model)} of {who(answered[0])}{at(answered[0])} failed, although the value "
                 f"was {shown(answered[0].argument[0])} all that time in every legal order."
             )
-            yield Finding("stale read", sentence, answered[0], ())
+            yield ExplainedAnomaly("stale read", sentence, answered[0], ())
         elif observers:
             yield from _stale_despite_pending(model, observers[0], answered, context)
             yield from _unexplained(observers[0], len(example), context, init)
@@ -70,7 +72,7 @@ def _observation(op: Operation) -> str:
 
 def _stale(
     model: str, read: Operation, answered: Sequence[Operation], context: Sequence[Operation], init: Any
-) -> Iterator[Finding]:
+) -> Iterator[ExplainedAnomaly]:
     """Yield the description of a read whose value had certainly been replaced before it began."""
     value = comparable(_observed(read))
     writers = [op for op in context if _is(_written(op), value) and op.invoked <= return_time(read)]
@@ -94,7 +96,7 @@ def _stale(
         newer_writers = [op for op in context if _is(_written(op), comparable(newer_value))]
         explaining = [op for group in (writers, newer_writers) if len(group) == 1 for op in group]
         cited = {identity(op): op for op in (*([] if evidence is None else [evidence]), newer, *explaining)}
-        yield Finding(
+        yield ExplainedAnomaly(
             "lost update" if read.f == "cas" else "stale read",
             f"{_observation(read)}, although {reason} before this {noun} began.",
             read,
@@ -106,7 +108,7 @@ def _stale(
 
 def _stale_despite_pending(
     model: str, read: Operation, answered: Sequence[Operation], context: Sequence[Operation]
-) -> Iterator[Finding]:
+) -> Iterator[ExplainedAnomaly]:
     """Yield the description of a stale read whose value only writes without an answer could have brought back."""
     value = comparable(_observed(read))
     writers = [op for op in context if _is(_written(op), value) and identity(op) != identity(read)]
@@ -122,25 +124,27 @@ def _stale_despite_pending(
                 "no legal order lets an unanswered operation bring it back."
             )
             name = "lost update" if read.f == "cas" else "stale read"
-            yield Finding(name, sentence, read, (last_write, newer, *pending[-4:]))
+            yield ExplainedAnomaly(name, sentence, read, (last_write, newer, *pending[-4:]))
             return
 
 
-def _unexplained(read: Operation, count: int, context: Sequence[Operation], init: Any) -> Iterator[Finding]:
+def _unexplained(read: Operation, count: int, context: Sequence[Operation], init: Any) -> Iterator[ExplainedAnomaly]:
     """Yield the description of a read that no write explains."""
     value = comparable(_observed(read))
     writers = [op for op in context if _is(_written(op), value)]
     if value == comparable(init) or any(op.invoked <= return_time(read) for op in writers):
         sentence = f"{_observation(read)}, but no legal order of these {count} operations has that value at that time."
-        yield Finding("lost update" if read.f == "cas" else "stale read", sentence, read, ())
+        yield ExplainedAnomaly("lost update" if read.f == "cas" else "stale read", sentence, read, ())
     elif writers:
         sentence = f"{_observation(read)} before the write of that value began{call_at(writers[0])}."
-        yield Finding("read from the future", sentence, read, (writers[0],))
+        yield ExplainedAnomaly("read from the future", sentence, read, (writers[0],))
     else:
-        yield Finding("unwritten value", f"{_observation(read)}, which nobody had written.", read, (), suffices=True)
+        yield ExplainedAnomaly(
+            "unwritten value", f"{_observation(read)}, which nobody had written.", read, (), suffices=True
+        )
 
 
-def _string(answered: Sequence[Operation], context: Sequence[Operation]) -> Iterator[Finding]:
+def _string(answered: Sequence[Operation], context: Sequence[Operation]) -> Iterator[ExplainedAnomaly]:
     """Yield the description of a get that lacks what had been appended, put or read before it."""
     if not answered or answered[0].f != "get":
         return
@@ -162,17 +166,21 @@ def _string(answered: Sequence[Operation], context: Sequence[Operation]) -> Iter
         verb = {"append": "appended", "put": "put", "get": "read"}[earlier.f]
         for missing in (shown(part), "a string"):
             sentence = f"{subject} lacks {missing}, which {who(earlier)} had {verb}{at(earlier)} before the get began."
-            yield Finding("lost write" if shows_later else "stale read", sentence, read, (earlier,), suffices=True)
+            yield ExplainedAnomaly(
+                "lost write" if shows_later else "stale read", sentence, read, (earlier,), suffices=True
+            )
         return
 
 
-def _mutex(answered: Sequence[Operation]) -> Iterator[Finding]:
+def _mutex(answered: Sequence[Operation]) -> Iterator[ExplainedAnomaly]:
     if not answered:
         return
     last = answered[0]
     if last.f == "acquire":
         sentence = f"{who(last, capital=True)} acquired the lock{at(last)} while it was held in every legal order."
-        yield Finding("two lock holders", sentence, last, tuple(op for op in answered[1:] if op.f == "acquire")[:1])
+        yield ExplainedAnomaly(
+            "two lock holders", sentence, last, tuple(op for op in answered[1:] if op.f == "acquire")[:1]
+        )
     else:
         sentence = f"{who(last, capital=True)} released the lock{at(last)} while it was free in every legal order."
-        yield Finding("release of a free lock", sentence, last, ())
+        yield ExplainedAnomaly("release of a free lock", sentence, last, ())

@@ -42,7 +42,7 @@ class Subject(msgspec.Struct, frozen=True, kw_only=True):
     system_file: str = ""  # the name of the user's system file or compose file, if the plan has one
 
 
-class Finding(msgspec.Struct, frozen=True, kw_only=True):
+class FailureGroup(msgspec.Struct, frozen=True, kw_only=True):
     """One group of failed runs. Its explanation and timeline are those of one run of `plan`, if any failed again."""
 
     category: Category
@@ -113,8 +113,8 @@ class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
     subject: Subject
     elapsed_s: float
     ending: str
-    findings: tuple[Finding, ...]
-    stalls: tuple[Finding, ...]
+    findings: tuple[FailureGroup, ...]
+    stalls: tuple[FailureGroup, ...]
     tried: Tried
     page: str
 
@@ -165,7 +165,7 @@ def _assumptions(group: Group, envelope: Envelope | None) -> tuple[str, ...]:
     return used.assumptions
 
 
-def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions: tuple[str, ...]) -> Finding:
+def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions: tuple[str, ...]) -> FailureGroup:
     first, repetitions = group.runs[0], group.repetitions(runs)
     failed = [run for run in repetitions if run.outcome.symptom == group.symptom]
     load = group.plan.load
@@ -179,7 +179,7 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
     is_isolated_stall = group.symptom.anomaly == "stall" and repetitions and not came_again
     is_isolated_stall = is_isolated_stall and not first.outcome.has_endless_stall
     name = f"seed-{first.seed}-run-{runs.index(first) + 1}" if first.is_repetition else f"seed-{first.seed}"
-    return Finding(
+    return FailureGroup(
         category=group.symptom.category,
         check=group.symptom.check,
         anomaly=group.symptom.anomaly,

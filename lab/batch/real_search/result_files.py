@@ -10,7 +10,7 @@ from checkers.safe_files import replace_file
 from checkers.text.escaping import markdown_cell, visible
 from checkers.text.passwords import MASK
 from lab.batch.real_search import result_text
-from lab.batch.real_search.result import Finding, RealSearchResult, Subject
+from lab.batch.real_search.result import FailureGroup, RealSearchResult, Subject
 from lab.batch.real_search.shown_result import without_folders, without_secrets
 from lab.errors import SetupError
 from lab.finished_runs.html_pages import render_page
@@ -45,7 +45,7 @@ def _page(result: RealSearchResult, folder: Path) -> bytes:
     return render_page("search.html.j2", result=result, text=result_text, relative=relative, quote=shlex.quote)
 
 
-def render_markdown(finding: Finding, subject: Subject) -> str:
+def render_markdown(finding: FailureGroup, subject: Subject) -> str:
     """Render a finding as a bug report for people who know the system and not the lab."""
     title = f"{subject.system}: {result_text.render_title(finding)}"
     plan = Path(finding.plan).name
@@ -103,7 +103,7 @@ def render_markdown(finding: Finding, subject: Subject) -> str:
     return without_folders("\n\n".join(filter(None, parts))) + "\n"
 
 
-def _timeline(finding: Finding) -> str:
+def _timeline(finding: FailureGroup) -> str:
     rows = [
         f"| {result_text.render_times(fault)} | {markdown_cell(fault.title)} | {markdown_cell(fault.done)} |"
         for fault in finding.timeline

@@ -10,7 +10,7 @@ from checkers.text.escaping import clipped, visible_line
 from checkers.text.formatting import many
 from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category, FaultEvent
 from lab.batch.real_search.file_coverage import FileCoverage
-from lab.batch.real_search.result import Doubt, Finding, RealSearchResult, Subject, Tried
+from lab.batch.real_search.result import Doubt, FailureGroup, RealSearchResult, Subject, Tried
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.generator.tolerated_faults import Envelope, Reach
 
@@ -78,7 +78,7 @@ CRASH_DAMAGES: Final = {
 }
 
 
-def render_title(finding: Finding) -> str:
+def render_title(finding: FailureGroup) -> str:
     """Render what went wrong after which faults, as the title of a bug report."""
     what = {
         Category.LOSS: "all messages are lost with their topic or stream"
@@ -96,7 +96,7 @@ def render_title(finding: Finding) -> str:
     return f"{what} after {many(finding.faults, 'fault')} ({', '.join(finding.fault_kinds)}){known}"
 
 
-def render_rate(finding: Finding) -> str:
+def render_rate(finding: FailureGroup) -> str:
     """Render how often the finding's plan failed, and from what it was shrunk."""
     shrunk = f", shrunk from {finding.faults_at_first}" if finding.faults < finding.faults_at_first else ""
     shrunk += "; fewer may be enough" if finding.faults > 1 and not finding.is_smallest else ""
@@ -111,7 +111,7 @@ def render_rate(finding: Finding) -> str:
     return f"{rate}, so a busy machine may have caused the stall; it does not count as a finding."
 
 
-def render_expected(finding: Finding) -> str:
+def render_expected(finding: FailureGroup) -> str:
     """Render what should have happened."""
     expected = {
         Category.LOSS: "Every acknowledged message can be read after these faults.",
@@ -122,7 +122,7 @@ def render_expected(finding: Finding) -> str:
     return f"{expected} {finding.promise}."
 
 
-def render_names(finding: Finding) -> str:
+def render_names(finding: FailureGroup) -> str:
     """Render how the names of nodes in the finding's plan are meant; empty if they are meant as they stand."""
     if not finding.first_leader:
         return ""
@@ -132,7 +132,7 @@ def render_names(finding: Finding) -> str:
     )
 
 
-def render_origin(finding: Finding) -> str:
+def render_origin(finding: FailureGroup) -> str:
     """Render when and with which seeds the search met the finding."""
     return f"Found after {render_span(finding.found_after_s)}, with {render_seeds(finding.seeds)}."
 

@@ -9,8 +9,8 @@ from lab.campaigns.brokers import announcements, background
 
 
 @dataclass(frozen=True, slots=True)
-class Cluster:
-    """One column of the page."""
+class ClusterColumn:
+    """A cluster that is assessed for one column of the page."""
 
     title: str
     system: str
@@ -76,7 +76,7 @@ retryAnotherBrokerWhenNotStoreOK = true
 """
 
 _SHIPPED: Final = {
-    "kafka": Cluster(
+    "kafka": ClusterColumn(
         "Kafka",
         "kafka",
         "4.4.0",
@@ -85,7 +85,7 @@ _SHIPPED: Final = {
         background.KAFKA,
         recommended="kafka-recommended",
     ),
-    "rabbitmq-classic": Cluster(
+    "rabbitmq-classic": ClusterColumn(
         "RabbitMQ",
         "rabbitmq",
         "4.2.5",
@@ -95,10 +95,10 @@ _SHIPPED: Final = {
         recommended="rabbitmq",
     ),
     # 2.15.3 is the newest that Go 1.26 builds.
-    "nats": Cluster(
+    "nats": ClusterColumn(
         "NATS JetStream", "nats", "2.15.3", "", announcements.NATS, background.NATS, recommended="nats", zones=3
     ),
-    "valkey": Cluster(
+    "valkey": ClusterColumn(
         "Valkey with Sentinel",
         "valkey",
         "9.1.0",
@@ -107,7 +107,7 @@ _SHIPPED: Final = {
         background.VALKEY,
         recommended="valkey-recommended",
     ),
-    "master-slave": Cluster(
+    "master-slave": ClusterColumn(
         "Apache RocketMQ, master and slave",
         "rocketmq",
         "5.5.1",
@@ -116,10 +116,10 @@ _SHIPPED: Final = {
         background.MASTER_AND_SLAVE,
         recommended="master-slave-recommended",
     ),
-    "dledger": Cluster(
+    "dledger": ClusterColumn(
         "Apache RocketMQ, DLedger", "rocketmq", "5.5.1", _DLEDGER, announcements.DLEDGER, background.DLEDGER
     ),
-    "controllers": Cluster(
+    "controllers": ClusterColumn(
         "Apache RocketMQ, controllers",
         "rocketmq",
         "5.5.1",
@@ -133,17 +133,19 @@ _SHIPPED: Final = {
 
 def _recommended(
     shipped: str, plan_lines: str, announced: Mapping[str, str], remarks: str, zones: int | None = None
-) -> Cluster:
+) -> ClusterColumn:
     """Return the recommended cluster with the server of the shipped one of this name."""
     base = _SHIPPED[shipped]
     title = f"{base.title}, as recommended"
-    return Cluster(title, base.system, base.version, plan_lines, announced, remarks, is_shipped=False, zones=zones)
+    return ClusterColumn(
+        title, base.system, base.version, plan_lines, announced, remarks, is_shipped=False, zones=zones
+    )
 
 
 _QUORUM_QUEUE: Final = _recommended(
     "rabbitmq-classic", '[broker]\ncluster_partition_handling = "pause_minority"\n', {}, background.RABBITMQ_QUORUM
 )
-CLUSTERS: Final[Mapping[str, Cluster]] = _SHIPPED | {
+CLUSTERS: Final[Mapping[str, ClusterColumn]] = _SHIPPED | {
     "kafka-recommended": _recommended(
         "kafka", _KAFKA_RECOMMENDED, announcements.KAFKA_RECOMMENDED, background.KAFKA_RECOMMENDED, zones=3
     ),

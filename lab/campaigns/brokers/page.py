@@ -6,7 +6,7 @@ from typing import Final
 from checkers.text.tables import render_markdown
 from lab.assessment.rendering.steps import LABELS
 from lab.assessment.result import Result
-from lab.campaigns.brokers.clusters import CLUSTERS, Cluster
+from lab.campaigns.brokers.clusters import CLUSTERS, ClusterColumn
 from lab.campaigns.brokers.column import Cell, Column
 from lab.campaigns.brokers.stalls import EVENTS, Stall, Stalls
 from lab.campaigns.forecast_fit import Fit
@@ -82,7 +82,7 @@ def _blocks(columns: Mapping[str, Column], stalls: Mapping[str, Stalls]) -> Iter
     yield from _forecasts(column for _, column in assessed)
 
 
-def _label(cluster: Cluster, column: Column) -> str:
+def _label(cluster: ClusterColumn, column: Column) -> str:
     return f"{cluster.title} {OLDER_MARK}" if column.is_older else cluster.title
 
 

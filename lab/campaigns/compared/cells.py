@@ -56,7 +56,7 @@ class Cell:
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class ComparisonTable:
     """All cells, and the titles of systems, modes, faults and clients on the page, in their order there."""
 
     cells: tuple[Cell, ...]
@@ -81,7 +81,7 @@ class Comparison:
         )
 
 
-def read_cells(path: Path = SHIPPED / FOLDER.name / FILE) -> Comparison:
+def read_cells(path: Path = SHIPPED / FOLDER.name / FILE) -> ComparisonTable:
     """Read all cells. The systems of one fault follow each other, so that compared runs happen at nearly the same time.
 
     Raises PlanError for a file that cannot be read.
@@ -101,7 +101,7 @@ def read_cells(path: Path = SHIPPED / FOLDER.name / FILE) -> Comparison:
         kind: {entry["name"]: entry["title"] for entry in tables[kind]}
         for kind in ("system", "mode", "fault", "client")
     }
-    return Comparison(cells, titles["system"], titles["mode"], titles["fault"], titles["client"])
+    return ComparisonTable(cells, titles["system"], titles["mode"], titles["fault"], titles["client"])
 
 
 def _cell(mode: str, fault: Mapping[str, Any], client: Mapping[str, str], system: Mapping[str, Any]) -> Cell:

@@ -8,7 +8,7 @@ from checkers.report.terminal import loss_text, recovery_text
 from checkers.summary import RecoveryState, outage_text
 from checkers.text.tables import render_markdown
 from checkers.words import Words
-from lab.campaigns.compared.cells import Cell, Comparison
+from lab.campaigns.compared.cells import Cell, ComparisonTable
 from lab.campaigns.compared.results import Result
 
 HEAD: Final = """# Compared with Apache RocketMQ
@@ -40,7 +40,7 @@ USAGE: Final = """## Run it again
 NOTHING: Final = "not run yet"
 
 
-def page(comparison: Comparison, results: Sequence[Result], machine: Mapping[str, object]) -> str:
+def page(comparison: ComparisonTable, results: Sequence[Result], machine: Mapping[str, object]) -> str:
     """Render the page. Below each table are the reasons for verdicts other than valid."""
     names = {cell.name for cell in comparison.cells}
     shown_results = [result for result in results if result.cell in names]
@@ -115,7 +115,7 @@ def _cores(machine: Mapping[str, object]) -> float:
     return float(cores) if isinstance(cores, int) else 1.0
 
 
-def _table(comparison: Comparison, cells: Sequence[Cell], results: Sequence[Result]) -> str:
+def _table(comparison: ComparisonTable, cells: Sequence[Cell], results: Sequence[Result]) -> str:
     """Render the rows of a mode, one for each fault and client that has results.
 
     Rows in which all systems have the same result are only counted.
@@ -138,7 +138,7 @@ def _table(comparison: Comparison, cells: Sequence[Cell], results: Sequence[Resu
     return "\n\n".join(parts or ["Nothing has been run yet."]) + "\n"
 
 
-def _promises(comparison: Comparison, cells: Sequence[Cell], results: Sequence[Result]) -> str:
+def _promises(comparison: ComparisonTable, cells: Sequence[Cell], results: Sequence[Result]) -> str:
     """Render what SEND_OK promises in each system, since the verdicts depend on it."""
     lines = []
     for system, title in comparison.systems.items():
@@ -162,7 +162,7 @@ def _reasons(cells: Sequence[Cell], results: Sequence[Result]) -> str:
     return "Not valid:\n\n" + "\n".join(f"- {', '.join(runs)}: {reason}" for reason, runs in reasons.items()) + "\n"
 
 
-def _commands(comparison: Comparison) -> str:
+def _commands(comparison: ComparisonTable) -> str:
     """Render the parts that make up the command of each cell, since a list of all commands would be too long."""
     systems: dict[str, str] = {}
     faults: dict[str, str] = {}

@@ -8,8 +8,7 @@ from typing import Final
 from checkers.text.formatting import many
 from lab.errors import PlanError, SetupError
 from lab.findings.omission import Weight
-from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, Plan
-from lab.plans.plan import Cluster as PlannedCluster
+from lab.plans.plan import CONTROLLER, CONTROLLERS, DLEDGER, MASTER_SLAVE, ROCKETMQ, SAME, ClusterTable, Plan
 from lab.plans.topology import NAMESRV
 from lab.settings.assignments import Layer, Origin
 from lab.settings.deployment import Fact
@@ -339,7 +338,7 @@ def _rules(reading: Reading, kind: str) -> Rules:
 def _known_by(version: str, kind: str) -> Callable[[str], bool]:
     """Return whether a release has a key. Without it on this machine, the keys of brokers of all releases count."""
     try:
-        release = release_of(Plan(cluster=PlannedCluster(system=ROCKETMQ, version=version)))
+        release = release_of(Plan(cluster=ClusterTable(system=ROCKETMQ, version=version)))
         keys = keys_of(release, kind)
     except (SetupError, PlanError):
         return lambda name: name in ROCKETMQ_TYPES or kind != "broker"

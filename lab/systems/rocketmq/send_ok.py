@@ -6,7 +6,7 @@ A setting that is missing among these values is one that the server does not hav
 from collections.abc import Mapping
 from typing import Final
 
-from lab.plans.plan import CONTROLLER, DLEDGER, ROCKETMQ, Cluster, Plan
+from lab.plans.plan import CONTROLLER, DLEDGER, ROCKETMQ, ClusterTable, Plan
 
 MASTER_AND_ONE_SLAVE: Final = 2
 
@@ -55,7 +55,7 @@ def send_ok_guarantee(plan: Plan, settings: Mapping[str, str]) -> tuple[int, str
     return copies, flush_of(settings, plan.cluster)
 
 
-def flush_of(settings: Mapping[str, str], cluster: Cluster) -> str:
+def flush_of(settings: Mapping[str, str], cluster: ClusterTable) -> str:
     """Return SYNC_FLUSH or ASYNC_FLUSH for these settings.
 
     A release's DLedger answers before it syncs, whatever flushDiskType says: its flush thread runs independently every

@@ -14,7 +14,7 @@ PRODUCE, METADATA, CREATE_TOPICS = 0, 3, 19
 CREATE_MS: Final = 1500  # less than `ask` waits; the broker goes on afterwards
 
 
-class Cluster(NamedTuple):
+class ClusterMetadata(NamedTuple):
     """What a broker knows of its cluster."""
 
     id: str
@@ -22,7 +22,7 @@ class Cluster(NamedTuple):
     replicas: Mapping[str, int]  # how many each topic has, apart from Kafka's own
 
 
-def cluster(node: Node) -> Cluster:
+def cluster(node: Node) -> ClusterMetadata:
     """Return the brokers and all topics (Metadata, version 4)."""
     answer = ask(node, METADATA, 4, struct.pack(">i?", -1, False))
     brokers, replicas = {}, {}
@@ -35,7 +35,7 @@ def cluster(node: Node) -> Cluster:
         counts = [len((answer.numbers("hii"), answer.array(), answer.array())[1]) for _ in range(partitions)]
         if counts and not is_internal and not name.startswith("_"):
             replicas[name] = min(counts)
-    return Cluster(cluster_id, brokers, replicas)
+    return ClusterMetadata(cluster_id, brokers, replicas)
 
 
 def settings(node: Node, resource: int, name: str) -> dict[str, str] | None:

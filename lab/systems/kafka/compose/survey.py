@@ -58,7 +58,7 @@ class _Listener:
 
     node: Node
     login: str  # a mechanism and the number of one of the service's logins, as "PLAIN 0"; empty without SASL
-    cluster: requests.Cluster
+    cluster: requests.ClusterMetadata
 
 
 @dataclass(frozen=True)

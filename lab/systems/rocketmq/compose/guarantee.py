@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from checkers.remedy import Remedy
-from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Cluster, Plan
+from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, ClusterTable, Plan
 from lab.systems.rocketmq.description import (
     CONTROLLER_TIMERS,
     GUARANTEE_KEYS,
@@ -116,4 +116,4 @@ def _longest(nodes: Sequence[Mapping[str, str]], key: str) -> str:
 
 def _plan(mode: str, replicas: int) -> Plan:
     """Return the plan with which the lab would start such a cluster from a release."""
-    return Plan(cluster=Cluster(system=ROCKETMQ, mode=mode, replicas=replicas))
+    return Plan(cluster=ClusterTable(system=ROCKETMQ, mode=mode, replicas=replicas))

@@ -18,7 +18,7 @@ from lab.plans.plan import (
     POP,
     TIMERS,
     TRANSACTIONS,
-    Cluster,
+    ClusterTable,
     Load,
     Plan,
 )
@@ -80,7 +80,7 @@ def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
     for key, reason in (UNUSED_KEYS if is_grpc else UNUSED_WITH_POP).items():
         if getattr(load, key) != getattr(Load(), key):
             yield Mistake(f"load.{key} has no effect with {client}: {reason}", ("load", key), (place,))
-    if not is_grpc and (load.client, plan.cluster.system) != (Load().client, Cluster().system):
+    if not is_grpc and (load.client, plan.cluster.system) != (Load().client, ClusterTable().system):
         yield Mistake(f"{client} needs brokerlab's own nodes and client", place, (CLIENT, ("cluster",)))
     elif plan.cluster.version.startswith("4."):
         yield Mistake(f"client {GRPC} needs brokerlab's own nodes or RocketMQ 5", CLIENT, (("cluster",),))

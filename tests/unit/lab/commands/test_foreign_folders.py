@@ -21,7 +21,7 @@ from lab.commands.run_and_judge import tables_to_replay
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.plan_checks.checked_plan import plan_of_tables
 from lab.plans.duration import Duration
-from lab.plans.plan import Cluster, Load, Monitor, Plan
+from lab.plans.plan import ClusterTable, Load, Monitor, Plan
 from lab.plans.planfile import write_plan
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Silent
@@ -154,7 +154,7 @@ def test_programs_that_a_plan_brings_are_told():
     ]
     assert render_foreign_programs(COMMAND, watched=False) == []
     release = Plan(
-        cluster=Cluster(system="rocketmq", version="./release"),
+        cluster=ClusterTable(system="rocketmq", version="./release"),
         load=Load(client="java", client_version="/opt/client"),
         monitor=Monitor(webhook="0.0.0.0:9099"),
     )

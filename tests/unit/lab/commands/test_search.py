@@ -12,7 +12,7 @@ import pytest
 
 from lab.batch import result_file, seed_search
 from lab.batch.attempts import plan_digest
-from lab.batch.simulated_runs import Trial
+from lab.batch.simulated_runs import SimulatedResult
 from lab.commands import search_run
 from lab.commands.run_and_judge import plan_of
 from lab.commands.search_run import SearchOptions, render_text, run_search
@@ -92,7 +92,7 @@ class PlayedRuns:
             self.seeds.append(plan.seed)
             fails = any(fault.spec == self.deadly for fault in fault_schedule(plan, plan.seed))
             verdict = {"verdict": "invalid", "checks": ("C1",)} if fails else {"verdict": "valid"}
-            yield plan, Trial(plan=plan_digest(plan), seed=plan.seed, **verdict)
+            yield plan, SimulatedResult(plan=plan_digest(plan), seed=plan.seed, **verdict)
 
 
 @pytest.fixture

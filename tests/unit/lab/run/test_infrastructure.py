@@ -9,7 +9,7 @@ import pytest
 from lab.errors import SetupError
 from lab.infrastructure import NodeNotReadyError
 from lab.plan_checks.checked_plan import check_plan
-from lab.plans.plan import Cluster, Plan
+from lab.plans.plan import ClusterTable, Plan
 from lab.recording.rundir import RunDir
 from lab.run.testcluster import TestCluster
 from nemesis.world import NodeState
@@ -63,7 +63,7 @@ class Infrastructure:
 
 
 def test_a_cluster_uses_the_infrastructure_that_it_is_given_and_closes_it_after_a_failed_start(tmp_path):
-    checked = check_plan(Plan(name="given", cluster=Cluster(groups=1, replicas=1, namesrvs=1)))
+    checked = check_plan(Plan(name="given", cluster=ClusterTable(groups=1, replicas=1, namesrvs=1)))
     infrastructure = Infrastructure(checked.topology.hosts)
     cluster = TestCluster(checked, RunDir.create(tmp_path, "given"), infrastructure=infrastructure)
 

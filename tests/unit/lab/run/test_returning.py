@@ -8,7 +8,7 @@ from unittest import mock
 
 import pytest
 
-from lab.plans.plan import AS_IT_WAS, Cluster, Plan
+from lab.plans.plan import AS_IT_WAS, ClusterTable, Plan
 from lab.plans.topology import BROKER_PORT, topology_of
 from lab.recording.rundir import RunDir
 from lab.run.guarantees import SendGuarantees
@@ -48,7 +48,7 @@ class System(PythonSystem):
         return f"switched to {node} as {part.role}"
 
 
-def operator_of(keys: Cluster, state: NodeState) -> tuple[Operator, SendGuarantees, System]:
+def operator_of(keys: ClusterTable, state: NodeState) -> tuple[Operator, SendGuarantees, System]:
     """Return the operator of a cluster whose nodes are all in this state."""
     plan = Plan(cluster=keys)
     hosts: Any = SimpleNamespace(address=lambda node: node)
@@ -71,7 +71,7 @@ def operator_of(keys: Cluster, state: NodeState) -> tuple[Operator, SendGuarante
     ],
 )
 def test_the_file_of_a_replaced_master(returns: str, state: NodeState, *, rewritten: bool) -> None:
-    operator, guarantees, system = operator_of(Cluster(returns=returns), state)
+    operator, guarantees, system = operator_of(ClusterTable(returns=returns), state)
     asyncio.run(operator.promote("broker-a-1"))
     assert system.files["broker-a-1"] == Assigned("ASYNC_MASTER", 0)
     assert system.files.get("broker-a-0") == (Assigned("SLAVE", 1) if rewritten else None)
@@ -82,7 +82,7 @@ def test_the_file_of_a_replaced_master(returns: str, state: NodeState, *, rewrit
 
 def test_a_switch_that_fails_leaves_everybody_as_they_were() -> None:
     """The old master serves on, so nobody may take it for a slave."""
-    operator, _, system = operator_of(Cluster(promote_by="switch"), NodeState.RUNNING)
+    operator, _, system = operator_of(ClusterTable(promote_by="switch"), NodeState.RUNNING)
     before = dict(system.parts)
     system.switches = False
     with pytest.raises(LeverError, match="is behind"):

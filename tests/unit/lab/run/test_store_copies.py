@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.plans.plan import COPIED, Cluster
+from lab.plans.plan import COPIED, ClusterTable
 from lab.systems.rocketmq.store_copies import copy_store
 from nemesis.world import LeverError, NodeState
 from tests.unit.lab.run.test_returning import operator_of
@@ -53,7 +53,7 @@ class Supervisor:
 
 def pair(folder, state_of_old):
     """Return the promotion of a pair, and its cluster."""
-    operator, _, _ = operator_of(Cluster(returns=COPIED, promote_by="restart"), state_of_old)
+    operator, _, _ = operator_of(ClusterTable(returns=COPIED, promote_by="restart"), state_of_old)
     cluster = operator._cluster
     cluster.supervisor = Supervisor(folder, state_of_old)
     cluster.system.store_of = cluster.supervisor.store

@@ -16,7 +16,7 @@ from checkers.facts.facts import gather
 from checkers.verdict import Validity
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables, refuse_mistakes
-from lab.plans.plan import Cluster, Plan
+from lab.plans.plan import ClusterTable, Plan
 from lab.plans.planfile import build_plan
 from lab.plans.toml_reader import source_of
 from lab.recording.journal import Journal
@@ -116,13 +116,13 @@ def test_spellings_follow_the_line(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("version", "copies"), [("4.9.7", 2), ("5.3.3", 1)])
 def test_the_promise_of_a_stock_sync_master_depends_on_the_line(version: str, copies: int) -> None:
     """4.9 waits for a slave, 5.x for nobody unless inSyncReplicas says so."""
-    plan = Plan(cluster=Cluster(system="rocketmq", version=version), master={"brokerRole": "SYNC_MASTER"})
+    plan = Plan(cluster=ClusterTable(system="rocketmq", version=version), master={"brokerRole": "SYNC_MASTER"})
     assert copies_of(values_of(plan)) == copies
 
 
 def test_in_sync_replicas_of_a_plan_overrules_the_stock_one() -> None:
     """What 5.x does when it is asked to wait."""
-    cluster = Cluster(system="rocketmq", version="5.3.3")
+    cluster = ClusterTable(system="rocketmq", version="5.3.3")
     plan = Plan(cluster=cluster, broker={"inSyncReplicas": 2}, master={"brokerRole": "SYNC_MASTER"})
     assert copies_of(values_of(plan)) == 2
 
