@@ -10,7 +10,7 @@ from checkers.programs.handling import handled_counts
 from checkers.programs.keys import keys_text, single_keys
 from checkers.programs.observations import TopicReading
 from checkers.programs.output import Consumer, RecordedProgram
-from checkers.programs.result import UNPROVEN, Finding, doubt
+from checkers.programs.result import UNPROVEN, ProgramFinding, doubt
 from checkers.programs.stored_keys import StoredKeys
 from checkers.verdict import Severity
 
@@ -19,7 +19,7 @@ from checkers.verdict import Severity
 class Duplicates:
     """The findings about duplicates, and their numbers. One that was not counted is None."""
 
-    findings: Sequence[Finding]
+    findings: Sequence[ProgramFinding]
     stored_twice: int | None = None
     handled_twice: int | None = None
     redelivered: int | None = None
@@ -37,7 +37,7 @@ def find_duplicates(
     if StoredKeys(reading.keys).are_shared(keys):
         shared = "several messages share a key, so the lab has only compared their numbers, and counts no duplicates"
         text = f"{shared}: have the programs print something unique, such as the message's id"
-        return Duplicates([Finding(UNPROVEN, Severity.UNDECIDED if once else Severity.NOTE, text)])
+        return Duplicates([ProgramFinding(UNPROVEN, Severity.UNDECIDED if once else Severity.NOTE, text)])
     findings = []
     counted = reading
     if "stored" in once:
@@ -64,7 +64,7 @@ def find_duplicates(
     )
 
 
-def _duplicates_finding(word: str, keys: Sequence[str], acknowledged: int, once: Collection[str]) -> Finding:
+def _duplicates_finding(word: str, keys: Sequence[str], acknowledged: int, once: Collection[str]) -> ProgramFinding:
     """Return the finding that these keys were "stored" or "handled" (`word`) more than once.
 
     It is a violation if the user has forbidden that with ``--once``, and otherwise a note.
@@ -72,13 +72,13 @@ def _duplicates_finding(word: str, keys: Sequence[str], acknowledged: int, once:
     verb = "was" if len(keys) == 1 else "were"
     text = f"{len(keys)} of {acknowledged} acknowledged keys {verb} {word} more than once: {keys_text(keys)}"
     if word in once:
-        return Finding(f"{word}-twice", Severity.VIOLATION, text)
-    return Finding(f"{word}-twice", Severity.NOTE, f"{text} (a failure with --once {word})")
+        return ProgramFinding(f"{word}-twice", Severity.VIOLATION, text)
+    return ProgramFinding(f"{word}-twice", Severity.NOTE, f"{text} (a failure with --once {word})")
 
 
 def reused_keys_doubts(
     producer: RecordedProgram, reading: TopicReading, consumers: Sequence[Consumer], *, is_one_program: bool
-) -> list[Finding]:
+) -> list[ProgramFinding]:
     """Return a doubt if several processes have acknowledged the same keys, so that one message may stand in for one
     that is lost or was never handled."""
     stored = StoredKeys(reading.keys)

@@ -26,7 +26,7 @@ from checkers.programs.observations import Flow, Habits, KillAtWork, Pending, To
 from checkers.programs.output import RecordedProgram
 from checkers.programs.pending import partly_pending_text, pending_finding, pending_keys
 from checkers.programs.recording import Recording
-from checkers.programs.result import IDLE_CONSUMER, STANDBY_CONSUMER, Finding, FlowFigures, doubt
+from checkers.programs.result import IDLE_CONSUMER, STANDBY_CONSUMER, FlowFigures, ProgramFinding, doubt
 from checkers.programs.risks import fault_risks, risk_findings, waits_of
 from checkers.programs.standstill import is_served_during, late_consumers, longest_silence_s
 from checkers.programs.stored_keys import StoredKeys
@@ -47,8 +47,8 @@ class FlowJudgement:
         flow: Flow,
         lines: int,
         reading: TopicReading,
-        earlier: Sequence[Finding],
-        hang: Finding | None,
+        earlier: Sequence[ProgramFinding],
+        hang: ProgramFinding | None,
     ) -> None:
         """Judge the flow: work out its lost, unhandled and duplicated keys, and what each fault has put at risk."""
         self._recording = recording
@@ -109,7 +109,7 @@ class FlowJudgement:
         """Whether the topic lacks an acknowledged key."""
         return bool(self._lost)
 
-    def risk_findings(self, needed: float) -> list[Finding]:
+    def risk_findings(self, needed: float) -> list[ProgramFinding]:
         """Return the findings about faults that put no message at risk. ``needed`` is as for `lacks_risk`. Of the kills
         that are repeated until one meets a message, a single one suffices."""
         risks = zip(self._faults, self._risks, strict=True)
@@ -166,7 +166,7 @@ class FlowJudgement:
 
     # --- keys that are not handled
 
-    def _handling_findings(self, hang: Finding | None) -> list[Finding]:
+    def _handling_findings(self, hang: ProgramFinding | None) -> list[ProgramFinding]:
         """Return the findings about stored keys that the consumers have not handled, and doubts about the topic's read.
 
         ``hang`` is included unless a finding about the unhandled keys tells the same.
@@ -184,7 +184,7 @@ class FlowJudgement:
         findings += self._unhandled_findings(missing)
         return [*findings, hang] if hang and len(self._skipped) == len(missing) else findings
 
-    def _unhandled_findings(self, missing: Sequence[str]) -> list[Finding]:
+    def _unhandled_findings(self, missing: Sequence[str]) -> list[ProgramFinding]:
         """Sort the unhandled keys into three kinds, store them for the figures, and return a finding for each kind.
 
         The consumers have skipped a key at their start; or they have skipped it later, or stall before it; or it only
@@ -230,7 +230,7 @@ class FlowJudgement:
         later = [text for text in self._producer.acknowledged.counts if text not in self._keys and "," not in text]
         return len(unhandled_keys(later, self._consumers))
 
-    def _stall_finding(self, missing: Sequence[str], keys: Sequence[str]) -> Finding | None:
+    def _stall_finding(self, missing: Sequence[str], keys: Sequence[str]) -> ProgramFinding | None:
         """Return the finding that consumers stall, if the ``missing`` keys may be waiting for them; None if the keys
         were skipped.
 
@@ -243,7 +243,7 @@ class FlowJudgement:
             holders = self._consumers
         return stall_finding(missing, keys, holders, self._faults) if holders else None
 
-    def _add_explanation(self, finding: Finding, missing: Sequence[str], keys: Sequence[str]) -> Finding:
+    def _add_explanation(self, finding: ProgramFinding, missing: Sequence[str], keys: Sequence[str]) -> ProgramFinding:
         """Return a finding about unhandled keys with further lines: how many of them are still in the topic, and
         advice."""
         topic = self._flow.topic
@@ -262,7 +262,7 @@ class FlowJudgement:
 
     # --- consumers that have paused
 
-    def _consumer_findings(self, others: Sequence[Finding]) -> list[Finding]:
+    def _consumer_findings(self, others: Sequence[ProgramFinding]) -> list[ProgramFinding]:
         """Return the findings about consumers that went on late, or that have left all keys after the last fault to the
         rest. Those that one of the ``others`` names as stuck get none."""
         if not self._consumers:
@@ -274,7 +274,7 @@ class FlowJudgement:
         idle = [self._idle_finding(consumer) for consumer in self._idle if consumer.name not in stuck]
         return [late, *idle] if late else idle
 
-    def _idle_finding(self, consumer: RecordedProgram) -> Finding:
+    def _idle_finding(self, consumer: RecordedProgram) -> ProgramFinding:
         """Return the finding about a consumer that has handled nothing since the last fault, while another one has.
 
         It is only a note if the process has never handled a key and none is left: it may wait for a lock or for a
@@ -283,10 +283,10 @@ class FlowJudgement:
         name = consumer.name
         if not consumer.was_stopped:
             text = f"{name} has ended; if a supervisor would start it again, add --restart"
-            return Finding(IDLE_CONSUMER, Severity.UNDECIDED, text, (name,))
+            return ProgramFinding(IDLE_CONSUMER, Severity.UNDECIDED, text, (name,))
         if not consumer.has_handled_since_start and not self._unhandled:
             text = f"{name} has handled nothing since its last start, and the other consumers have handled every key"
-            return Finding(STANDBY_CONSUMER, Severity.NOTE, f"{text}: it is taken for a standby")
+            return ProgramFinding(STANDBY_CONSUMER, Severity.NOTE, f"{text}: it is taken for a standby")
         if consumer.handled_ns:
             text = "handled nothing after the last fault, while another consumer did; it hangs, or has no work"
         else:

@@ -10,7 +10,7 @@ from checkers.programs.faults import FaultTimes, last_end_ns
 from checkers.programs.keys import is_among, keys_found_too_seldom, keys_text, single_keys
 from checkers.programs.observations import Habits
 from checkers.programs.output import Consumer
-from checkers.programs.result import NEVER_HANDLED, STANDSTILL, Finding
+from checkers.programs.result import NEVER_HANDLED, STANDSTILL, ProgramFinding
 from checkers.programs.standstill import LATE_ANSWER_NS, last_fault_before_silence, standstill_text
 from checkers.verdict import Severity
 
@@ -73,7 +73,7 @@ def shared_keys_text(behind: Sequence[str]) -> str:
 
 def unhandled_finding(
     missing: Sequence[str], keys: Sequence[str], programs: Sequence[Consumer], faults: Sequence[FaultTimes]
-) -> Finding:
+) -> ProgramFinding:
     """Return the finding about ``missing`` keys: a violation if the consumers have skipped them, or else a stall.
 
     ``keys`` are all keys in the order of their acknowledgement. Consumers that have handled the newest key have skipped
@@ -83,13 +83,13 @@ def unhandled_finding(
     counted = f"{len(missing)} of {len(keys)} acknowledged keys"
     if missing[-1] != keys[-1]:
         text = f"{counted} were never handled, although {names} went on with later ones: {keys_text(missing)}"
-        return Finding(NEVER_HANDLED, Severity.VIOLATION, text)
+        return ProgramFinding(NEVER_HANDLED, Severity.VIOLATION, text)
     return stall_finding(missing, keys, programs, faults)
 
 
 def stall_finding(
     missing: Sequence[str], keys: Sequence[str], programs: Sequence[Consumer], faults: Sequence[FaultTimes]
-) -> Finding:
+) -> ProgramFinding:
     """Return the finding that some of the keys wait for these programs, which have not gone on."""
     names = ", ".join(program.name for program in programs)
     silence = f"{len(missing)} of {len(keys)} acknowledged keys are not handled: {keys_text(missing)}"
@@ -98,7 +98,7 @@ def stall_finding(
         silence += f"; {names} handled nothing at all, or the pattern for handled keys finds nothing in that output"
     elif faults:
         silence = standstill_text(names, last_fault_before_silence(faults, last_ns), silence)
-    return Finding(STANDSTILL, Severity.UNDECIDED, silence, tuple(program.name for program in programs))
+    return ProgramFinding(STANDSTILL, Severity.UNDECIDED, silence, tuple(program.name for program in programs))
 
 
 def skipped_at_start(missing: Sequence[str], times: Mapping[str, int], programs: Sequence[Consumer]) -> list[str]:

@@ -26,8 +26,8 @@ from checkers.programs.result import (
     RESTARTED,
     UNPROVEN,
     WEAK_ACKNOWLEDGEMENT,
-    Finding,
     FlowFigures,
+    ProgramFinding,
     ProgramsResult,
     doubt,
 )
@@ -74,7 +74,7 @@ def judge_programs(recording: Recording, faults_with_risk: float = 1) -> Program
     )
 
 
-def fault_findings(recording: Recording) -> list[Finding]:
+def fault_findings(recording: Recording) -> list[ProgramFinding]:
     """Return the findings from the time of the faults: what the lab could not do, and waits that were in vain."""
     findings = [doubt(obstacle.text) for obstacle in recording.all(Obstacle)]
     for end in recording.all(FaultsEnd):
@@ -85,7 +85,7 @@ def fault_findings(recording: Recording) -> list[Finding]:
     return findings
 
 
-def consumer_hang(recording: Recording, flow: Flow) -> Finding | None:
+def consumer_hang(recording: Recording, flow: Flow) -> ProgramFinding | None:
     """Return the finding about consumers that have ended the faults early, because they did not go on."""
     for wait in recording.all(Wait):
         if wait.awaited is Awaited.NEXT_HANDLING and wait.programs == flow.consumers:
@@ -99,7 +99,7 @@ def consumer_hang(recording: Recording, flow: Flow) -> Finding | None:
 
 def given_keys_finding(
     keys: Sequence[str], consumers: Sequence[Consumer], faults: Sequence[FaultTimes], answers: Sequence[Pending]
-) -> Finding | None:
+) -> ProgramFinding | None:
     """Return the finding about those of a test's keys that are not handled. ``answers`` are about all of its topics."""
     if not (missing := unhandled_keys(keys, consumers)):
         return None
@@ -110,12 +110,12 @@ def given_keys_finding(
     return finding
 
 
-def _are_only_notes(findings: Sequence[Finding]) -> bool:
+def _are_only_notes(findings: Sequence[ProgramFinding]) -> bool:
     """Return whether none of the findings is a violation or a doubt."""
     return all(finding.severity is Severity.NOTE for finding in findings)
 
 
-def _wait_finding(recording: Recording, wait: Wait) -> Finding | None:
+def _wait_finding(recording: Recording, wait: Wait) -> ProgramFinding | None:
     """Return the finding about a recorded wait for programs that was in vain.
 
     It is None if the programs went on, and for the waits whose outcome the keys at the end tell.
@@ -146,15 +146,15 @@ def _early_end_texts(recording: Recording, end: FaultsEnd) -> list[str]:
     ]
 
 
-def _failure_doubts(recording: Recording, flow: Flow) -> Iterator[Finding]:
+def _failure_doubts(recording: Recording, flow: Flow) -> Iterator[ProgramFinding]:
     """Yield a doubt for each program of a flow that has failed, and was not started again."""
     for program in recording.programs(dict.fromkeys([*flow.producers, *flow.consumers])):
         if not program.was_stopped and program.exits and (code := program.exits[-1].code):
             text = f"{program.name} ended with {code}; if a supervisor would start it again, add --restart"
-            yield Finding(UNPROVEN, Severity.UNDECIDED, text, (program.name,))
+            yield ProgramFinding(UNPROVEN, Severity.UNDECIDED, text, (program.name,))
 
 
-def _unchecked_doubts(recording: Recording, unread: Sequence[Flow]) -> Iterator[Finding]:
+def _unchecked_doubts(recording: Recording, unread: Sequence[Flow]) -> Iterator[ProgramFinding]:
     """Yield a doubt for the keys that nobody has looked for. In the recording of a test that has not asked for a
     verdict there is no flow, and the test has chosen its keys itself."""
     for flow in unread:
@@ -167,15 +167,15 @@ def _unchecked_doubts(recording: Recording, unread: Sequence[Flow]) -> Iterator[
             yield doubt(f"the keys of {program.name} were not looked for")
 
 
-def _remarks(recording: Recording) -> Iterator[Finding]:
+def _remarks(recording: Recording) -> Iterator[ProgramFinding]:
     """Yield the notes that the reader of any result must know: programs that acknowledge weakly, and that were
     restarted."""
     if general_habits := [habits for habits in recording.all(Habits) if not habits.topic]:
         seen = general_habits[-1].seen
         for text in (*seen.get("sends", ()), *seen.get("receives", ())):
-            yield Finding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text)
+            yield ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text)
     restarted = (name for flow in recording.all(Flow) if flow.restarts for name in (*flow.producers, *flow.consumers))
     for program in recording.programs(dict.fromkeys(restarted)):
         if exits := sum(end.is_own for end in program.exits):
             text = f"{program.name} exited {many(exits, 'time')}, and was started again."
-            yield Finding(RESTARTED, Severity.NOTE, text)
+            yield ProgramFinding(RESTARTED, Severity.NOTE, text)

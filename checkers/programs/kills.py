@@ -12,7 +12,7 @@ from checkers.programs.faults import FaultTimes
 from checkers.programs.keys import split_batch
 from checkers.programs.observations import GroupState, KillAtWork
 from checkers.programs.output import RecordedProgram
-from checkers.programs.result import Finding, doubt
+from checkers.programs.result import ProgramFinding, doubt
 from checkers.programs.risks import has_waiting, waits_of
 from checkers.risk import NOTHING_AT_RISK
 from checkers.text.formatting import many
@@ -71,7 +71,7 @@ def are_convincing(found: Mapping[str, Holding | None]) -> bool:
     return counts[Holding.REDELIVERY] > 0 or counts[Holding.BROKER_STATE] >= CONVINCING_STATES
 
 
-def idle_kills_finding(kills: int) -> Finding:
+def idle_kills_finding(kills: int) -> ProgramFinding:
     """Return the doubt about kills of which none has provably met a message."""
     text = (
         f"In {many(kills, 'kill')}, neither the brokers' state nor a redelivery showed that the consumer held a "

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from checkers.programs.keys import keys_text
 from checkers.programs.observations import GroupState, Pending, PendingSpan
-from checkers.programs.result import STILL_PENDING, Finding, doubt
+from checkers.programs.result import STILL_PENDING, ProgramFinding, doubt
 from checkers.programs.stored_keys import StoredKeys
 from checkers.text.formatting import listed
 
@@ -38,7 +38,7 @@ def partly_pending_text(skipped: Sequence[str], pending: Pending | None, stored:
     return f"Up to {count} of them may still be pending at the brokers, but not all." if count > 0 else ""
 
 
-def pending_finding(keys: Sequence[str], acknowledged: int, pending: Pending) -> Finding:
+def pending_finding(keys: Sequence[str], acknowledged: int, pending: Pending) -> ProgramFinding:
     """Return the doubt that these unhandled keys, of ``acknowledged`` in all, may still be delivered by the brokers."""
     counted = f"{len(keys)} of {acknowledged} acknowledged keys are not handled"
     if pending.error:

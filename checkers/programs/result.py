@@ -26,7 +26,7 @@ LOST_KEYS: Final = "lost keys"
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class ProgramFinding:
     """Something other than a loss that was found about the programs; `programs-go-on` lists the kinds."""
 
     kind: str
@@ -36,9 +36,9 @@ class Finding:
     is_about_start: bool = False  # it is about the keys from before the consumers handled their first
 
 
-def doubt(text: str, kind: str = UNPROVEN) -> Finding:
+def doubt(text: str, kind: str = UNPROVEN) -> ProgramFinding:
     """Return a finding that leaves the verdict undecided. ``text`` says why the absence of a loss proves nothing."""
-    return Finding(kind, Severity.UNDECIDED, text)
+    return ProgramFinding(kind, Severity.UNDECIDED, text)
 
 
 class FlowFigures(msgspec.Struct, frozen=True, kw_only=True):
@@ -66,7 +66,7 @@ class FlowFigures(msgspec.Struct, frozen=True, kw_only=True):
 class ProgramsResult(msgspec.Struct, frozen=True, kw_only=True):
     """The findings, the worst first, and the figures of each topic that programs have sent to."""
 
-    findings: tuple[Finding, ...] = ()
+    findings: tuple[ProgramFinding, ...] = ()
     flows: tuple[FlowFigures, ...] = ()
     shared_topic: str = ""  # why no check can judge the topic of the lab's own load, if programs have used it
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from checkers.programs.faults import FaultTimes
 from checkers.programs.keys import split_batch
-from checkers.programs.result import Finding
+from checkers.programs.result import ProgramFinding
 from checkers.programs.standstill import PACE_NS, READ_DELAY_NS
 from checkers.risk import NOTHING_AT_RISK, UNDER_WAY_NS, FaultRisk, RiskGap, lacks_risk, risk_sentences
 from checkers.verdict import Severity
@@ -58,10 +58,10 @@ def fault_risks(
     return [FaultRisk(f"{fault.spec} ({fault.id})", fault.hit, gap) for fault, gap in zip(faults, gaps, strict=True)]
 
 
-def risk_findings(risks: Sequence[FaultRisk], needed: float = 1) -> list[Finding]:
+def risk_findings(risks: Sequence[FaultRisk], needed: float = 1) -> list[ProgramFinding]:
     """Return the findings that name the faults which put no message at risk. ``needed`` is as for `lacks_risk`."""
     severity = Severity.UNDECIDED if lacks_risk(risks, needed) else Severity.NOTE
-    return [Finding(NOTHING_AT_RISK, severity, " ".join(pair)) for pair in risk_sentences(risks, _REMEDIES)]
+    return [ProgramFinding(NOTHING_AT_RISK, severity, " ".join(pair)) for pair in risk_sentences(risks, _REMEDIES)]
 
 
 def _gap(fault: FaultTimes, waits: Sequence[KeyWait], consumers: Sequence[str], removes: bool) -> RiskGap | None:

@@ -9,7 +9,7 @@ from typing import Final
 
 from checkers.programs.faults import FaultTimes, fault_end_ns
 from checkers.programs.observations import Wait, WaitEnd
-from checkers.programs.result import STANDSTILL, Finding, doubt
+from checkers.programs.result import STANDSTILL, ProgramFinding, doubt
 from checkers.verdict import Severity
 
 RESUME_MIN_S: Final = 35.0
@@ -94,7 +94,9 @@ def standstill_text(program: str, fault: FaultTimes, silence: str) -> str:
     return f"{program} stalled after {fault.spec} ({fault.id}): {silence}"
 
 
-def producer_standstill(wait: Wait, faults: Sequence[FaultTimes], acknowledged_ns: Sequence[int]) -> Finding | None:
+def producer_standstill(
+    wait: Wait, faults: Sequence[FaultTimes], acknowledged_ns: Sequence[int]
+) -> ProgramFinding | None:
     """Return the standstill that a wait for the producer's next key has shown, if any. ``acknowledged_ns`` are the
     rising times of its keys."""
     faults = [fault for fault in faults if fault.at_ns <= wait.t_ns]
@@ -114,10 +116,12 @@ def producer_standstill(wait: Wait, faults: Sequence[FaultTimes], acknowledged_n
     if fault is None:
         return None
     stuck = () if wait.end is WaitEnd.ANSWERED else wait.programs
-    return Finding(STANDSTILL, Severity.UNDECIDED, standstill_text(", ".join(wait.programs), fault, silence), stuck)
+    return ProgramFinding(
+        STANDSTILL, Severity.UNDECIDED, standstill_text(", ".join(wait.programs), fault, silence), stuck
+    )
 
 
-def interrupted_send(wait: Wait, faults: Sequence[FaultTimes]) -> Finding:
+def interrupted_send(wait: Wait, faults: Sequence[FaultTimes]) -> ProgramFinding:
     """Return the standstill of a producer that a fault has interrupted, and for which a test has waited in vain."""
     name = ", ".join(wait.programs)
     silence = f"it still runs, and nothing was acknowledged for {wait.limit_s:g} s after the healing"
@@ -127,7 +131,7 @@ def interrupted_send(wait: Wait, faults: Sequence[FaultTimes]) -> Finding:
 
 def late_consumers(
     name: str, faults: Sequence[FaultTimes], acknowledged_ns: Sequence[int], handled_ns: Sequence[int], within_s: float
-) -> Finding | None:
+) -> ProgramFinding | None:
     """Return the stall of consumers that had work, and went on only later than ``within_s`` after a healing."""
     if fault := late_resumption(faults, handled_ns, within_s):
         early_ns = range(fault_end_ns(fault), fault_end_ns(fault) + round(within_s * 1e9 / 2))

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, Final, Self
 from checkers.programs.faults import FaultTimes
 from checkers.programs.handling import handled_counts
 from checkers.programs.observations import Observation
-from checkers.programs.result import Finding
+from checkers.programs.result import ProgramFinding
 from checkers.programs.standstill import RESUME_MIN_S, interrupted_send
 from checkers.risk import Hit
 from lab.cluster.cleanup.manifest import Owner
@@ -433,7 +433,7 @@ class Cluster:
         """Return sentences about why these consumers may have left some of the keys unhandled."""
         return handling_advice(self, programs, missing, keys)
 
-    def note(self, finding: Observation | Finding) -> None:
+    def note(self, finding: Observation | ProgramFinding) -> None:
         """Add an observation about the programs to the history, or a finding that the test has made itself."""
         self.recording.notes.append(finding)
 

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from checkers.check_names import CheckCode
 from checkers.programs.observations import Flow, Obstacle
-from checkers.programs.result import Finding, FlowFigures, parse_programs_result
+from checkers.programs.result import FlowFigures, ProgramFinding, parse_programs_result
 from checkers.verdict import Severity
 from lab.cluster_server.cluster import Cluster
 from lab.cluster_server.startup import with_spare_hosts
@@ -31,7 +31,7 @@ from lab.programs.program_output import compiled
 from lab.programs.program_targets import aimed_at_hosts
 from lab.programs.trial_faults import FaultedPrograms
 from lab.programs.trial_result import Application as Application
-from lab.programs.trial_result import Trial as Trial
+from lab.programs.trial_result import TrialResult as TrialResult
 from lab.programs.trial_start import TopicRefusedError, await_first_keys
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Live, Plain, Show
@@ -86,7 +86,7 @@ def refuse_mistakes(application: Application) -> None:
 
 def try_program(
     checked: CheckedPlan, application: Application, out: Path, show: Show, written: Plan | None = None
-) -> Trial:
+) -> TrialResult:
     """Start the plan's cluster and the programs, let the scheduler play the plan's faults, and judge the result.
 
     Times are counted from the first acknowledged key, or the first handled one. If the lab's topic keeps a program from
@@ -107,7 +107,7 @@ def try_program(
         return _trial(cluster, written or checked.plan, application, show)
 
 
-def _trial(cluster: Cluster, plan: Plan, application: Application, show: Show) -> Trial:
+def _trial(cluster: Cluster, plan: Plan, application: Application, show: Show) -> TrialResult:
     if isinstance(show, Plain | Live):
         show.count_from(cluster.began_ns / 1e9)  # times on the screen then match those of the cluster's report
     roles = ", ".join(f"{node} {role}" for node, role in cluster.nodes(own_words=True).items())
@@ -166,7 +166,7 @@ def _started_programs(cluster: Cluster, application: Application, return_s: floa
     return FaultedPrograms(cluster, producer, consumers, resume_s, max(resume_s, return_s), show, application.topic)
 
 
-def _judged_trial(cluster: Cluster) -> Trial:
+def _judged_trial(cluster: Cluster) -> TrialResult:
     """Let the checkers judge the recording, and return what their verdict.json says."""
     verdict_json = cluster.reporter.judge_programs().encode()
     stored = msgspec.json.decode(verdict_json)
@@ -176,9 +176,9 @@ def _judged_trial(cluster: Cluster) -> Trial:
     findings = list(result.findings)
     if stored["verdict"] != "valid" and not figures.lost and all(one.severity is Severity.NOTE for one in findings):
         severity = Severity.VIOLATION if stored["verdict"] == "invalid" else Severity.UNDECIDED
-        findings.insert(0, Finding(OF_OTHER_CHECKS, severity, "\n".join(stored["why"])))
+        findings.insert(0, ProgramFinding(OF_OTHER_CHECKS, severity, "\n".join(stored["why"])))
     cluster.failed = stored["verdict"] != "valid"
-    return Trial(
+    return TrialResult(
         verdict=stored["verdict"],
         explanation="\n".join(_explanation(cluster, stored["verdict"], figures, findings)),
         figures=figures,
@@ -190,7 +190,7 @@ def _judged_trial(cluster: Cluster) -> Trial:
     )
 
 
-def _explanation(cluster: Cluster, verdict: str, figures: FlowFigures, findings: Sequence[Finding]) -> list[str]:
+def _explanation(cluster: Cluster, verdict: str, figures: FlowFigures, findings: Sequence[ProgramFinding]) -> list[str]:
     """Return the lines of a result: the loss with its cause, the findings, and the rest of the cluster's story."""
     reporter = cluster.reporter
     if figures.lost:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from lab.audit.result import Audit, Audits
     from lab.audit.sources import AuditOptions
     from lab.findings.finding import Finding
-    from lab.systems.rocketmq.deployment.cluster import Cluster
+    from lab.systems.rocketmq.deployment.cluster import DeployedCluster
 
 
 @click.command("audit")
@@ -149,7 +149,7 @@ def _require_one_cluster(audits: "Audits") -> None:
         )
 
 
-def _running_cluster(name_servers: str) -> "Cluster":
+def _running_cluster(name_servers: str) -> "DeployedCluster":
     from lab.systems.rocketmq.running_cluster import running_cluster
     from nodes.client.config import ClientConfigError, parse_name_servers
 
@@ -189,10 +189,10 @@ def _write_sarif(path: Path, findings: "Sequence[Finding]", source: Path | None,
 def _save_and_prove(result: "Audit", asked: dict[str, Any]) -> "tuple[list[Row], list[str]]":
     from lab.audit.proof.request import ProofRequest, prove_and_report, save_topology
     from lab.batch.suite import Execution
-    from lab.systems.rocketmq.deployment.cluster import Cluster
+    from lab.systems.rocketmq.deployment.cluster import DeployedCluster
     from lab.systems.rocketmq.deployment.overview import with_omissions
 
-    if not isinstance(cluster := result.nodes, Cluster):
+    if not isinstance(cluster := result.nodes, DeployedCluster):
         raise PlanError("--save and --prove need the files of RocketMQ's brokers; `lab assess` runs others")
     if asked["save"] is not None:
         save_topology(with_omissions(cluster, result.omissions), asked["save"])

@@ -63,7 +63,7 @@ class Survey:
     @property
     def sole_decider(self) -> FoundCluster | None:
         """The cluster that alone gives an audit its exit code: the only deployed one of a system with
-        `Signs.decides_alone`, unless it is a dump. None if there is no such cluster."""
+        `DetectionPatterns.decides_alone`, unless it is a dump. None if there is no such cluster."""
         candidates = [
             cluster
             for cluster in self.clusters

@@ -47,7 +47,7 @@ def choose_native_cluster(listing: Listing, survey: Survey, wanted: Choice, prog
 
 def _native_names_by_system(files: Sequence[TextFile], wanted_system: str | None) -> dict[str, set[str]]:
     """Return the names of each system's native files, or only those of ``wanted_system``. For some systems, Spring's
-    settings alone do not count (see `Signs.clients_are_rivals`)."""
+    settings alone do not count (see `DetectionPatterns.clients_are_rivals`)."""
     recognized = recognized_systems([file for file in files if may_be_configuration(file)])
     return {
         system: {file.name for file in system_files}

@@ -10,7 +10,7 @@ from lab.discovery.layout import cluster_folder_key
 from lab.discovery.unread import plain_text
 from lab.settings.formats.text_files import TextFile
 from lab.settings.grouping import grouped
-from lab.systems.config_parsing.detection_patterns import Signs
+from lab.systems.config_parsing.detection_patterns import DetectionPatterns
 from lab.systems.config_parsing.mentions import LOOPBACK
 
 SERVERS_OF_A_HOST: Final = 2  # such as a server and its Sentinel; a folder with more is a cluster of its own
@@ -30,7 +30,9 @@ class _Group:
         return bool(self.ties & other.ties) and self.members.isdisjoint(other.members)
 
 
-def server_groups(servers: Sequence[TextFile], signs: Signs, environments: Mapping[str, str]) -> list[list[TextFile]]:
+def server_groups(
+    servers: Sequence[TextFile], signs: DetectionPatterns, environments: Mapping[str, str]
+) -> list[list[TextFile]]:
     """Sort the native files of servers into clusters, and return the files of each. Servers belong together if their
     folders differ only as those of nodes do, or if they name the same peers."""
     by_folder_key = grouped(servers, lambda file: (environments[file.name], cluster_folder_key(file.name, signs.words)))
@@ -51,7 +53,7 @@ def server_groups(servers: Sequence[TextFile], signs: Signs, environments: Mappi
     return [sorted(group.files, key=lambda file: file.path) for group in groups]
 
 
-def _split_alternatives(files: list[TextFile], signs: Signs) -> list[list[TextFile]]:
+def _split_alternatives(files: list[TextFile], signs: DetectionPatterns) -> list[list[TextFile]]:
     """Return the files of similar folders as one list, or as one list for each folder if every folder has all the
     servers of a cluster, and so is an alternative setup."""
     folders = grouped(files, lambda file: posixpath.dirname(file.name))
@@ -60,7 +62,7 @@ def _split_alternatives(files: list[TextFile], signs: Signs) -> list[list[TextFi
     return [*folders.values()] if are_copies else [files]
 
 
-def _build_group(files: list[TextFile], environment: str, depth: int, signs: Signs) -> _Group:
+def _build_group(files: list[TextFile], environment: str, depth: int, signs: DetectionPatterns) -> _Group:
     """Return a group of server files, with the servers' names and the ties by which other groups may join it.
 
     If a file tells only its peers, these tie just the small folders of hosts that lie side by side, at the same

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.settings.formats.text_files import TextFile
-from lab.systems.config_parsing.detection_patterns import Signs
+from lab.systems.config_parsing.detection_patterns import DetectionPatterns
 from lab.systems.registry import readers
 
 _MANIFEST: Final = re.compile(r"""(?m)^[ \t-]{0,4}["']?apiVersion["']? *:(?! *["']?\d)""")  # Grafana's is a number
@@ -63,8 +63,8 @@ class UnreadFiles:
     unlisted: dict[str, str] = field(default_factory=dict)  # for a manifest, the kustomization above it that omits it
 
 
-def systems_where(holds: Callable[[Signs], object]) -> list[str]:
-    """Return the names of the systems for whose detection patterns (`Signs`) the function ``holds`` is true."""
+def systems_where(holds: Callable[[DetectionPatterns], object]) -> list[str]:
+    """Return the names of the systems for whose `DetectionPatterns` the function ``holds`` is true."""
     return [name for name, reader in readers().items() if holds(reader.signs)]
 
 

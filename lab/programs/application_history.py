@@ -14,7 +14,7 @@ from checkers.history.event import SEND_OK
 from checkers.history.meta import APPLICATION, PROGRAM_FINDING, with_declared
 from checkers.programs.observations import EVENTS, Observation
 from checkers.programs.recording import event_value
-from checkers.programs.result import Finding as Finding
+from checkers.programs.result import ProgramFinding
 from lab.recording.event import LAB, Event, event
 from lab.systems.interface.programs import ProgramGuide
 
@@ -149,7 +149,7 @@ def observation_events(observations: Iterable[Observation], start_ns: int) -> It
         yield event(seen.t_ns - start_ns, LAB, "info", EVENTS[type(seen)], event_value(seen))
 
 
-def finding_event(finding: Finding, time_ns: int) -> Event:
+def finding_event(finding: ProgramFinding, time_ns: int) -> Event:
     """Return the event of a finding that a test has made itself."""
     value = {"kind": finding.kind, "severity": finding.severity.value, "text": finding.text}
     return event(time_ns, LAB, "info", PROGRAM_FINDING, value)

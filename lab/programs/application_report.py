@@ -13,7 +13,7 @@ import msgspec
 from checkers.programs.faults import FaultTimes
 from checkers.programs.observations import GroupState, Habits, KillAtWork, Observation, Pending, Start
 from checkers.programs.recording import Recording, fault_observation
-from checkers.programs.result import Finding
+from checkers.programs.result import ProgramFinding
 from checkers.safe_files import replace_file
 from checkers.text.passwords import masked_command
 from lab.programs.application_history import (
@@ -54,7 +54,7 @@ class ApplicationRecording:
         self.named_topics: dict[str, str] = {}  # by program, where the test has said which topic it uses
         self.faults: list[FaultTimes] = []
         self.readings: list[Reading] = []
-        self.notes: list[Observation | Finding] = []
+        self.notes: list[Observation | ProgramFinding] = []
         self.sent_ns: dict[str, int] = {}  # when the messages of the test's own producers were acknowledged
         claims = answer["meta"]["claims"]
         self.recovery_s: float = claims.get("recovery_s", 0.0)
@@ -146,7 +146,7 @@ class ApplicationRecording:
     def _write_observations(self, folder: RunDir) -> None:
         """Write all observations and findings about the programs into their journal, in the order of time."""
         now_ns = time.monotonic_ns() - self.start_ns
-        findings = [finding_event(note, now_ns) for note in self.notes if isinstance(note, Finding)]
+        findings = [finding_event(note, now_ns) for note in self.notes if isinstance(note, ProgramFinding)]
         events = [*observation_events(self._observations(), self.start_ns), *findings]
         _write_journal(folder, PROGRAMS, sorted(events, key=lambda event: event["time"]))
 

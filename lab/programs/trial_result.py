@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from checkers.programs.faults import FaultTimes
-from checkers.programs.result import Finding, FlowFigures
+from checkers.programs.result import FlowFigures, ProgramFinding
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,14 +25,14 @@ class Application:
 
 
 @dataclass(frozen=True, slots=True)
-class Trial:
+class TrialResult:
     """The result of a trial. ``verdict``, ``figures`` and ``findings`` are read from ``verdict_json``, which is the
     content of its verdict.json."""
 
     verdict: str
     explanation: str
     figures: FlowFigures = field(default_factory=FlowFigures)
-    findings: Sequence[Finding] = ()
+    findings: Sequence[ProgramFinding] = ()
     verdict_json: bytes = b""
     faults: Sequence[FaultTimes] = ()
     has_created_topic: bool = False  # the programs did, so it does not have the plan's settings

@@ -6,7 +6,7 @@ import pytest
 
 from lab.batch.suite import Execution
 from lab.campaigns.forecasts.draws import draw_of
-from lab.campaigns.forecasts.score import Agreement, Comparison, report_lines
+from lab.campaigns.forecasts.score import Agreement, MeasuredDraw, report_lines
 from lab.campaigns.forecasts.trials import comparisons_of
 from lab.findings.forecast import Loss, Service
 from lab.show import Silent
@@ -32,7 +32,7 @@ def test_real_servers_confirm_the_forecasts_and_contradict_planted_ones(tmp_path
     for comparison in harmed:
         planted = replace(comparison.draw.forecast, loss=Loss.NONE, service=Service.CONTINUES)
         assert (
-            Comparison(replace(comparison.draw, forecast=planted), comparison.row).agreement is Agreement.CONTRADICTED
+            MeasuredDraw(replace(comparison.draw, forecast=planted), comparison.row).agreement is Agreement.CONTRADICTED
         )
 
     resumed = comparisons_of(draws, tmp_path, Execution(), Silent())

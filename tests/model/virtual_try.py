@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from unittest import mock
 
-from checkers.programs.result import Finding
+from checkers.programs.result import ProgramFinding
 from lab.cluster_server.cluster import Cluster
 from lab.cluster_server.server import Server
 from lab.cluster_server.trial import Application, checked_trial, try_program
@@ -34,7 +34,7 @@ class TryAnswer:
     verdict: str
     explanation: str
     lost: frozenset[str]
-    findings: tuple[Finding, ...]
+    findings: tuple[ProgramFinding, ...]
     skipped: frozenset[str]
 
 

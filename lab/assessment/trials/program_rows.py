@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from checkers.programs.keys import keys_text
-from checkers.programs.result import RESTARTED, STANDBY_CONSUMER, UNPROVEN, WEAK_ACKNOWLEDGEMENT, Finding
+from checkers.programs.result import RESTARTED, STANDBY_CONSUMER, UNPROVEN, WEAK_ACKNOWLEDGEMENT, ProgramFinding
 from checkers.risk import NOTHING_AT_RISK
 from checkers.text.formatting import listed, many
 from checkers.text.passwords import masked_text
@@ -19,12 +19,12 @@ from lab.events.faults import BACKLOG, LEADER
 from lab.events.observed import Observed, ObservedFault, observed_from
 from lab.finished_runs.outcome import decode_outcome
 from lab.programs.fault_names import FURTHER_BACKLOGS, KILLS_AT_WORK, OF_SPARED_NODES
-from lab.programs.trial_result import Trial
+from lab.programs.trial_result import TrialResult
 
 _WAITED: Final = "A program went on only when the lab had ended the fault; a longer fault stops it longer."
 
 
-def program_row(event: Event, trial: Trial, downtime_s: float | None) -> ProgramRow:
+def program_row(event: Event, trial: TrialResult, downtime_s: float | None) -> ProgramRow:
     """Return what one run of an event (`trial`) did to the user's programs. `downtime_s` is the limit of --downtime.
 
     The result is at best `UNPROMISED`, since only the run with the lab's clients tells what the cluster promises.
@@ -73,7 +73,7 @@ def program_row(event: Event, trial: Trial, downtime_s: float | None) -> Program
     )
 
 
-def _reasons_not_to_pass(event: Event, trial: Trial, findings: Sequence[Finding]) -> list[str]:
+def _reasons_not_to_pass(event: Event, trial: TrialResult, findings: Sequence[ProgramFinding]) -> list[str]:
     """Return why a run with the user's programs does not pass: its lost keys and its doubtful `findings`, or else that
     the event put nothing at risk. Empty if it passes."""
     reasons = [finding.text for finding in findings if _leaves_doubt(finding)]
@@ -84,7 +84,7 @@ def _reasons_not_to_pass(event: Event, trial: Trial, findings: Sequence[Finding]
     return reasons
 
 
-def _consumers_down_s(event: Event, trial: Trial, observed: Observed) -> float | None:
+def _consumers_down_s(event: Event, trial: TrialResult, observed: Observed) -> float | None:
     """Return the longest stall of the user's consumers. If the first fault only prepared the event, as by freezing a
     consumer to make a backlog, the stall counts from the end of that."""
     first_fault = next(iter(observed.faults), None)
@@ -92,7 +92,7 @@ def _consumers_down_s(event: Event, trial: Trial, observed: Observed) -> float |
     return trial.figures.stall_after_first_fault_s if is_prepared else trial.figures.stall_s
 
 
-def _waited_for_leader(trial: Trial, observed: Observed) -> bool:
+def _waited_for_leader(trial: TrialResult, observed: Observed) -> bool:
     """Return whether a user's program went on only when the lab had ended a fault of the leader, or of another node
     that the program used."""
     return any(
@@ -124,7 +124,7 @@ def merge_samples(samples: Sequence[ProgramRow]) -> ProgramRow:
     )
 
 
-def _leaves_doubt(finding: Finding) -> bool:
+def _leaves_doubt(finding: ProgramFinding) -> bool:
     """Return whether a finding of `lab try` keeps an event from passing.
 
     Notes do not, except the one that a loss may be hidden behind shared keys. `lab try` only warns of that, but a
@@ -133,7 +133,7 @@ def _leaves_doubt(finding: Finding) -> bool:
     return finding.severity is not Severity.NOTE or finding.kind == UNPROVEN
 
 
-def _setup_notes(event: Event, trial: Trial, reasons: Sequence[str]) -> Iterator[str]:
+def _setup_notes(event: Event, trial: TrialResult, reasons: Sequence[str]) -> Iterator[str]:
     """Yield sentences about what the lab did to the user's programs beyond the event, and what it did not put at risk.
     Those that are among the `reasons` of the result are not repeated."""
     remarks = (
@@ -149,7 +149,7 @@ def _setup_notes(event: Event, trial: Trial, reasons: Sequence[str]) -> Iterator
         yield f"The lab killed the consumer {kills} times; at {held or 'none'} of them it provably held a message."
 
 
-def weak_acknowledgements(trial: Trial) -> list[str]:
+def weak_acknowledgements(trial: TrialResult) -> list[str]:
     """Return a sentence for each way in which a program was seen to acknowledge too early."""
     return [finding.text for finding in trial.findings if finding.kind == WEAK_ACKNOWLEDGEMENT]
 
@@ -160,7 +160,7 @@ def finding_paragraph(text: str) -> str:
     return masked_text(" ".join(line if line.endswith(".") else f"{line}." for line in lines))
 
 
-def missing_risk_proof(event: Event, trial: Trial) -> NoRisk | None:
+def missing_risk_proof(event: Event, trial: TrialResult) -> NoRisk | None:
     """Return why a run with the user's programs does not prove that its event put messages at risk; None if it does.
 
     The proofs are those of the lab's own runs. For an empty queue, the text is that of `lab try`, if it has one.
@@ -174,7 +174,7 @@ def missing_risk_proof(event: Event, trial: Trial) -> NoRisk | None:
     return replace(no_risk, text=next(texts, no_risk.text))
 
 
-def _observed_faults(trial: Trial) -> Observed:
+def _observed_faults(trial: TrialResult) -> Observed:
     """Return what the lab saw of the cluster at each fault of a run with the user's programs."""
     return observed_from(msgspec.json.decode(trial.verdict_json))
 
@@ -207,7 +207,7 @@ def _waited_for_healing(fault: ObservedFault, *, is_served: bool) -> bool:
     return not fault.reaction.producers or fault.reaction.consumers is False
 
 
-def lacks_only_risk(event: Event, trial: Trial) -> bool:
+def lacks_only_risk(event: Event, trial: TrialResult) -> bool:
     """Return whether a run with the user's programs is undecided only because its event put nothing at risk, so that a
     repetition may decide it."""
     findings = (finding for finding in trial.findings if finding.severity is not Severity.VIOLATION)

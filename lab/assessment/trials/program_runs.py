@@ -22,7 +22,7 @@ from lab.assessment.trials.program_rows import (
 from lab.assessment.trials.samples import samples_wanted
 from lab.cluster.privileges.sudo_user import lab_command
 from lab.cluster_server.cluster_arguments import with_proxy
-from lab.cluster_server.trial import Application, Trial, checked_trial, try_program
+from lab.cluster_server.trial import Application, TrialResult, checked_trial, try_program
 from lab.errors import PlanError, SetupError
 from lab.events import Event, NotApplicableError
 from lab.events.event import Victim
@@ -50,7 +50,7 @@ class ProgramRuns:
         self._gate = gate
         self._target = replace(candidate.baseline.target, no_consumers="" if application.handled else NO_CONSUMER)
         self._rows: dict[str, ProgramRow] = {}
-        self._finished_trials: list[Trial] = []
+        self._finished_trials: list[TrialResult] = []
         self.events = [event for event in candidate.events if event.name in FOR_PROGRAMS and self._is_applicable(event)]
         if not self.events:
             raise PlanError(f"{candidate.name}: programs take part in {', '.join(FOR_PROGRAMS)}; none of them is tried")
@@ -72,7 +72,7 @@ class ProgramRuns:
         events = {event.name: event for event in self.events}
         rows = [self._add_result(row, events[row.event]) if row.event in events else row for row in candidate.rows]
         trials = self._finished_trials
-        most_skipping = max(trials, key=lambda trial: len(trial.figures.skipped_at_start), default=Trial("", ""))
+        most_skipping = max(trials, key=lambda trial: len(trial.figures.skipped_at_start), default=TrialResult("", ""))
         start_reasons = (
             finding_paragraph(finding.text) for finding in most_skipping.findings if finding.is_about_start
         )
@@ -142,7 +142,7 @@ class ProgramRuns:
                 break
         return row
 
-    def _run_once(self, event: Event, seed: int, sample: int) -> tuple[Trial, str]:
+    def _run_once(self, event: Event, seed: int, sample: int) -> tuple[TrialResult, str]:
         """Write the plan of an event, and run the user's programs through it once on a new cluster. Return the result,
         and the command that repeats the run. Raises PlanError and SetupError."""
         steps = program_steps(event, self._target)

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from lab.plans.plan import CONTROLLER, DLEDGER, MASTER_SLAVE, OWN_MONITOR, ROCKETMQ
 from lab.settings.grouping import grouped
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, NameServer, by_domain, release_numbers
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, NameServer, by_domain, release_numbers
 from lab.systems.rocketmq.deployment.lab_clusters import LabCluster
 from lab.systems.rocketmq.settings import DEFAULT_VERSION
 from nemesis.targets import LONGEST_LOG
@@ -52,7 +52,7 @@ class FailureDomain:
         return f"{self.kind} {self.name}{represented}"
 
 
-def failure_domains(cluster: Cluster, lab_cluster: LabCluster) -> Iterator[FailureDomain]:
+def failure_domains(cluster: DeployedCluster, lab_cluster: LabCluster) -> Iterator[FailureDomain]:
     """Yield every failure domain of the part of the owner's ``cluster`` that ``lab_cluster`` rebuilds. If two domains
     have the same nodes and fail in the same way, only the first is yielded."""
     servers = [server for server in cluster.name_server if server.address in lab_cluster.nodes]
@@ -94,7 +94,7 @@ def _candidate_domains(
             yield "disk", f"of {broker.name}", [broker]
 
 
-def all_failure_domains(cluster: Cluster, clusters: Sequence[LabCluster]) -> Iterator[FailureDomain]:
+def all_failure_domains(cluster: DeployedCluster, clusters: Sequence[LabCluster]) -> Iterator[FailureDomain]:
     """Yield the failure domains of all lab clusters. Name servers, which all groups share, are yielded once. Other
     shared domains are yielded for each lab cluster, with its part of the nodes."""
     for number, lab_cluster in enumerate(clusters):

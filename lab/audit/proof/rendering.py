@@ -11,7 +11,7 @@ from checkers.text.tables import render_columns, render_markdown
 from lab.audit.proof.rows import HEAD, Row
 from lab.audit.report import escape_markdown
 from lab.findings.finding import SEVERITY_TEXT, Finding
-from lab.systems.rocketmq.deployment.cluster import Cluster
+from lab.systems.rocketmq.deployment.cluster import DeployedCluster
 from lab.systems.rocketmq.deployment.overview import overview
 
 TEMPLATE: Final = "audit/audit.html.j2"
@@ -27,7 +27,7 @@ def proof_text(rows: Sequence[Row], *, as_markdown: bool) -> str:
 
 
 def render_markdown_page(
-    cluster: Cluster, findings: Sequence[Finding], rows: Sequence[Row], notes: Sequence[str]
+    cluster: DeployedCluster, findings: Sequence[Finding], rows: Sequence[Row], notes: Sequence[str]
 ) -> str:
     """Return the report as Markdown, for documents and issues."""
     parts = [*(f"* {escape_markdown(line)}" for line in overview(cluster)), ""]
@@ -44,7 +44,11 @@ def render_markdown_page(
 
 
 def render_html(
-    cluster: Cluster, findings: Sequence[Finding], rows: Sequence[Row], notes: Sequence[str], folder: Path = Path()
+    cluster: DeployedCluster,
+    findings: Sequence[Finding],
+    rows: Sequence[Row],
+    notes: Sequence[str],
+    folder: Path = Path(),
 ) -> str:
     """Return the report as one HTML file, which loads nothing from a network. Its links are relative to `folder`."""
     from lab.finished_runs.html_pages import render_page

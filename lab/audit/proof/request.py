@@ -15,7 +15,7 @@ from lab.errors import PlanError, report_write_errors
 from lab.findings.finding import Finding
 from lab.plans.plan import OWN_MONITOR
 from lab.show import show_for
-from lab.systems.rocketmq.deployment.cluster import Cluster, write_cluster
+from lab.systems.rocketmq.deployment.cluster import DeployedCluster, write_cluster
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
 
@@ -36,14 +36,14 @@ class ProofRequest:
     monitor: str = OWN_MONITOR
 
 
-def save_topology(cluster: Cluster, path: Path) -> None:
+def save_topology(cluster: DeployedCluster, path: Path) -> None:
     """Write the cluster as a file that `lab audit` reads. Raises SetupError if it cannot be written."""
     with report_write_errors(path):
         path.write_text(write_cluster(cluster), encoding="utf-8")
 
 
 def prove_and_report(
-    cluster: Cluster, findings: Sequence[Finding], request: ProofRequest
+    cluster: DeployedCluster, findings: Sequence[Finding], request: ProofRequest
 ) -> tuple[list[Row], list[str]]:
     """Run the proof and write its pages. Return its rows, the worst first, and notes on how it ran."""
     rows, notes = _run_proof(cluster, request)
@@ -58,7 +58,7 @@ def prove_and_report(
     return rows, [*notes, f"page: {folder / 'report.html'}"]
 
 
-def _run_proof(cluster: Cluster, request: ProofRequest) -> tuple[list[Row], list[str]]:
+def _run_proof(cluster: DeployedCluster, request: ProofRequest) -> tuple[list[Row], list[str]]:
     """Rebuild the cluster in the lab, and let each chosen failure domain fail. Return the rows, the worst first, and
     notes on how the runs differed from the owner's cluster."""
     request.execution.refuse_shared_cores()

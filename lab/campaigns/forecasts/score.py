@@ -25,8 +25,8 @@ class Agreement(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
-    """A draw, and the row of its runs."""
+class MeasuredDraw:
+    """A drawn case, and the row that its real runs gave."""
 
     draw: Draw
     row: Row
@@ -56,7 +56,7 @@ class Comparison:
         return Agreement.SAFE if is_safe(forecast) else Agreement.HARM_SHOWN
 
 
-def progress_line(comparison: Comparison) -> str:
+def progress_line(comparison: MeasuredDraw) -> str:
     """Return one line with the draw's event, its forecast, what was measured, and the result."""
     draw, row, forecast = comparison.draw, comparison.row, comparison.draw.forecast
     expected = f"{forecast.loss_text}, service {SERVICE_TEXT[forecast.service]}"
@@ -70,7 +70,7 @@ def _measured_text(row: Row) -> str:
     return f"{row.lost:,} lost, service {SERVICE_TEXT[service]}"
 
 
-def report_lines(comparisons: Sequence[Comparison]) -> Iterator[str]:
+def report_lines(comparisons: Sequence[MeasuredDraw]) -> Iterator[str]:
     """Yield each draw that needs a look with the command that repeats it, and then the score of each broker."""
     for comparison in comparisons:
         if comparison.agreement in (Agreement.CONTRADICTED, Agreement.OTHER_HARM, Agreement.UNDECIDED):
@@ -82,7 +82,7 @@ def report_lines(comparisons: Sequence[Comparison]) -> Iterator[str]:
         yield _score_line(system, [comparison for comparison in comparisons if comparison.draw.system == system])
 
 
-def _score_line(system: str, comparisons: Sequence[Comparison]) -> str:
+def _score_line(system: str, comparisons: Sequence[MeasuredDraw]) -> str:
     forecasts = [comparison.draw.forecast for comparison in comparisons]
     counts = Counter(comparison.agreement for comparison in comparisons)
     shown = [agreement for agreement in Agreement if counts[agreement] or agreement is Agreement.CONTRADICTED]
@@ -92,7 +92,7 @@ def _score_line(system: str, comparisons: Sequence[Comparison]) -> str:
     )
 
 
-def exit_code_of(comparisons: Sequence[Comparison], *, is_complete: bool = True) -> ExitCode:
+def exit_code_of(comparisons: Sequence[MeasuredDraw], *, is_complete: bool = True) -> ExitCode:
     """Return 1 if a forecast is contradicted; else 3 if a draw is undecided or has not run; else 0."""
     agreements = {comparison.agreement for comparison in comparisons}
     if Agreement.CONTRADICTED in agreements:

@@ -12,7 +12,7 @@ from lab.assessment.trials.examination import Examination
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
 from lab.campaigns.forecasts.draws import Draw
-from lab.campaigns.forecasts.score import Comparison, progress_line
+from lab.campaigns.forecasts.score import MeasuredDraw, progress_line
 from lab.errors import PlanError
 from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
@@ -30,7 +30,7 @@ class _Trial:
     event_cell: EventCell
 
 
-def comparisons_of(draws: Sequence[Draw], out: Path, execution: Execution, show: Show) -> list[Comparison]:
+def comparisons_of(draws: Sequence[Draw], out: Path, execution: Execution, show: Show) -> list[MeasuredDraw]:
     """Carry out the runs that earlier calls have left. Return a comparison for each draw; after an
     interruption, only for those that are finished. Raises PlanError and SetupError.
 
@@ -45,12 +45,12 @@ def comparisons_of(draws: Sequence[Draw], out: Path, execution: Execution, show:
 
     def described(cell: Cell, outcome: Outcome) -> str:
         trial = trials[cell.configuration]
-        return progress_line(Comparison(trial.draw, trial.candidate.single_run_row(trial.event_cell, outcome)))
+        return progress_line(MeasuredDraw(trial.draw, trial.candidate.single_run_row(trial.event_cell, outcome)))
 
     with TableRuns(out / FILE, "forecasts", out / "runs", execution, show, examination) as runs:
         runs.carry_out([trial.event_cell.cell for trial in trials.values()], plan_of, describe=described)
     finished = (trial for trial in trials.values() if not runs.lacks(trial.event_cell.cell))
-    return [Comparison(trial.draw, trial.candidate.final_row(trial.event_cell, runs)) for trial in finished]
+    return [MeasuredDraw(trial.draw, trial.candidate.final_row(trial.event_cell, runs)) for trial in finished]
 
 
 def _trial_of(draw: Draw) -> _Trial:

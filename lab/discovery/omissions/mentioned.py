@@ -43,8 +43,8 @@ def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterat
 
 
 def _unjudged_passages(system: str, listing: Listing, survey: Survey) -> Iterator[tuple[TextFile, Passage]]:
-    """Yield each file and passage that matches one of a system's `Signs.mentions`, and that no reader has taken.
-    Documents, native files and files that are reported in another way are skipped."""
+    """Yield each file and passage that matches one of a system's `DetectionPatterns.mentions`, and that no reader has
+    taken. Documents, native files and files that are reported in another way are skipped."""
     signs = readers()[system].signs
     judged_lines = _judged_lines(system, listing, survey)
     covered_files = _files_covered_otherwise(system, listing, survey)

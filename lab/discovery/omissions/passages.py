@@ -1,4 +1,4 @@
-"""Finds the `Signs.mentions` in a file, each with the lines that give it its meaning."""
+"""Finds the `DetectionPatterns.mentions` in a file, each with the lines that give it its meaning."""
 
 import re
 import textwrap

@@ -10,7 +10,7 @@ from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats import spring
 from lab.settings.formats.entries import FormatError
 from lab.settings.formats.text_files import Place, TextFile
-from lab.systems.config_parsing.detection_patterns import Signs
+from lab.systems.config_parsing.detection_patterns import DetectionPatterns
 
 _ACTIVE: Final = "spring.profiles.active"
 _ASSIGNMENT: Final = (
@@ -19,7 +19,7 @@ _ASSIGNMENT: Final = (
 )
 
 
-def variable_omissions(files: Sequence[TextFile], signs: Signs) -> Iterator[Omission]:
+def variable_omissions(files: Sequence[TextFile], signs: DetectionPatterns) -> Iterator[Omission]:
     """Yield an omission for each variable of a deployment that changes a Spring client's deciding settings, by filling
     in a placeholder or by choosing other profiles."""
     applications: dict[str, list[TextFile]] = {}
@@ -70,7 +70,7 @@ class _Variables:
 
 
 def _placeholder_omissions(
-    documents: Sequence[spring.Document], variables: _Variables, signs: Signs
+    documents: Sequence[spring.Document], variables: _Variables, signs: DetectionPatterns
 ) -> Iterator[Omission]:
     """Yield an omission for each assignment that gives a placeholder in a deciding Spring setting another value than
     its default. The audit has judged only the default."""
@@ -83,7 +83,9 @@ def _placeholder_omissions(
                 yield Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest_of(name, value))
 
 
-def _profile_omissions(documents: Sequence[spring.Document], variables: _Variables, signs: Signs) -> Iterator[Omission]:
+def _profile_omissions(
+    documents: Sequence[spring.Document], variables: _Variables, signs: DetectionPatterns
+) -> Iterator[Omission]:
     """Yield an omission for each assignment that activates other Spring profiles than those that were judged, if these
     differ in deciding settings of the clients."""
     deciding = [document for document in documents if document.condition and _deciding_values(document, signs)]
@@ -104,7 +106,7 @@ def _profile_omissions(documents: Sequence[spring.Document], variables: _Variabl
             yield Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest_of(value, *settings))
 
 
-def _deciding_values(document: spring.Document, signs: Signs) -> dict[str, str]:
+def _deciding_values(document: spring.Document, signs: DetectionPatterns) -> dict[str, str]:
     """Return the properties of a Spring document that are deciding settings of one system's clients."""
     pattern = re.compile(rf"\.{re.escape(signs.title.lower())}\.(?:.*\.)?(?:{signs.client_keys})$")
     return {key: entry.value for key, entry in document.properties.items() if pattern.search(key)}

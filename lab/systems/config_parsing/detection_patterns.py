@@ -36,8 +36,11 @@ class DecidingWords(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Signs:
-    """The strings are regular expressions for text in lower case, apart from titles, words, notes and releases."""
+class DetectionPatterns:
+    """The patterns by which the files, images and settings of one system are recognized.
+
+    The strings are regular expressions for text in lower case, apart from titles, words, notes and releases.
+    """
 
     title: str = ""
     words: tuple[str, ...] = ()  # one of them is in the name of nearly every file, chart and image of the system

@@ -33,7 +33,7 @@ from lab.settings.formats.entries import Entry as Entry
 from lab.settings.formats.entries import Part as Part
 from lab.settings.formats.text_files import TextFile, places_text
 from lab.settings.resolved import Context, Resolved
-from lab.systems.config_parsing.detection_patterns import Signs
+from lab.systems.config_parsing.detection_patterns import DetectionPatterns
 from lab.systems.config_parsing.inventory import (
     Client,
     Description,
@@ -95,7 +95,7 @@ class Reader(NamedTuple):
     recognized: Callable[[Sequence[TextFile]], list[TextFile]]
     """Returns those files of a folder that only this system has."""
     read: Callable[["Reading"], None]
-    signs: Signs = Signs()
+    signs: DetectionPatterns = DetectionPatterns()
     is_server: Callable[[TextFile], bool] = lambda file: True
     """Returns whether a recognized file is that of a server, and not of a topic or a client."""
     is_client: Callable[[TextFile], bool] = lambda file: False

@@ -9,7 +9,7 @@ from lab.settings.formats.entries import Entry, FormatError
 from lab.settings.formats.spring import Document, active_documents, active_profiles, documents_in, filled_value, merged
 from lab.settings.formats.text_files import TextFile
 from lab.settings.grouping import grouped
-from lab.systems.config_parsing.detection_patterns import Signs
+from lab.systems.config_parsing.detection_patterns import DetectionPatterns
 from lab.systems.config_parsing.file_reading import Reading
 from lab.systems.config_parsing.spring_variables import with_variables
 
@@ -19,7 +19,7 @@ _ACTIVATE: Final = "to judge it, name it in spring.profiles.active"
 
 
 def applications_in(
-    reading: Reading, files: Sequence[TextFile], signs: Signs, variables: Collection[str]
+    reading: Reading, files: Sequence[TextFile], signs: DetectionPatterns, variables: Collection[str]
 ) -> list[dict[str, Entry]]:
     """Return the properties of each application that names a system, which is a folder of these files. They are
     overruled by the variables of containers for the keys in ``variables``."""
@@ -41,7 +41,7 @@ def note_read_lines(reading: Reading, entries: Iterable[Entry], word: str) -> No
         reading.inventory.read_lines.update((file.name, number) for number in numbers)
 
 
-def _application_properties(reading: Reading, files: Sequence[TextFile], signs: Signs) -> dict[str, Entry]:
+def _application_properties(reading: Reading, files: Sequence[TextFile], signs: DetectionPatterns) -> dict[str, Entry]:
     """Return the properties of an application with its active profiles, by their names in Spring's uniform spelling."""
     reading.used |= {file.name for file in files}
     try:
@@ -67,12 +67,12 @@ def _application_properties(reading: Reading, files: Sequence[TextFile], signs: 
     return merged(active)
 
 
-def _broker_properties(document: Document, signs: Signs) -> dict[str, Entry]:
+def _broker_properties(document: Document, signs: DetectionPatterns) -> dict[str, Entry]:
     marks = (f".{signs.title.lower()}.", *(f".stream.{word}." for word in signs.words))
     return {key: entry for key, entry in document.properties.items() if any(mark in f".{key}" for mark in marks)}
 
 
-def _digest(document: Document, signs: Signs) -> str:
+def _digest(document: Document, signs: DetectionPatterns) -> str:
     """Return a checksum of what a profile says about the broker, however its file is written."""
     properties = _broker_properties(document, signs)
     values = (f"{key}={filled_value(entry, document.properties)}" for key, entry in properties.items())
@@ -87,7 +87,7 @@ def _unreadable(files: Sequence[TextFile], error: FormatError) -> Omission:
     return Omission(Omitted.FILE, place, str(error), Weight.DECIDING, "correct the file", digest=digest)
 
 
-def _note_inactive(reading: Reading, document: Document, signs: Signs) -> None:
+def _note_inactive(reading: Reading, document: Document, signs: DetectionPatterns) -> None:
     """Name a profile that the files do not activate, since the deployment may."""
     why = "spring.profiles.active does not name it"
     reading.leave_out(f"the profile {document.condition}", document.file.name, why)

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.config_parsing.detection_patterns import DecidingWords, Declaration, Signs
+from lab.systems.config_parsing.detection_patterns import DecidingWords, Declaration, DetectionPatterns
 from lab.systems.config_parsing.mentions import (
     GAP,
     Extent,
@@ -79,7 +79,7 @@ _DECIDING_WORDS: Final = DecidingWords(
     r"|acknowledge|input",
     libraries=("sarama", "kgo", "brod"),
 )
-SIGNS: Final = Signs(
+SIGNS: Final = DetectionPatterns(
     deciding_words=_DECIDING_WORDS,
     declarations=(Declaration(_ONE_REPLICA, "topic.replicas", "1", is_weak=True),),
     title="Kafka",

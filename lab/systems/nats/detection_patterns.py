@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.config_parsing.detection_patterns import DecidingWords, Declaration, Signs
+from lab.systems.config_parsing.detection_patterns import DecidingWords, Declaration, DetectionPatterns
 from lab.systems.config_parsing.mentions import (
     GAP,
     client_settings,
@@ -41,7 +41,7 @@ _DECIDING_WORDS: Final = DecidingWords(
     r"|durable|max_?(?:age|msgs|bytes)|msg_?id",
     calls=r"publish|ack|double_ack|flush|(?:queue_|pull_)?subscribe",
 )
-SIGNS: Final = Signs(
+SIGNS: Final = DetectionPatterns(
     title="NATS",
     words=("nats", "jetstream"),
     servers=r"nats(?:-(?:server|cluster|jetstream))?",

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.config_parsing.detection_patterns import DecidingWords, Declaration, Signs
+from lab.systems.config_parsing.detection_patterns import DecidingWords, Declaration, DetectionPatterns
 from lab.systems.config_parsing.mentions import (
     GAP,
     Extent,
@@ -64,7 +64,7 @@ _DECIDING_WORDS: Final = DecidingWords(
     calls=r"publish|(?:convert_and_)?send|consume|n?ack|reject|declare_queue",
     libraries=("amqp", "bunny", "lapin"),
 )
-SIGNS: Final = Signs(
+SIGNS: Final = DetectionPatterns(
     title="RabbitMQ",
     words=("rabbitmq", "rabbit"),
     servers=r"rabbitmq(?:-(?:ha|cluster|server))?",

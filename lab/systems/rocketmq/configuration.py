@@ -32,7 +32,7 @@ from lab.systems.rocketmq.apache.property_keys import keys_of
 from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.deployment.broker_file import PLACEHOLDER, RELEVANT_KEYS, TRIMS_SINCE
 from lab.systems.rocketmq.deployment.brokers import controller_addresses, looks_up_controllers
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, release_numbers
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, release_numbers
 from lab.systems.rocketmq.deployment.configuration_files import broker_files, nodes_of
 from lab.systems.rocketmq.deployment.inventory import (
     cannot_judge,
@@ -124,7 +124,7 @@ def _convert_utf_16(reading: Reading) -> None:
     reading.files = [replace(file, encoding="utf-8") if file.encoding == "utf-16" else file for file in reading.files]
 
 
-def _take_version(reading: Reading, cluster: Cluster) -> None:
+def _take_version(reading: Reading, cluster: DeployedCluster) -> None:
     """Take the version from the images of the brokers, if the deployment has not told it."""
     versions = sorted({".".join(map(str, broker.release)) for broker in cluster.broker if len(broker.release) == 3})
     if versions and not reading.has_version:
@@ -153,7 +153,7 @@ def _add_settings_of_samples(reading: Reading) -> None:
             reading.assumed.append(f"The brokers get {key}={value}, as in Apache's sample files for controllers.")
 
 
-def _built(reading: Reading, cluster: Cluster) -> LabCluster | None:
+def _built(reading: Reading, cluster: DeployedCluster) -> LabCluster | None:
     """Return the lab's cluster for the groups, or for the one that --topic names; None if it cannot build one of them.
 
     An assessment needs groups that replicate alike. An audit takes those with the fewest brokers.
@@ -179,8 +179,10 @@ def _built(reading: Reading, cluster: Cluster) -> LabCluster | None:
     return replace(clusters[0], groups=tuple(smallest))
 
 
-def _of_groups(cluster: Cluster, names: Collection[str]) -> Cluster:
-    return Cluster(name_server=cluster.name_server, broker=tuple(one for one in cluster.broker if one.group in names))
+def _of_groups(cluster: DeployedCluster, names: Collection[str]) -> DeployedCluster:
+    return DeployedCluster(
+        name_server=cluster.name_server, broker=tuple(one for one in cluster.broker if one.group in names)
+    )
 
 
 def _apply_stand_in(reading: Reading, parts: Sequence[Part]) -> None:
@@ -191,7 +193,7 @@ def _apply_stand_in(reading: Reading, parts: Sequence[Part]) -> None:
     reading.apply("broker", [reading.applicable(without(part, RELEVANT_KEYS), rules) for part in parts], rules)
 
 
-def _name_server_count(reading: Reading, cluster: Cluster, built: LabCluster) -> int:
+def _name_server_count(reading: Reading, cluster: DeployedCluster, built: LabCluster) -> int:
     """Return the number of name servers. Manifests tell it; a script or a compose file may run on several hosts, so
     there the addresses that the brokers name count, too."""
     deployed = min(cluster.name_server_pods, NAME_SERVERS_MAX)
@@ -199,7 +201,7 @@ def _name_server_count(reading: Reading, cluster: Cluster, built: LabCluster) ->
     return deployed if deployed and are_pods else max(deployed, built.name_servers)
 
 
-def _set_shape(reading: Reading, cluster: Cluster, built: LabCluster, *, is_moved: bool) -> None:
+def _set_shape(reading: Reading, cluster: DeployedCluster, built: LabCluster, *, is_moved: bool) -> None:
     groups, size = min(len(built.groups), GROUPS_MAX), reading.replicas or built.sizes[0]
     name_servers = _name_server_count(reading, cluster, built)
     brokers = [broker for name in built.groups for broker in cluster.groups[name]]

@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from lab.systems.config_parsing.detection_patterns import DecidingWords, Member, Signs
+from lab.systems.config_parsing.detection_patterns import DecidingWords, DetectionPatterns, Member
 from lab.systems.config_parsing.mentions import (
     GAP,
     LOOPBACK,
@@ -80,7 +80,7 @@ _DECIDING_WORDS: Final = DecidingWords(
     common=r"broadcasting|with_retry|auto_?commit|max_?attempts|invisible_?duration",
     calls=r"(?:convert_and_)?send|ack|commit",
 )
-SIGNS: Final = Signs(
+SIGNS: Final = DetectionPatterns(
     deciding_words=_DECIDING_WORDS,
     title="RocketMQ",
     words=("rocketmq",),

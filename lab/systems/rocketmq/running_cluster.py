@@ -21,7 +21,7 @@ from lab.monitoring.polling import (
 from lab.monitoring.read_only_client import ReadOnlyClient
 from lab.systems.rocketmq.deployment.broker_file import RELEVANT_KEYS
 from lab.systems.rocketmq.deployment.brokers import broker_fields
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, Remark, loopback, name_servers
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, Remark, loopback, name_servers
 from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
 from nodes.client.results import CommandFailed
 from nodes.client.routes import MASTER_ID
@@ -37,12 +37,12 @@ OWN_KEY: Final = "flaws"
 """A setting that only brokerlab's own brokers have."""
 
 
-def running_cluster(addresses: Sequence[str]) -> Cluster:
+def running_cluster(addresses: Sequence[str]) -> DeployedCluster:
     """Ask the name servers, and then every broker. Raises SetupError if no name server answers."""
     return asyncio.run(_ask(addresses))
 
 
-async def _ask(addresses: Sequence[str]) -> Cluster:
+async def _ask(addresses: Sequence[str]) -> DeployedCluster:
     client = ReadOnlyClient(TIMEOUT_S)
     try:
         servers = await poll_name_servers(client, addresses)
@@ -86,7 +86,7 @@ async def _ask(addresses: Sequence[str]) -> Cluster:
         }
         in_force = _settings_in_force(settings, broker.figures)
         brokers.append(_broker(identity, in_force, extras, settings_known=bool(settings)))
-    return Cluster(
+    return DeployedCluster(
         name_server=name_servers((address, "-n") for address in addresses), broker=tuple(brokers), silent=tuple(silent)
     )
 

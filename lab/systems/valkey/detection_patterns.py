@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from lab.systems.config_parsing.detection_patterns import DecidingWords, Signs
+from lab.systems.config_parsing.detection_patterns import DecidingWords, DetectionPatterns
 from lab.systems.config_parsing.mentions import (
     GAP,
     NOTHING,
@@ -35,7 +35,7 @@ _DECIDING_WORDS: Final = DecidingWords(
     r"|visibility_timeout|reject_on_worker_lost",
     calls=r"wait(?!_group|\(\))|publish",
 )
-SIGNS: Final = Signs(
+SIGNS: Final = DetectionPatterns(
     deciding_words=_DECIDING_WORDS,
     title="Valkey or Redis",
     may_be_cache=True,

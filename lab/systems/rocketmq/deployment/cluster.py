@@ -191,7 +191,7 @@ class Unread(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     advice: str = ""
 
 
-class Cluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+class DeployedCluster(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """All nodes of the cluster, and remarks about them.
 
     ``doubts`` are about lines that RocketMQ ignores or reads in another way than they seem to mean. ``silent`` is about
@@ -224,7 +224,7 @@ TABLES: Final[dict[str, type[Struct]]] = {
 _REMARKS: Final = ("doubts", "silent")
 
 
-def write_cluster(cluster: Cluster) -> str:
+def write_cluster(cluster: DeployedCluster) -> str:
     """Return the topology as TOML, for its owner to complete."""
     remarks = {key: [*map(str, getattr(cluster, key))] for key in _REMARKS}
     return HEAD + tables_text(msgspec.to_builtins(cluster) | remarks)
@@ -243,13 +243,13 @@ def is_topology(path: Path) -> bool:
     return (path.suffix.lower() == ".toml" or b"\n[[broker]]" in content) and not _PLAN_MARK.search(content)
 
 
-def read_cluster(path: Path) -> Cluster:
+def read_cluster(path: Path) -> DeployedCluster:
     """Read a topology that `write_cluster` wrote and its owner may have completed. Raises PlanError."""
     source = read_source(path, "topology")
     if source.mistakes:
         raise refusal(source.mistakes, source)
     try:
-        cluster = msgspec.convert(_with_remarks(source.tables), Cluster, strict=True)
+        cluster = msgspec.convert(_with_remarks(source.tables), DeployedCluster, strict=True)
     except msgspec.ValidationError as error:
         raise refusal([_mistake(error)], source) from None
     if not cluster.broker:
@@ -273,7 +273,7 @@ def _mistake(error: msgspec.ValidationError) -> Mistake:
     unknown = re.search("unknown field `(.*)`", reason)
     if unknown is None:
         return Mistake(f"this is not a topology of `lab audit`: {reason[:1].lower()}{reason[1:]}", place)
-    kind = TABLES[str(place[0])] if place else Cluster
+    kind = TABLES[str(place[0])] if place else DeployedCluster
     unknown_key_text = f"unknown key {unknown[1]!r}{nearest(unknown[1], kind.__struct_encode_fields__)}"
     return Mistake(
         unknown_key_text if place else f"this is not a topology of `lab audit`: {unknown_key_text}",

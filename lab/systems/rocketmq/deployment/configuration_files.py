@@ -20,7 +20,14 @@ from lab.settings.formats.text_files import TextFile, unwrapped_file
 from lab.systems.config_parsing.file_reading import Reading, candidates
 from lab.systems.rocketmq.deployment.application_files import clients_around
 from lab.systems.rocketmq.deployment.brokers import BROKER_KEYS, keys_in, with_dledger_groups, with_ids
-from lab.systems.rocketmq.deployment.cluster import Client, Cluster, Remark, loopback, name_servers, release_numbers
+from lab.systems.rocketmq.deployment.cluster import (
+    Client,
+    DeployedCluster,
+    Remark,
+    loopback,
+    name_servers,
+    release_numbers,
+)
 from lab.systems.rocketmq.deployment.containers import Container
 from lab.systems.rocketmq.deployment.started_brokers import started_broker
 from lab.systems.rocketmq.deployment.unread_files import MAY_CONTAIN_FILES, is_document, unread_file
@@ -29,7 +36,7 @@ from lab.systems.rocketmq.deployment.unread_files import MAY_CONTAIN_FILES, is_d
 class Nodes(NamedTuple):
     """A cluster, and the file of each of its brokers in their order."""
 
-    cluster: Cluster
+    cluster: DeployedCluster
     files: Sequence[TextFile]
 
 
@@ -49,7 +56,7 @@ def broker_files(file: TextFile) -> Iterator[TextFile]:
 
 def nodes_of(reading: Reading) -> Nodes:
     """Return the cluster that the files of a reading describe, without the options. Raises PlanError."""
-    if isinstance(reading.inventory.nodes, Cluster):
+    if isinstance(reading.inventory.nodes, DeployedCluster):
         return Nodes(reading.inventory.nodes, reading.files)
     containers = {name: one for name, one in reading.containers.items() if isinstance(one, Container)}
     holders = {file: inner for file in candidates(reading.files) if (inner := [*broker_files(file)])}
@@ -68,7 +75,7 @@ def nodes_of(reading: Reading) -> Nodes:
     ]
     silent = [Remark(str(container.place), container.unknown) for container in containers.values() if container.unknown]
     name_server_pods, controllers = (reading.deployment.count(role) for role in (NAMESRV, CONTROLLER))
-    cluster = Cluster(
+    cluster = DeployedCluster(
         broker=tuple(with_ids(with_dledger_groups([each.broker for each in started]))),
         doubts=() if is_made else tuple(dict.fromkeys(doubt for each in started for doubt in each.doubts)),
         silent=tuple(dict.fromkeys((*silent, *unknown.values()))),
@@ -99,7 +106,7 @@ def _release(reading: Reading, container: Container | None) -> tuple[int, ...]:
     return release_numbers(reading.version) if reading.has_version else ()
 
 
-def _with_name_servers(cluster: Cluster, reading: Reading, containers: Sequence[Container]) -> Cluster:
+def _with_name_servers(cluster: DeployedCluster, reading: Reading, containers: Sequence[Container]) -> DeployedCluster:
     """Return the cluster with its clients, and with the name servers that its brokers name. If they name none, those
     count with which programs are started, and else those of the clients."""
     of_brokers = [

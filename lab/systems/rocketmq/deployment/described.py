@@ -8,14 +8,14 @@ from msgspec.structs import replace
 from lab.settings.deployment import Deployment, Fact
 from lab.settings.formats.text_files import Place, TextFile, unwrapped_file
 from lab.systems.config_parsing.unwrapping import Form, Unwrapped
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster
 
 ONLY_SOME_SETTINGS = (
     "Only the settings about replication, flushing and addresses are known; others have their defaults."
 )
 
 
-def unwrapped_cluster(cluster: Cluster, source: Path | None, version: str | None) -> Unwrapped:
+def unwrapped_cluster(cluster: DeployedCluster, source: Path | None, version: str | None) -> Unwrapped:
     """Return a cluster with one file for each broker. ``source`` is the topology's file, beside which the files that
     it names may lie. ``version`` replaces the releases of the brokers."""
     if version:

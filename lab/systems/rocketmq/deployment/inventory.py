@@ -11,13 +11,13 @@ from lab.settings.formats.text_files import Place
 from lab.systems.config_parsing.file_reading import Reading
 from lab.systems.config_parsing.inventory import node_values
 from lab.systems.rocketmq.deployment.brokers import STORE_KEYS
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, stored_place
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, stored_place
 from lab.systems.rocketmq.deployment.lab_clusters import LabCluster
 from lab.systems.rocketmq.deployment.options import with_settings, with_shape
 from lab.systems.rocketmq.deployment.overview import omissions_of, overview
 
 
-def note_nodes(reading: Reading, cluster: Cluster, outside_containers: Sequence[Part]) -> None:
+def note_nodes(reading: Reading, cluster: DeployedCluster, outside_containers: Sequence[Part]) -> None:
     """Give the audit the single nodes, with the options applied, and their stores."""
     inventory = reading.inventory
     inventory.nodes = judged = with_settings(
@@ -38,7 +38,7 @@ def note_nodes(reading: Reading, cluster: Cluster, outside_containers: Sequence[
         inventory.stores += () if reading.is_overruled(key) else node_values(outside_containers, key)
 
 
-def note_unread(reading: Reading, cluster: Cluster) -> None:
+def note_unread(reading: Reading, cluster: DeployedCluster) -> None:
     """Note the brokers whose settings are unknown. They may differ from the others, so only an audit goes on."""
     files = {file.name: file for file in (*reading.surroundings().files, *reading.files)}
     for omission in omissions_of(cluster, files):
@@ -52,7 +52,7 @@ def note_unread(reading: Reading, cluster: Cluster) -> None:
     reading.conditions += [f"{doubt}." for doubt in cluster.doubts if doubt.where in containers and reading.builds]
 
 
-def note_other_groups(reading: Reading, cluster: Cluster, built: LabCluster, parts: Mapping[int, Part]) -> None:
+def note_other_groups(reading: Reading, cluster: DeployedCluster, built: LabCluster, parts: Mapping[int, Part]) -> None:
     """Note the groups that the forecast leaves out. The rules about nodes cover them, apart from their retention."""
     retention = "fileReservedTime"
     judged = {parts[id(broker)].value(retention) for broker in cluster.broker if broker.group in built.groups}

@@ -6,7 +6,7 @@ from string import ascii_lowercase
 from typing import Any, Final
 
 from lab.plans.plan import CONTROLLER, DLEDGER_SIZES, ROCKETMQ
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster
 from lab.systems.rocketmq.settings import DEFAULT_VERSION
 
 BROKERS_MAX: Final = 12
@@ -30,7 +30,7 @@ class LabCluster:
     name_servers: int
 
 
-def unbuildable_groups(cluster: Cluster, system: str = "") -> dict[str, str]:
+def unbuildable_groups(cluster: DeployedCluster, system: str = "") -> dict[str, str]:
     """Return the groups that the lab cannot build with this system, each with the reason. Brokerlab's own nodes have no
     controllers."""
     reasons = {}
@@ -45,7 +45,7 @@ def unbuildable_groups(cluster: Cluster, system: str = "") -> dict[str, str]:
     return reasons
 
 
-def lab_clusters(cluster: Cluster, system: str = "") -> tuple[list[LabCluster], list[str]]:
+def lab_clusters(cluster: DeployedCluster, system: str = "") -> tuple[list[LabCluster], list[str]]:
     """Return the lab clusters that together represent the audited cluster, and remarks about the groups left out."""
     alike: dict[tuple[Any, ...], list[list[Broker]]] = {}
     refused = unbuildable_groups(cluster, system)

@@ -10,7 +10,7 @@ from lab.plans.topology import CONTROLLER_PORT
 from lab.settings.assignments import role_and_key
 from lab.systems.rocketmq.deployment.broker_file import RELEVANT_KEYS
 from lab.systems.rocketmq.deployment.brokers import CONTROLLED, ELECTS, broker_fields
-from lab.systems.rocketmq.deployment.cluster import APPOINTED, SLAVE, Broker, Cluster
+from lab.systems.rocketmq.deployment.cluster import APPOINTED, SLAVE, Broker, DeployedCluster
 from lab.systems.rocketmq.migration import OF_CONTROLLERS_SAMPLES, brokers_after_move, controllers_after_move
 from nodes.config.rocketmq_keys import value_in_rocketmq
 
@@ -18,12 +18,12 @@ _FIRST_MEMBER_PORT: Final = 40911
 _OF_ONE_HOST: Final = ("brokerIP1", "brokerIP2")
 
 
-def with_settings(cluster: Cluster, overruled: Mapping[str, str]) -> Cluster:
+def with_settings(cluster: DeployedCluster, overruled: Mapping[str, str]) -> DeployedCluster:
     """Return the cluster with the values of --set. Their keys may begin with the table of a role, as in `slave.KEY`."""
     return replace(cluster, broker=tuple(_with_values(broker, overruled) for broker in cluster.broker))
 
 
-def with_shape(cluster: Cluster, mode: str, replicas: int | None) -> Cluster:
+def with_shape(cluster: DeployedCluster, mode: str, replicas: int | None) -> DeployedCluster:
     """Return the cluster in a mode and with so many brokers in each group. Either stays if it is empty or the same."""
     groups = cluster.groups.values()
     is_moved = any(mode not in ("", members[0].mode) for members in groups)

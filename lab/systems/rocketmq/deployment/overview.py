@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from lab.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.settings.formats.text_files import Place, TextFile
-from lab.systems.rocketmq.deployment.cluster import SHARED, Cluster, Unread, stored_place
+from lab.systems.rocketmq.deployment.cluster import SHARED, DeployedCluster, Unread, stored_place
 
 
-def overview(cluster: Cluster) -> Iterator[str]:
+def overview(cluster: DeployedCluster) -> Iterator[str]:
     """Yield the topology as the audit has understood it, with one line for each group."""
     if not cluster.tells_addresses:
         return
@@ -28,7 +28,7 @@ def overview(cluster: Cluster) -> Iterator[str]:
         yield f"unknown: which {', '.join(lacking)} they share; --save FILE writes the topology, which you can complete"
 
 
-def omissions_of(cluster: Cluster, files: Mapping[str, TextFile]) -> Iterator[Omission]:
+def omissions_of(cluster: DeployedCluster, files: Mapping[str, TextFile]) -> Iterator[Omission]:
     """Yield the nodes whose settings are unknown, and the files that make no broker. ``files`` are the user's."""
 
     def omission(kind: Omitted, where: str, what: str, advice: str = "") -> Omission:
@@ -41,7 +41,7 @@ def omissions_of(cluster: Cluster, files: Mapping[str, TextFile]) -> Iterator[Om
     yield from (omission(Omitted.FILE, one.where, one.what, one.advice) for one in cluster.unread if one.advice)
 
 
-def with_omissions(cluster: Cluster, omissions: Iterable[Omission]) -> Cluster:
+def with_omissions(cluster: DeployedCluster, omissions: Iterable[Omission]) -> DeployedCluster:
     """Return the cluster to save: with the files that may decide and were not read, so that its audit names them."""
     files = (one for one in omissions if one.kind is Omitted.FILE and one.weight is Weight.DECIDING)
     unread = (Unread(where=str(one.place), what=one.what, advice=one.next_step or "audit the files") for one in files)

@@ -1,4 +1,4 @@
-"""RocketMQ's own rules of the audit. Each is a `Rule` that checks a `Cluster`, and so knows every single node."""
+"""RocketMQ's own rules of the audit. Each `Rule` checks a `DeployedCluster`, and so knows every single node."""
 
 import functools
 from collections.abc import Iterator, Mapping, Sequence
@@ -10,13 +10,13 @@ from lab.findings.finding import Extent, Finding, Where, joined_places
 from lab.findings.rule import Check, Match, Rule, rules_in
 from lab.settings.formats.text_files import places_text
 from lab.settings.grouping import grouped
-from lab.systems.rocketmq.deployment.cluster import Cluster
+from lab.systems.rocketmq.deployment.cluster import DeployedCluster
 
 SOURCE: Final = "RocketMQ, BrokerStartup.java, BrokerConfig.java and MessageStoreConfig.java"
 _SUBJECT: Final = "\0"  # stands for a group or a broker while matches are compared
 
 
-def own_rules() -> tuple[Rule[Cluster], ...]:
+def own_rules() -> tuple[Rule[DeployedCluster], ...]:
     """Return the rules of the modules in this package. Each reports a problem once, however many groups have it."""
     return tuple(
         replace(rule, source=rule.source or SOURCE, check=functools.partial(_merged_matches, rule.check))
@@ -24,13 +24,13 @@ def own_rules() -> tuple[Rule[Cluster], ...]:
     )
 
 
-def findings(cluster: Cluster, paths: Mapping[str, Path] | None = None) -> tuple[Finding, ...]:
+def findings(cluster: DeployedCluster, paths: Mapping[str, Path] | None = None) -> tuple[Finding, ...]:
     """Return what these rules alone find in a cluster, the most severe first."""
     found = (finding for rule in own_rules() for finding in rule.findings(cluster, paths))
     return tuple(sorted(found, key=lambda finding: finding.severity))
 
 
-def _merged_matches(check: Check[Cluster], cluster: Cluster) -> Iterator[Match]:
+def _merged_matches(check: Check[DeployedCluster], cluster: DeployedCluster) -> Iterator[Match]:
     alike = grouped(check(cluster), lambda match: replace(_with_subject(match, _SUBJECT), place=""))
     names = frozenset(name for broker in cluster.broker for name in (broker.name, broker.group))
     for pattern, matches in alike.items():

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from lab.findings.finding import Severity
 from lab.findings.forecast import WITH_DISK, Service
 from lab.findings.rule import Match, Rule
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback, stored_place
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, loopback, stored_place
 from lab.systems.rocketmq.rules.promises import copies_before_send_ok
 
 _HOST: Final = re.compile(r"[\w.-]+|\[?[0-9a-fA-F:]*:[0-9a-fA-F:]*:[0-9a-fA-F:.%\w]*\]?", re.ASCII)
@@ -34,42 +34,42 @@ class _Announced(NamedTuple):
         )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="announces-nothing",
     finds="an empty `brokerIP1` or `brokerIP2`",
     severity=Severity.OUTAGE,
     cost="{amount} take it for localhost, and connect to themselves in place of this broker",
 )
-def announces_nothing(cluster: Cluster) -> Iterator[Match]:
+def announces_nothing(cluster: DeployedCluster) -> Iterator[Match]:
     for announced in _announced(cluster):
         if not announced.host:
             port = _port_of(announced.broker, announced.key)
             yield announced.match(f"an address without a host, ':{port}'", f", or no {announced.key} at all")
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="announces-loopback",
     finds="a broker that announces `localhost`",
     severity=Severity.OUTAGE,
     cost="{amount} connect to themselves in place of this broker",
 )
-def announces_loopback(cluster: Cluster) -> Iterator[Match]:
+def announces_loopback(cluster: DeployedCluster) -> Iterator[Match]:
     return (announced.match(announced.host) for announced in _announced(cluster) if loopback(announced.host))
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="announces-no-address",
     finds="a `brokerIP1` or `brokerIP2` that is no host",
     severity=Severity.OUTAGE,
     cost="{amount} do not reach it",
 )
-def announces_no_address(cluster: Cluster) -> Iterator[Match]:
+def announces_no_address(cluster: DeployedCluster) -> Iterator[Match]:
     for announced in _announced(cluster):
         if announced.host and not loopback(announced.host) and not _HOST.fullmatch(announced.host):
             yield announced.match(f"{announced.host!r}, which is not an address")
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="announces-container",
     finds="a master in Docker's bridge network without `brokerIP2`, whose slave is on another host",
     severity=Severity.LOSS,
@@ -78,7 +78,7 @@ def announces_no_address(cluster: Cluster) -> Iterator[Match]:
     source="RocketMQ, BrokerConfig.java: brokerIP2, and BrokerController.java: getHAServerAddr",
     harmed_by=WITH_DISK,
 )
-def announces_container(cluster: Cluster) -> Iterator[Match]:
+def announces_container(cluster: DeployedCluster) -> Iterator[Match]:
     for members in cluster.groups.values() if cluster.tells_addresses else ():
         for master in (broker for broker in members if (broker.master or broker.appointed) and broker.is_published):
             is_set = _FOR_SLAVES in (*master.settings, *master.placeholders)
@@ -102,7 +102,7 @@ def _copies_from_elsewhere(slave: Broker, master: Broker) -> bool:
     return has_other_file and has_other_host and not slave.settings.get("haMasterAddress")
 
 
-def _announced(cluster: Cluster) -> Iterator[_Announced]:
+def _announced(cluster: DeployedCluster) -> Iterator[_Announced]:
     for broker in cluster.broker if cluster.tells_addresses else ():
         for_clients, for_slaves = broker.settings.get(_FOR_CLIENTS), broker.settings.get(_FOR_SLAVES)
         if for_clients is not None:

@@ -7,14 +7,14 @@ from lab.findings.finding import Severity, joined_places
 from lab.findings.forecast import WITH_CONTAINER
 from lab.findings.rule import Match, Rule
 from lab.systems.rocketmq.deployment.brokers import STORE_KEYS
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, stored_place
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, stored_place
 
 _ROOT, _LOG = STORE_KEYS
 _DEFAULT_PLACE: Final = "the folder store in the home of the program's user (/home/rocketmq/store in Apache's image)"
 _SOURCE: Final = "RocketMQ, MessageStoreConfig.java: storePathRootDir"
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="messages-outside-volume",
     finds="a commit log outside of its container's volumes",
     severity=Severity.LOSS,
@@ -23,13 +23,13 @@ _SOURCE: Final = "RocketMQ, MessageStoreConfig.java: storePathRootDir"
     replaces="ephemeral-store",
     harmed_by=WITH_CONTAINER,
 )
-def messages_outside_volume(cluster: Cluster) -> Iterator[Match]:
+def messages_outside_volume(cluster: DeployedCluster) -> Iterator[Match]:
     for broker in _in_containers(cluster):
         if not broker.folders.get(_LOG):
             yield _lost_with_container(broker, "its messages", _LOG if _LOG in broker.settings else _ROOT)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="progress-outside-volume",
     finds="topics and consumer offsets outside of their container's volumes",
     severity=Severity.LOSS,
@@ -37,13 +37,13 @@ def messages_outside_volume(cluster: Cluster) -> Iterator[Match]:
     source=_SOURCE,
     harmed_by=WITH_CONTAINER,
 )
-def progress_outside_volume(cluster: Cluster) -> Iterator[Match]:
+def progress_outside_volume(cluster: DeployedCluster) -> Iterator[Match]:
     for broker in _in_containers(cluster):
         if broker.folders.get(_LOG) and not broker.folders.get(_ROOT):
             yield _lost_with_container(broker, "consumer progress and topics", _ROOT)
 
 
-def _in_containers(cluster: Cluster) -> Iterator[Broker]:
+def _in_containers(cluster: DeployedCluster) -> Iterator[Broker]:
     """Yield the brokers that have a container, and whose folders are known."""
     return (broker for broker in cluster.broker if broker.container and not {*broker.placeholders} & {*STORE_KEYS})
 

@@ -8,7 +8,7 @@ from lab.findings.finding import Counted, Severity, Where
 from lab.findings.rule import Match, Rule
 from lab.plans.topology import NAMESRV, majority
 from lab.systems.rocketmq.deployment.brokers import controller_addresses, is_on, looks_up_controllers
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, host_of
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, host_of
 from lab.systems.rocketmq.send_ok import in_sync_copies
 
 _SOURCE: Final = "RocketMQ, docs/en/QuorumACK.md and docs/en/controller/deploy.md"
@@ -16,7 +16,7 @@ _THREE: Final = "three controllers on three hosts, all of them in controllerAddr
 _ALL_IN_SYNC: Final = "allAckInSyncStateSet"
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="appointed-without-copy",
     finds="with controllers, `SEND_OK` before every broker that may be appointed has the message",
     severity=Severity.LOSS,
@@ -26,7 +26,7 @@ _ALL_IN_SYNC: Final = "allAckInSyncStateSet"
     replaces="failover-loses",
     counted=Counted.BY_MEASURE,
 )
-def appointed_without_copy(cluster: Cluster) -> Iterator[Match]:
+def appointed_without_copy(cluster: DeployedCluster) -> Iterator[Match]:
     for broker, size in _appointed_with_others(cluster):
         if not is_on(broker.values, _ALL_IN_SYNC) and (copies := in_sync_copies(broker.values)) < size:
             holders = f"{copies} of its {size} brokers {'has' if copies == 1 else 'have'}"
@@ -34,7 +34,7 @@ def appointed_without_copy(cluster: Cluster) -> Iterator[Match]:
             yield Match(problem, broker.place(_ALL_IN_SYNC), subject=broker.group)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="one-copy-in-sync",
     finds="with controllers, a master that is alone in sync acknowledges",
     severity=Severity.LOSS,
@@ -43,7 +43,7 @@ def appointed_without_copy(cluster: Cluster) -> Iterator[Match]:
     replaces="lone-leader",
     counted=Counted.BY_MEASURE,
 )
-def one_copy_in_sync(cluster: Cluster) -> Iterator[Match]:
+def one_copy_in_sync(cluster: DeployedCluster) -> Iterator[Match]:
     for broker, size in _appointed_with_others(cluster):
         if is_on(broker.values, _ALL_IN_SYNC) and in_sync_copies(broker.values) < 2:
             yield Match(
@@ -55,7 +55,7 @@ def one_copy_in_sync(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="no-controller",
     finds="`enableControllerMode` without `controllerAddr`",
     severity=Severity.OUTAGE,
@@ -64,12 +64,12 @@ def one_copy_in_sync(cluster: Cluster) -> Iterator[Match]:
     source=_SOURCE,
     replaces="fragile-failover",
 )
-def no_controller(cluster: Cluster) -> Iterator[Match]:
+def no_controller(cluster: DeployedCluster) -> Iterator[Match]:
     if place := _controller_lists(cluster).get(()):
         yield Match("no broker names a controller", place, role=NAMESRV)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="no-controller-to-spare",
     finds="one or two controllers",
     severity=Severity.OUTAGE,
@@ -78,7 +78,7 @@ def no_controller(cluster: Cluster) -> Iterator[Match]:
     source=_SOURCE,
     replaces="fragile-failover",
 )
-def no_controller_to_spare(cluster: Cluster) -> Iterator[Match]:
+def no_controller_to_spare(cluster: DeployedCluster) -> Iterator[Match]:
     for addresses, place in _controller_lists(cluster).items():
         count = cluster.controllers or len(addresses)
         if addresses and count == 1:
@@ -87,7 +87,7 @@ def no_controller_to_spare(cluster: Cluster) -> Iterator[Match]:
             yield Match("there are 2 controllers, and both must agree", place, amount="one of them", role=NAMESRV)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="controllers-one-host",
     finds="a majority of the controllers on one host",
     severity=Severity.OUTAGE,
@@ -95,7 +95,7 @@ def no_controller_to_spare(cluster: Cluster) -> Iterator[Match]:
     change="controllers on three hosts",
     source=_SOURCE,
 )
-def controllers_one_host(cluster: Cluster) -> Iterator[Match]:
+def controllers_one_host(cluster: DeployedCluster) -> Iterator[Match]:
     for addresses, place in _controller_lists(cluster).items():
         count = len(addresses)
         for host, on_host in Counter(map(host_of, addresses)).most_common(1):
@@ -103,13 +103,13 @@ def controllers_one_host(cluster: Cluster) -> Iterator[Match]:
                 yield Match(f"{on_host} of {count} controllers run on one host, {host}", place, role=NAMESRV)
 
 
-def _appointed_with_others(cluster: Cluster) -> Iterator[tuple[Broker, int]]:
+def _appointed_with_others(cluster: DeployedCluster) -> Iterator[tuple[Broker, int]]:
     """Yield each broker that controllers may appoint in a group of several, with the size of that group."""
     for members in cluster.groups.values():
         yield from ((one, len(members)) for one in members if one.appointed and one.settings_known and members[1:])
 
 
-def _controller_lists(cluster: Cluster) -> dict[tuple[str, ...], Where]:
+def _controller_lists(cluster: DeployedCluster) -> dict[tuple[str, ...], Where]:
     """Return each list of controllers that a group names, with its first place."""
     lists: dict[tuple[str, ...], Where] = {}
     for first, *_ in cluster.groups.values() if cluster.tells_addresses else ():

@@ -9,7 +9,7 @@ from lab.findings.forecast import Failure, Service
 from lab.findings.rule import Match, Rule
 from lab.plans.topology import majority
 from lab.systems.rocketmq.deployment.brokers import ELECTS, dledger_members
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster
 from nodes.config.rocketmq_keys import OTHER_SPELLINGS
 
 _OWN_ID: Final = "dLegerSelfId"
@@ -30,7 +30,7 @@ def reason_without_group(members: Sequence[Broker]) -> str:
     return ""
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="no-dledger-group",
     finds="files of a DLedger group in which `enableDLegerCommitLog` is misspelt or missing",
     severity=Severity.LOSS,
@@ -38,7 +38,7 @@ def reason_without_group(members: Sequence[Broker]) -> str:
     change=f"{ELECTS}=true, with nothing behind it",
     replaces="single-copy",
 )
-def no_dledger_group(cluster: Cluster) -> Iterator[Match]:
+def no_dledger_group(cluster: DeployedCluster) -> Iterator[Match]:
     for name, members in cluster.groups.items():
         if reason := reason_without_group(members):
             masters = f"{len(members)} masters of one name" if members[1:] else "a lone master"
@@ -52,55 +52,55 @@ def no_dledger_group(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="broker-names-differ",
     finds="members of a DLedger group with different `brokerName`s",
     severity=Severity.LOSS,
     cost="followers copy topics and consumer progress from the master of their own name, and find none: after an "
     "election both are missing",
 )
-def broker_names_differ(cluster: Cluster) -> Iterator[Match]:
+def broker_names_differ(cluster: DeployedCluster) -> Iterator[Match]:
     for name, members in _known_members(cluster):
         if len(names := _values(members, "brokerName")) > 1:
             problem = f"the members of the DLedger group {name} have {len(names)} names: {', '.join(names)}"
             yield Match(problem, _places(members, "brokerName"), change=f"brokerName={name} in every file")
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="dledger-groups-differ",
     finds="members with different `dLegerGroup`s",
     severity=Severity.OUTAGE,
     cost="members refuse each other's requests, so they find no majority",
     change="write the same dLegerGroup into every file",
 )
-def dledger_groups_differ(cluster: Cluster) -> Iterator[Match]:
+def dledger_groups_differ(cluster: DeployedCluster) -> Iterator[Match]:
     for name, members in _known_members(cluster):
         if len(names := _values(members, "dLegerGroup")) > 1:
             problem = f"the members of {name} name {len(names)} groups: {', '.join(names)}"
             yield _with_service(Match(problem, _places(members, "dLegerGroup")), cluster.groups[name])
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="peers-differ",
     finds="members with different `dLegerPeers`",
     severity=Severity.OUTAGE,
     cost="they may not agree on a leader, or on two",
     change="write the same dLegerPeers into every file",
 )
-def peers_differ(cluster: Cluster) -> Iterator[Match]:
+def peers_differ(cluster: DeployedCluster) -> Iterator[Match]:
     for name, members in _known_members(cluster):
         if len({frozenset(dledger_members(broker.settings).items()) for broker in members}) > 1:
             yield Match(f"members of {name} name different members", _places(members, _PEERS))
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="no-member",
     finds="a `dLegerSelfId` that `dLegerPeers` lacks",
     severity=Severity.OUTAGE,
     cost="the group has one member less than it seems",
     change="dLegerPeers=n0-HOST:40911;n1-HOST:40911;n2-HOST:40911",
 )
-def no_member(cluster: Cluster) -> Iterator[Match]:
+def no_member(cluster: DeployedCluster) -> Iterator[Match]:
     for name, members in _members_with_ids(cluster):
         for broker in members:
             own_id, peers = broker.settings.get(_OWN_ID, ""), dledger_members(broker.settings)
@@ -113,14 +113,14 @@ def no_member(cluster: Cluster) -> Iterator[Match]:
                 yield _with_service(match, cluster.groups[name])
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="same-member",
     finds="several brokers with one `dLegerSelfId`",
     severity=Severity.OUTAGE,
     cost="the others listen on a wrong port or host, or do not start: the group has fewer members than it seems",
     change="give each the id that dLegerPeers has for its host",
 )
-def same_member(cluster: Cluster) -> Iterator[Match]:
+def same_member(cluster: DeployedCluster) -> Iterator[Match]:
     for name, members in _members_with_ids(cluster):
         for own_id in filter(None, _values(members, _OWN_ID)):
             if len(same := [broker for broker in members if broker.settings.get(_OWN_ID) == own_id]) > 1:
@@ -128,8 +128,10 @@ def same_member(cluster: Cluster) -> Iterator[Match]:
                 yield _with_service(match, cluster.groups[name])
 
 
-@Rule[Cluster](id="even-members", finds="a DLedger group with an even number of members", severity=Severity.OUTAGE)
-def even_members(cluster: Cluster) -> Iterator[Match]:
+@Rule[DeployedCluster](
+    id="even-members", finds="a DLedger group with an even number of members", severity=Severity.OUTAGE
+)
+def even_members(cluster: DeployedCluster) -> Iterator[Match]:
     for name, (first, *_) in cluster.groups.items():
         if (count := first.members) and count % 2 == 0:
             half = count // 2
@@ -142,7 +144,7 @@ def even_members(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="members-missing",
     finds="a DLedger group of which some members were not seen",
     severity=Severity.DOUBT,
@@ -150,7 +152,7 @@ def even_members(cluster: Cluster) -> Iterator[Match]:
     cost="the settings of the others are unknown",
     change="add their files",
 )
-def members_missing(cluster: Cluster) -> Iterator[Match]:
+def members_missing(cluster: DeployedCluster) -> Iterator[Match]:
     for name, members in cluster.groups.items():
         if (count := members[0].members) > 1 and len(members) != count:
             seen = f"{len(members)} {'was' if len(members) == 1 else 'were'} seen"
@@ -182,12 +184,12 @@ def _working_members(members: Sequence[Broker]) -> int:
     return unknown + max(map(len, ids_by_group.values()), default=0)
 
 
-def _known_members(cluster: Cluster) -> Iterator[tuple[str, list[Broker]]]:
+def _known_members(cluster: DeployedCluster) -> Iterator[tuple[str, list[Broker]]]:
     for name, members in cluster.groups.items():
         yield name, [broker for broker in members if broker.members and broker.settings_known]
 
 
-def _members_with_ids(cluster: Cluster) -> Iterator[tuple[str, list[Broker]]]:
+def _members_with_ids(cluster: DeployedCluster) -> Iterator[tuple[str, list[Broker]]]:
     """Yield the members of each group whose files state their ids. A running broker has started with its own."""
     for name, members in _known_members(cluster):
         yield name, [broker for broker in members if broker.file and not {_OWN_ID, _PEERS} & {*broker.placeholders}]

@@ -6,34 +6,34 @@ from dataclasses import replace
 from lab.findings.finding import Counted, Fix, Severity, Where, joined_places
 from lab.findings.forecast import WITH_DISK
 from lab.findings.rule import Match, Rule
-from lab.systems.rocketmq.deployment.cluster import SLAVE, Broker, Cluster, stored_place
+from lab.systems.rocketmq.deployment.cluster import SLAVE, Broker, DeployedCluster, stored_place
 from lab.systems.rocketmq.rules.dledger import reason_without_group
 from lab.systems.rocketmq.rules.promises import copies_before_send_ok, on_5
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="two-masters",
     finds="several masters with one `brokerName`",
     severity=Severity.LOSS,
     cost="name servers know only the one that registered last: messages on the other are not found, or lost",
     change="give one another brokerName; or, as its slave, brokerRole=SLAVE and a brokerId of its own",
 )
-def two_masters(cluster: Cluster) -> Iterator[Match]:
+def two_masters(cluster: DeployedCluster) -> Iterator[Match]:
     return _repeated_ids(cluster, of_masters=True)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="same-id",
     finds="slaves of one group with the same `brokerId`",
     severity=Severity.OUTAGE,
     cost="name servers know one of them at a time",
     change="give each a brokerId of its own",
 )
-def same_id(cluster: Cluster) -> Iterator[Match]:
+def same_id(cluster: DeployedCluster) -> Iterator[Match]:
     return _repeated_ids(cluster, of_masters=False)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="slave-without-id",
     finds="a slave with `brokerId=0`, which does not start",
     severity=Severity.LOSS,
@@ -41,7 +41,7 @@ def same_id(cluster: Cluster) -> Iterator[Match]:
     change="brokerId=1, or another number that no other slave of the group has",
     harmed_by=WITH_DISK,
 )
-def slave_without_id(cluster: Cluster) -> Iterator[Match]:
+def slave_without_id(cluster: DeployedCluster) -> Iterator[Match]:
     for broker in cluster.broker:
         if broker.role == SLAVE and broker.id == 0 and "brokerId" not in broker.placeholders:
             reason = "RocketMQ cannot read its brokerId" if "brokerId" in broker.ignored else "its brokerId is 0"
@@ -49,14 +49,14 @@ def slave_without_id(cluster: Cluster) -> Iterator[Match]:
             yield Match(problem, broker.place("brokerId"), subject=broker.group)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="no-master",
     finds="a group that has only slaves",
     severity=Severity.OUTAGE,
     cost="it takes no messages; or the files of its master are missing in this audit",
     change="start the master, or add its file",
 )
-def no_master(cluster: Cluster) -> Iterator[Match]:
+def no_master(cluster: DeployedCluster) -> Iterator[Match]:
     cause = _cause_of_lone_brokers(cluster)
     for name, members in cluster.groups.items():
         if all(broker.role == SLAVE for broker in members):
@@ -64,7 +64,7 @@ def no_master(cluster: Cluster) -> Iterator[Match]:
             yield Match(problem, _of_missing_broker(members[0], "brokerRole"), subject=name, cause=cause)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="master-alone",
     finds="a group of one broker",
     severity=Severity.LOSS,
@@ -73,7 +73,7 @@ def no_master(cluster: Cluster) -> Iterator[Match]:
     replaces="single-copy",
     counted=Counted.BY_MEASURE,
 )
-def master_alone(cluster: Cluster) -> Iterator[Match]:
+def master_alone(cluster: DeployedCluster) -> Iterator[Match]:
     slave = _misnamed_slave(cluster)
     for broker in _lone_masters(cluster):
         match = Match(f"{broker.group} has no slave", _of_missing_broker(broker, "brokerName"), subject=broker.group)
@@ -93,14 +93,14 @@ def master_alone(cluster: Cluster) -> Iterator[Match]:
         yield match
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="sync-without-slave",
     finds="a `SYNC_MASTER` that waits for a slave and has none",
     severity=Severity.OUTAGE,
     cost="it answers every send with {amount}, never with SEND_OK",
     change="add a slave, or say brokerRole=ASYNC_MASTER",
 )
-def sync_without_slave(cluster: Cluster) -> Iterator[Match]:
+def sync_without_slave(cluster: DeployedCluster) -> Iterator[Match]:
     cause = _cause_of_lone_brokers(cluster)
     for broker in _lone_masters(cluster):
         if broker.role == "SYNC_MASTER" and copies_before_send_ok(broker) > 1:
@@ -110,7 +110,7 @@ def sync_without_slave(cluster: Cluster) -> Iterator[Match]:
             yield Match(problem, place, amount=answer, subject=broker.group, cause=cause)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="slave-refuses-reads",
     finds="no slave has `slaveReadEnable=true`, from 5.0 on",
     severity=Severity.OUTAGE,
@@ -118,7 +118,7 @@ def sync_without_slave(cluster: Cluster) -> Iterator[Match]:
     change="slaveReadEnable=true on slaves",
     counted=Counted.IF_NEW_WITH_REPLICAS,
 )
-def slave_refuses_reads(cluster: Cluster) -> Iterator[Match]:
+def slave_refuses_reads(cluster: DeployedCluster) -> Iterator[Match]:
     for name, members in cluster.groups.items():
         slaves = [broker for broker in members if broker.role == SLAVE and broker.settings_known]
         is_served = any(slave.values["slaveReadEnable"] == "true" for slave in slaves)
@@ -134,24 +134,24 @@ def _of_missing_broker(broker: Broker, key: str) -> Where:
     return replace(broker.place(key), is_unset=True)
 
 
-def _lone_masters(cluster: Cluster) -> Iterator[Broker]:
+def _lone_masters(cluster: DeployedCluster) -> Iterator[Broker]:
     for first, *others in cluster.groups.values():
         if not others and first.members in (0, 1) and first.role != SLAVE and not reason_without_group([first]):
             yield first
 
 
-def _misnamed_slave(cluster: Cluster) -> Broker | None:
+def _misnamed_slave(cluster: DeployedCluster) -> Broker | None:
     """Return the only slave without a master, if there is also exactly one master without a slave."""
     slaves = [members[0] for members in cluster.groups.values() if all(broker.role == SLAVE for broker in members)]
     masters = [*_lone_masters(cluster)] if len(slaves) == 1 else []
     return slaves[0] if len(masters) == 1 and masters[0].master else None
 
 
-def _cause_of_lone_brokers(cluster: Cluster) -> str:
+def _cause_of_lone_brokers(cluster: DeployedCluster) -> str:
     return "misnamed slave" if _misnamed_slave(cluster) else ""
 
 
-def _repeated_ids(cluster: Cluster, *, of_masters: bool) -> Iterator[Match]:
+def _repeated_ids(cluster: DeployedCluster, *, of_masters: bool) -> Iterator[Match]:
     for name, members in cluster.groups.items():
         by_id: dict[int, list[Broker]] = {}
         for broker in () if reason_without_group(members) else members:

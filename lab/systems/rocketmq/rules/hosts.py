@@ -8,7 +8,7 @@ from lab.findings.finding import Severity, joined_places
 from lab.findings.forecast import WITH_DISK
 from lab.findings.rule import Match, Rule
 from lab.systems.rocketmq.deployment.brokers import STORE_KEYS, dledger_members
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, by_domain
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, by_domain
 
 APART: Final = 4
 """How far the listenPorts of two brokers must be apart: each also takes the port 2 below its own, and the next one."""
@@ -17,7 +17,7 @@ _UNLESS_CONTAINERS: Final = ", unless each has a container of its own"
 _OF_PORTS: Final = "RocketMQ, BrokerController.java (initializeRemotingServer) and BrokerStartup.java"
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="one-port",
     cause="one port",
     finds="two brokers that want one port of a host",
@@ -26,7 +26,7 @@ _OF_PORTS: Final = "RocketMQ, BrokerController.java (initializeRemotingServer) a
     source=_OF_PORTS,
     harmed_by=WITH_DISK,
 )
-def one_port(cluster: Cluster) -> Iterator[Match]:
+def one_port(cluster: DeployedCluster) -> Iterator[Match]:
     for host, first, second in _neighbours(cluster):
         common = sorted(ports_of(first).keys() & ports_of(second).keys())
         if common and not first.own_network and not second.own_network:
@@ -40,7 +40,7 @@ def one_port(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="one-address",
     cause="one port",
     finds="two containers that announce one address",
@@ -50,7 +50,7 @@ def one_port(cluster: Cluster) -> Iterator[Match]:
     source=_OF_PORTS,
     harmed_by=WITH_DISK,
 )
-def one_address(cluster: Cluster) -> Iterator[Match]:
+def one_address(cluster: DeployedCluster) -> Iterator[Match]:
     for _, first, second in _neighbours(cluster):
         are_containers = first.own_network and second.own_network
         if are_containers and first.address == second.address and first.settings.get("brokerIP1"):
@@ -61,7 +61,7 @@ def one_address(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="port-of-a-name-server",
     finds="a broker that wants the port of a name server",
     severity=Severity.OUTAGE,
@@ -69,7 +69,7 @@ def one_address(cluster: Cluster) -> Iterator[Match]:
     change="another listenPort",
     source=_OF_PORTS,
 )
-def port_of_a_name_server(cluster: Cluster) -> Iterator[Match]:
+def port_of_a_name_server(cluster: DeployedCluster) -> Iterator[Match]:
     for host, brokers in _brokers_by_host(cluster).items():
         taken = {server.address.rpartition(":")[2] for server in cluster.name_server if server.host == host}
         for broker in (broker for broker in brokers if not broker.own_network):
@@ -79,7 +79,7 @@ def port_of_a_name_server(cluster: Cluster) -> Iterator[Match]:
                     yield Match(problem, broker.place("listenPort"), amount=use)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="one-folder",
     cause="one folder",
     finds="two brokers with one store",
@@ -89,7 +89,7 @@ def port_of_a_name_server(cluster: Cluster) -> Iterator[Match]:
     replaces="shared-store",
     harmed_by=WITH_DISK,
 )
-def one_folder(cluster: Cluster) -> Iterator[Match]:
+def one_folder(cluster: DeployedCluster) -> Iterator[Match]:
     for host, first, second in _neighbours(cluster):
         is_known = not {*first.placeholders, *second.placeholders} & {*STORE_KEYS}
         key = next((key for key in STORE_KEYS if folder_of(first, key) == folder_of(second, key) != ""), "")
@@ -134,11 +134,11 @@ def folder_of(broker: Broker, key: str) -> str:
     return root if key == STORE_KEYS[0] else broker.settings.get(key, f"{root}/commitlog").rstrip("/")
 
 
-def _brokers_by_host(cluster: Cluster) -> dict[str, list[Broker]]:
+def _brokers_by_host(cluster: DeployedCluster) -> dict[str, list[Broker]]:
     """Return the brokers that have yet to start. Running ones have got their ports and folders."""
     return by_domain((broker for broker in cluster.broker if broker.file and cluster.tells_addresses), "host")
 
 
-def _neighbours(cluster: Cluster) -> Iterator[tuple[str, Broker, Broker]]:
+def _neighbours(cluster: DeployedCluster) -> Iterator[tuple[str, Broker, Broker]]:
     for host, brokers in _brokers_by_host(cluster).items():
         yield from ((host, first, second) for first, second in combinations(brokers, 2))

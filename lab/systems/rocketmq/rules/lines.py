@@ -5,10 +5,10 @@ from dataclasses import replace
 
 from lab.findings.finding import Basis, Severity
 from lab.findings.rule import Match, Rule
-from lab.systems.rocketmq.deployment.cluster import Cluster, stored_place
+from lab.systems.rocketmq.deployment.cluster import DeployedCluster, stored_place
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="doubtful-line",
     finds="a line that RocketMQ ignores or misreads: a misspelled key, a comment behind a value",
     severity=Severity.DOUBT,
@@ -18,7 +18,7 @@ from lab.systems.rocketmq.deployment.cluster import Cluster, stored_place
     is_general=True,
     marks_key=True,
 )
-def doubtful_line(cluster: Cluster) -> Iterator[Match]:
+def doubtful_line(cluster: DeployedCluster) -> Iterator[Match]:
     for doubt in cluster.doubts:
         match = Match(doubt.problem, stored_place(doubt.where))
         cost = "the line is ignored and the default is in force, which puts no message at risk"

@@ -8,7 +8,7 @@ from typing import Final
 from lab.findings.finding import Severity
 from lab.findings.rule import Match, Rule
 from lab.plans.topology import NAMESRV
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, loopback, stored_place
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, loopback, stored_place
 
 _KEY: Final = "namesrvAddr"
 _OF_CLIENTS: Final = "the name servers of clients"
@@ -17,7 +17,7 @@ _ADDRESS: Final = re.compile(r"[^\s,;/\uff0c\uff1b\u3001\uff1a]+:[0-9]+")
 """One address as Java reads it. Commas and colons of Chinese keyboards do not separate addresses."""
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="name-server-of-its-own",
     finds="brokers on several hosts that register only with `localhost`",
     severity=Severity.LOSS,
@@ -25,7 +25,7 @@ _ADDRESS: Final = re.compile(r"[^\s,;/\uff0c\uff1b\u3001\uff1a]+:[0-9]+")
     change="namesrvAddr=the addresses by which all hosts reach the same name servers",
     replaces="fragile-failover",
 )
-def name_server_of_its_own(cluster: Cluster) -> Iterator[Match]:
+def name_server_of_its_own(cluster: DeployedCluster) -> Iterator[Match]:
     groups = cluster.groups
     for broker in _with_own_name_server(cluster):
         has_copies = len(groups[broker.group]) > 1
@@ -39,7 +39,7 @@ def name_server_of_its_own(cluster: Cluster) -> Iterator[Match]:
         )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="one-name-server",
     finds="a single name server",
     severity=Severity.OUTAGE,
@@ -47,14 +47,14 @@ def name_server_of_its_own(cluster: Cluster) -> Iterator[Match]:
     change="start a second one on another host, and name both in namesrvAddr of every broker and client",
     replaces="fragile-failover",
 )
-def one_name_server(cluster: Cluster) -> Iterator[Match]:
+def one_name_server(cluster: DeployedCluster) -> Iterator[Match]:
     is_single = len(cluster.name_server) == 1 and cluster.name_server_pods < 2
     if cluster.tells_addresses and is_single and not _with_own_name_server(cluster):
         (server,) = cluster.name_server
         yield Match(f"{server.address} is the only name server", stored_place(server.where), role=NAMESRV)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="no-name-server",
     finds="no `namesrvAddr` in any file",
     severity=Severity.OUTAGE,
@@ -63,7 +63,7 @@ def one_name_server(cluster: Cluster) -> Iterator[Match]:
     change="set namesrvAddr",
     replaces="fragile-failover",
 )
-def no_name_server(cluster: Cluster) -> Iterator[Match]:
+def no_name_server(cluster: DeployedCluster) -> Iterator[Match]:
     is_named = any(broker.settings.get(_KEY) or _KEY in broker.placeholders for broker in cluster.broker)
     if cluster.tells_addresses and not cluster.name_server and not is_named:
         place = replace(cluster.broker[0].place(_KEY), is_unset=True)
@@ -71,7 +71,7 @@ def no_name_server(cluster: Cluster) -> Iterator[Match]:
         yield Match("no broker names a name server", place, severity=severity, role=NAMESRV)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="unknown-name-server",
     finds="a broker that does not register with every name server",
     severity=Severity.OUTAGE,
@@ -79,7 +79,7 @@ def no_name_server(cluster: Cluster) -> Iterator[Match]:
     cost="clients that ask there do not find this broker{amount}",
     cause="the name servers of brokers",
 )
-def unknown_name_server(cluster: Cluster) -> Iterator[Match]:
+def unknown_name_server(cluster: DeployedCluster) -> Iterator[Match]:
     addresses = _addresses(cluster)
     for broker in cluster.broker if cluster.tells_addresses else ():
         if broker.name_servers and (lacking := [one for one in addresses if one not in broker.name_servers]):
@@ -94,14 +94,14 @@ def unknown_name_server(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="client-knows-fewer",
     finds="a client that does not know every name server",
     severity=Severity.OUTAGE,
     milder="a warning if its addresses may be replaced, or no file lists them together with others",
     cause=_OF_CLIENTS,
 )
-def client_knows_fewer(cluster: Cluster) -> Iterator[Match]:
+def client_knows_fewer(cluster: DeployedCluster) -> Iterator[Match]:
     addresses = _addresses(cluster)
     lists = [{*broker.name_servers} for broker in cluster.broker]
     lists += [{*client.name_servers} for client in cluster.client]
@@ -118,7 +118,7 @@ def client_knows_fewer(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="client-asks-elsewhere",
     finds="a client with a name server that no broker names",
     severity=Severity.OUTAGE,
@@ -127,7 +127,7 @@ def client_knows_fewer(cluster: Cluster) -> Iterator[Match]:
     change="write the same addresses into all files",
     cause=_OF_CLIENTS,
 )
-def client_asks_elsewhere(cluster: Cluster) -> Iterator[Match]:
+def client_asks_elsewhere(cluster: DeployedCluster) -> Iterator[Match]:
     addresses = _addresses(cluster)
     for client in cluster.client if cluster.tells_addresses else ():
         if unknown := sorted({*client.name_servers} - {*addresses}):
@@ -140,14 +140,14 @@ def client_asks_elsewhere(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="unreadable-name-server",
     finds="a `namesrvAddr` with commas, blanks or no port",
     severity=Severity.OUTAGE,
     cost="RocketMQ separates addresses by semicolons only, and takes blanks, commas and remarks for a part of the "
     "name: this broker is not registered there, or does not start",
 )
-def unreadable_name_server(cluster: Cluster) -> Iterator[Match]:
+def unreadable_name_server(cluster: DeployedCluster) -> Iterator[Match]:
     for broker in cluster.broker if cluster.tells_addresses else ():
         written = filter(None, broker.settings.get(_KEY, "").split(";"))
         if wrong := [address for address in written if not _ADDRESS.fullmatch(address)]:
@@ -159,7 +159,7 @@ def unreadable_name_server(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-def _addresses(cluster: Cluster) -> list[str]:
+def _addresses(cluster: DeployedCluster) -> list[str]:
     return sorted({server.address for server in cluster.name_server})
 
 
@@ -169,7 +169,7 @@ def _differ_in_form(addresses: Iterable[str], others: Iterable[str]) -> bool:
     return are_numeric.isdisjoint(are_others_numeric)
 
 
-def _with_own_name_server(cluster: Cluster) -> list[Broker]:
+def _with_own_name_server(cluster: DeployedCluster) -> list[Broker]:
     """Return the brokers that name no name server but localhost, if the brokers are on several hosts."""
     if not cluster.tells_addresses or len({broker.host for broker in cluster.broker if broker.host}) < 2:
         return []

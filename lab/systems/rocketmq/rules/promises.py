@@ -6,7 +6,7 @@ from typing import Final
 from lab.findings.finding import DEFAULT_FLUSH, Counted, Fix, Severity
 from lab.findings.rule import Match, Rule
 from lab.systems.rocketmq.deployment.brokers import is_on
-from lab.systems.rocketmq.deployment.cluster import SLAVE, Broker, Cluster
+from lab.systems.rocketmq.deployment.cluster import SLAVE, Broker, DeployedCluster
 from lab.systems.rocketmq.send_ok import copies_of, in_sync_copies
 
 QUORUM_SOURCE: Final = "RocketMQ, CommitLog.java; docs/en/QuorumACK.md"
@@ -26,7 +26,7 @@ def copies_before_send_ok(master: Broker) -> int:
     return copies_of(values | {"brokerRole": master.role})
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="async-master",
     finds="an `ASYNC_MASTER` with a slave",
     severity=Severity.LOSS,
@@ -35,7 +35,7 @@ def copies_before_send_ok(master: Broker) -> int:
     replaces="failover-loses",
     counted=Counted.BY_MEASURE,
 )
-def async_master(cluster: Cluster) -> Iterator[Match]:
+def async_master(cluster: DeployedCluster) -> Iterator[Match]:
     for master in _masters_with_slave(cluster, "ASYNC_MASTER"):
         waits = "brokerRole=SYNC_MASTER" + ("" if master.is_4 else " with inSyncReplicas=2")
         yield Match(
@@ -46,7 +46,7 @@ def async_master(cluster: Cluster) -> Iterator[Match]:
         )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="in-sync-replicas",
     finds="a `SYNC_MASTER` of 5.x without `inSyncReplicas=2`",
     severity=Severity.LOSS,
@@ -55,7 +55,7 @@ def async_master(cluster: Cluster) -> Iterator[Match]:
     replaces="failover-loses",
     counted=Counted.BY_MEASURE,
 )
-def in_sync_replicas(cluster: Cluster) -> Iterator[Match]:
+def in_sync_replicas(cluster: DeployedCluster) -> Iterator[Match]:
     for master in _masters_with_slave(cluster, "SYNC_MASTER"):
         if copies_before_send_ok(master) < 2 and int(copies := master.values["inSyncReplicas"]) < 2:
             value = copies if "inSyncReplicas" in master.settings else f"not set, which means {copies}"
@@ -68,7 +68,7 @@ def in_sync_replicas(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="in-sync-replicas-shrink",
     finds="a `SYNC_MASTER` that stops waiting when its slave falls behind",
     severity=Severity.LOSS,
@@ -78,7 +78,7 @@ def in_sync_replicas(cluster: Cluster) -> Iterator[Match]:
     replaces="failover-loses",
     counted=Counted.BY_MEASURE,
 )
-def in_sync_replicas_shrink(cluster: Cluster) -> Iterator[Match]:
+def in_sync_replicas_shrink(cluster: DeployedCluster) -> Iterator[Match]:
     for master in _masters_with_slave(cluster, "SYNC_MASTER"):
         if copies_before_send_ok(master) < 2 <= int(master.values["inSyncReplicas"]):
             problem = (
@@ -88,7 +88,7 @@ def in_sync_replicas_shrink(cluster: Cluster) -> Iterator[Match]:
             yield Match(problem, master.place("enableAutoInSyncReplicas"), subject=master.group)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="async-flush",
     finds="`ASYNC_FLUSH`, except with DLedger",
     severity=Severity.LOSS,
@@ -98,7 +98,7 @@ def in_sync_replicas_shrink(cluster: Cluster) -> Iterator[Match]:
     replaces="unsynced",
     counted=Counted.BY_MEASURE,
 )
-def async_flush(cluster: Cluster) -> Iterator[Match]:
+def async_flush(cluster: DeployedCluster) -> Iterator[Match]:
     for master, others in _masters(cluster):
         if master.values["flushDiskType"] == "ASYNC_FLUSH":
             has_copy = any(master.appointed or other.role == SLAVE for other in others)
@@ -114,14 +114,14 @@ def async_flush(cluster: Cluster) -> Iterator[Match]:
             )
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="transient-pool",
     finds="`transientStorePoolEnable` on a master that waits for neither disk nor slave",
     severity=Severity.LOSS,
     cost="when its process ends, the last 200 ms are gone",
     change="transientStorePoolEnable=false",
 )
-def transient_pool(cluster: Cluster) -> Iterator[Match]:
+def transient_pool(cluster: DeployedCluster) -> Iterator[Match]:
     key = "transientStorePoolEnable"
     for master, _ in _masters(cluster):
         waits = master.values["flushDiskType"] != "ASYNC_FLUSH" or copies_before_send_ok(master) > 1
@@ -130,7 +130,7 @@ def transient_pool(cluster: Cluster) -> Iterator[Match]:
             yield Match(problem, master.place(key), fixes=(Fix(key, "false"),), subject=master.group)
 
 
-def _masters(cluster: Cluster) -> Iterator[tuple[Broker, list[Broker]]]:
+def _masters(cluster: DeployedCluster) -> Iterator[tuple[Broker, list[Broker]]]:
     """Yield each master whose settings are known, with the other brokers of its group. Where controllers appoint the
     master, any broker may be it."""
     for first, *others in cluster.groups.values():
@@ -139,7 +139,7 @@ def _masters(cluster: Cluster) -> Iterator[tuple[Broker, list[Broker]]]:
                 yield master, others
 
 
-def _masters_with_slave(cluster: Cluster, role: str) -> Iterator[Broker]:
+def _masters_with_slave(cluster: DeployedCluster, role: str) -> Iterator[Broker]:
     for master, others in _masters(cluster):
         if master.role == role and any(other.role == SLAVE for other in others):
             yield master

@@ -5,33 +5,33 @@ from typing import Final
 
 from lab.findings.finding import Severity
 from lab.findings.rule import Match, Rule
-from lab.systems.rocketmq.deployment.cluster import Cluster
+from lab.systems.rocketmq.deployment.cluster import DeployedCluster
 
 _COST: Final = "what is sent now has one copy less than it seems: if the master's disk is lost, so are these messages"
 _CHANGE: Final = "check the link between the two (haListenPort, or the port in dLegerPeers), and the replica's log"
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="copies-nothing",
     finds="a running replica that lags and does not catch up",
     severity=Severity.LOSS,
     cost=_COST,
     change=_CHANGE,
 )
-def copies_nothing(cluster: Cluster) -> Iterator[Match]:
+def copies_nothing(cluster: DeployedCluster) -> Iterator[Match]:
     for broker in (broker for broker in cluster.broker if broker.lacks):
         problem = f"{broker.name} copies nothing from its master: it lacks {broker.lacks:,} bytes"
         yield Match(problem, broker.address, subject=broker.name)
 
 
-@Rule[Cluster](
+@Rule[DeployedCluster](
     id="replicas-not-connected",
     finds="a running master to which not all replicas are connected",
     severity=Severity.LOSS,
     cost=_COST,
     change=_CHANGE,
 )
-def replicas_not_connected(cluster: Cluster) -> Iterator[Match]:
+def replicas_not_connected(cluster: DeployedCluster) -> Iterator[Match]:
     for name, members in cluster.groups.items():
         connected = [broker.connected for broker in members if broker.connected is not None]
         if connected and max(connected) < len(members) - 1 and not any(broker.lacks for broker in members):

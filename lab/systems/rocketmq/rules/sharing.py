@@ -7,15 +7,15 @@ from lab.findings.finding import ONE_HOST_CAUSE, Counted, Severity, Where, joine
 from lab.findings.forecast import WITH_DISK
 from lab.findings.rule import Check, Match, Rule
 from lab.plans.topology import NAMESRV, majority
-from lab.systems.rocketmq.deployment.cluster import Broker, Cluster, by_domain, stored_place
+from lab.systems.rocketmq.deployment.cluster import Broker, DeployedCluster, by_domain, stored_place
 
 _SOURCE: Final = "RocketMQ, docs/en/Deployment.md"
 
 
-def _replicas_check(domain: str, phrase: str, cost: str) -> Check[Cluster]:
+def _replicas_check(domain: str, phrase: str, cost: str) -> Check[DeployedCluster]:
     """Return a check for groups that fail with one domain. ``cost`` may have {group} and {copies}."""
 
-    def check(cluster: Cluster) -> Iterator[Match]:
+    def check(cluster: DeployedCluster) -> Iterator[Match]:
         for name, members in cluster.groups.items():
             voters = members[0].members
             fatal = max(2, voters - majority(voters) + 1) if voters else len(members)  # so many failed members
@@ -43,8 +43,8 @@ def _place_of(broker: Broker) -> Where:
     return stored_place(broker.container) if broker.container else Where(broker.file or broker.address, broker.file)
 
 
-def _name_servers_rule(domain: str, phrase: str, replaces: str = "") -> Rule[Cluster]:
-    def check(cluster: Cluster) -> Iterator[Match]:
+def _name_servers_rule(domain: str, phrase: str, replaces: str = "") -> Rule[DeployedCluster]:
+    def check(cluster: DeployedCluster) -> Iterator[Match]:
         for shared, servers in by_domain(cluster.name_server, domain).items():
             if len(servers) == len(cluster.name_server) > 1:
                 places = joined_places(stored_place(server.where) for server in servers)

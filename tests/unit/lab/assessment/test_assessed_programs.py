@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from checkers.programs.faults import FaultTimes
-from checkers.programs.result import WEAK_ACKNOWLEDGEMENT, Finding, FlowFigures
+from checkers.programs.result import WEAK_ACKNOWLEDGEMENT, FlowFigures, ProgramFinding
 from checkers.risk import RiskGap
 from checkers.verdict import Severity
 from lab.assessment.program_result import ProgramResult
@@ -14,11 +14,11 @@ from lab.assessment.trials.program_rows import lacks_only_risk, program_row
 from lab.commands.cli import main
 from lab.events import EVENTS
 from lab.programs.fault_names import KILLS_AT_WORK, OF_SPARED_NODES
-from lab.programs.trial_result import Trial
+from lab.programs.trial_result import TrialResult
 
 KILL_LEADER, KILL_CONSUMER = (event for event in EVENTS if event.name in ("kill-leader", "kill-consumer"))
 SERVED = {"failover": True, "producers": True}
-STUCK = Finding("standstill", Severity.UNDECIDED, "shop-1 stalled; its last lines:\n  \rmy secret", ("shop-1",))
+STUCK = ProgramFinding("standstill", Severity.UNDECIDED, "shop-1 stalled; its last lines:\n  \rmy secret", ("shop-1",))
 
 
 def fault_row(fault_id="leader", is_steady=True, reaction=SERVED, gap=None, state="recovered"):
@@ -40,7 +40,7 @@ def trial_with(*findings, faults=(), redelivered=None, **figures):
         "records": [record],
     }
     times = [FaultTimes(row["id"], "kill:leader", "", False, 0) for row in rows]
-    return Trial("", "", FlowFigures(**figures), findings, json.dumps(verdict).encode(), times)
+    return TrialResult("", "", FlowFigures(**figures), findings, json.dumps(verdict).encode(), times)
 
 
 @pytest.mark.parametrize(
@@ -51,10 +51,10 @@ def trial_with(*findings, faults=(), redelivered=None, **figures):
         (trial_with(never_handled=["7"]), ProgramResult.LOSS, False),
         (trial_with(skipped_at_start=["1"]), ProgramResult.UNPROMISED, False),
         (trial_with(STUCK), ProgramResult.STUCK, False),
-        (trial_with(Finding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, "acks=1")), ProgramResult.AT_RISK, False),
+        (trial_with(ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, "acks=1")), ProgramResult.AT_RISK, False),
         (trial_with(faults=[fault_row(reaction={"failover": True, "producers": False})]), ProgramResult.STALL, False),
-        (trial_with(Finding("unproven", Severity.UNDECIDED, "no read")), ProgramResult.UNDECIDED, False),
-        (trial_with(Finding("unproven", Severity.NOTE, "shared keys")), ProgramResult.UNDECIDED, False),
+        (trial_with(ProgramFinding("unproven", Severity.UNDECIDED, "no read")), ProgramResult.UNDECIDED, False),
+        (trial_with(ProgramFinding("unproven", Severity.NOTE, "shared keys")), ProgramResult.UNDECIDED, False),
         (trial_with(faults=[fault_row(gap=RiskGap.IDLE_WINDOW)]), ProgramResult.UNDECIDED, True),
         (trial_with(faults=[fault_row(reaction=SERVED | {"consumers": False})]), ProgramResult.STALL, False),
         (trial_with(faults=[fault_row(is_steady=False)]), ProgramResult.UNDECIDED, True),

@@ -12,7 +12,7 @@ from lab.audit.result import Audit
 from lab.audit.sources import AuditOptions, audit_source, audit_unwrapped
 from lab.commands.cli import main
 from lab.findings.finding import Finding
-from lab.systems.rocketmq.deployment.cluster import Cluster
+from lab.systems.rocketmq.deployment.cluster import DeployedCluster
 from lab.systems.rocketmq.deployment.described import unwrapped_cluster
 
 EXAMPLES = Path(__file__).resolve().parents[4] / "examples" / "audit"
@@ -58,12 +58,12 @@ def audit_of_folder(folder: Path, version: str | None = None) -> Audit:
     return audit
 
 
-def nodes_in(folder: Path, release: tuple[int, ...] = ()) -> Cluster:
+def nodes_in(folder: Path, release: tuple[int, ...] = ()) -> DeployedCluster:
     """Return the single nodes of the one RocketMQ cluster in a folder, as the audit reads them."""
     return audit_of_folder(folder, ".".join(map(str, release)) or None).nodes
 
 
-def audit_of_running(cluster: Cluster) -> Audit:
+def audit_of_running(cluster: DeployedCluster) -> Audit:
     return audit_unwrapped("rocketmq", unwrapped_cluster(cluster, None, None), None, AuditOptions()).worst
 
 

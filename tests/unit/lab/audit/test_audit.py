@@ -12,7 +12,7 @@ from lab.commands.cli import main
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.planfile import build_plan
-from lab.systems.rocketmq.deployment.cluster import Cluster, read_cluster, write_cluster
+from lab.systems.rocketmq.deployment.cluster import DeployedCluster, read_cluster, write_cluster
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 from lab.systems.rocketmq.rules import findings
 from tests.unit.lab.audit.clusters import nodes_in
@@ -21,13 +21,13 @@ AUDITED = Path(__file__).resolve().parents[4] / "docs" / "audited"
 HOSTILE = "<script>alert(1)</script>|`x`"
 
 
-def written(folder: Path, **files: str) -> Cluster:
+def written(folder: Path, **files: str) -> DeployedCluster:
     for name, text in files.items():
         (folder / f"{name}.conf").write_text(text.replace(";;", "\n"), encoding="utf-8")
     return nodes_in(folder)
 
 
-def kinds(cluster: Cluster) -> set[str]:
+def kinds(cluster: DeployedCluster) -> set[str]:
     return {finding.kind for finding in findings(cluster)}
 
 
@@ -147,7 +147,7 @@ def test_what_stands_behind_a_value_is_a_part_of_it_to_rocketmq(tmp_path: Path) 
     assert "before 5.2" in doubts[-1]
 
 
-def _saved(path: Path, cluster: Cluster) -> Path:
+def _saved(path: Path, cluster: DeployedCluster) -> Path:
     path.write_text(write_cluster(cluster), encoding="utf-8")
     return path
 

@@ -12,7 +12,7 @@ from lab.audit.sources import AuditOptions, audit_source
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.plans.plan import ROCKETMQ
 from lab.plans.planfile import build_plan
-from lab.systems.rocketmq.deployment.cluster import Cluster, read_cluster, write_cluster
+from lab.systems.rocketmq.deployment.cluster import DeployedCluster, read_cluster, write_cluster
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 from lab.systems.rocketmq.rules import findings
 from lab.systems.rocketmq.running_cluster import running_cluster
@@ -36,17 +36,17 @@ ELECTS = "brokerName=d;;enableDLegerCommitLog=true;;dLegerSelfId=n{};;dLegerPeer
 SURE = "allAckInSyncStateSet=true\nminInSyncReplicas=2"
 
 
-def folder(path: Path, *, encoding: str = "utf-8", **files: str) -> Cluster:
+def folder(path: Path, *, encoding: str = "utf-8", **files: str) -> DeployedCluster:
     for name, text in files.items():
         (path / f"{name}.conf").write_text(text.replace(";;", "\n"), encoding=encoding, newline="\r\n")
     return nodes_in(path)
 
 
-def kinds(cluster: Cluster) -> set[str]:
+def kinds(cluster: DeployedCluster) -> set[str]:
     return {finding.kind for finding in findings(cluster)}
 
 
-def controlled(path: Path, controllers: str = THREE, more: str = SURE) -> Cluster:
+def controlled(path: Path, controllers: str = THREE, more: str = SURE) -> DeployedCluster:
     texts = {f"n{number}": CONTROLLED.format(controllers=controllers, number=number, more=more) for number in (1, 2, 3)}
     return folder(path, encoding="gbk", **texts)
 
@@ -145,7 +145,7 @@ def test_the_promise_of_5_x_may_shrink_and_4_9_does_not_know_it(tmp_path: Path) 
     )
     assert kinds(cluster) >= {"in-sync-replicas-shrink", "in-sync-replicas"}
     old = tuple(msgspec.structs.replace(broker, version="V4_9_7") for broker in cluster.broker)
-    assert not [kind for kind in kinds(Cluster(broker=old)) if kind.startswith("in-sync")]
+    assert not [kind for kind in kinds(DeployedCluster(broker=old)) if kind.startswith("in-sync")]
 
 
 def test_names_and_addresses_of_the_same_name_servers(tmp_path: Path) -> None:

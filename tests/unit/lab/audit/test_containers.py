@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from lab.discovery.users_cluster import UnappliedFiles
-from lab.systems.rocketmq.deployment.cluster import Cluster
+from lab.systems.rocketmq.deployment.cluster import DeployedCluster
 from lab.systems.rocketmq.rules import findings
 from tests.unit.lab.audit.clusters import audit_of_folder, nodes_in
 
@@ -33,11 +33,11 @@ def written(folder: Path, text: str) -> Path:
     return folder
 
 
-def cluster_of(folder: Path, text: str) -> Cluster:
+def cluster_of(folder: Path, text: str) -> DeployedCluster:
     return nodes_in(written(folder, text))
 
 
-def kinds(cluster: Cluster) -> str:
+def kinds(cluster: DeployedCluster) -> str:
     return " ".join(sorted(finding.kind for finding in findings(cluster)))
 
 

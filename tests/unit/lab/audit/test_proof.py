@@ -15,7 +15,7 @@ from lab.commands.cli import main
 from lab.errors import InterruptedJudgingError
 from lab.finished_runs.outcome import NOT_RUN, Outcome
 from lab.show import Silent
-from lab.systems.rocketmq.deployment.cluster import APPOINTED, Broker, Cluster, read_cluster
+from lab.systems.rocketmq.deployment.cluster import APPOINTED, Broker, DeployedCluster, read_cluster
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
 AUDITED = Path(__file__).resolve().parents[4] / "docs" / "audited"
@@ -116,7 +116,7 @@ def test_an_interrupted_proof_goes_on_where_it_was(tmp_path: Path, monkeypatch) 
     assert len(ran) == len(domains) + 2, "another plan of the same thing has no row yet"
 
 
-def with_release(cluster: Cluster, version: str) -> Cluster:
+def with_release(cluster: DeployedCluster, version: str) -> DeployedCluster:
     brokers = tuple(msgspec.structs.replace(broker, version=version) for broker in cluster.broker)
     return msgspec.structs.replace(cluster, broker=brokers)
 
@@ -139,7 +139,7 @@ def domains_of(version: str, role: str = "ASYNC_MASTER", size: int = 2, **more) 
         Broker(group="g", id=n, address=f"h{n}:1", host=f"h{n}", room="a", role=role, version=version, **more)
         for n, role in enumerate(roles)
     ]
-    cluster = Cluster(broker=tuple(brokers))
+    cluster = DeployedCluster(broker=tuple(brokers))
     (lab_cluster,), _ = lab_clusters(cluster, "rocketmq" if role == APPOINTED else "")
     return {domain.title: domain for domain in failure_domains(cluster, lab_cluster)}
 

@@ -7,7 +7,7 @@ import pytest
 
 from benches.simulated_cluster import SimulatedCluster
 from lab.systems.rocketmq import running_cluster as audited
-from lab.systems.rocketmq.deployment.cluster import Cluster
+from lab.systems.rocketmq.deployment.cluster import DeployedCluster
 from lab.systems.rocketmq.rules import findings
 from lab.systems.rocketmq.running_cluster import running_cluster
 from nodes.remoting.codes import RequestCode
@@ -18,11 +18,11 @@ from tests.unit.nodes.group_support import Group
 COPIES = {"copies-nothing", "replicas-not-connected"}
 
 
-def kinds(cluster: Cluster) -> set[str]:
+def kinds(cluster: DeployedCluster) -> set[str]:
     return {finding.kind for finding in findings(cluster)}
 
 
-async def audit_when(address: str, brokers: int) -> Cluster:
+async def audit_when(address: str, brokers: int) -> DeployedCluster:
     """Audit the cluster when this many brokers are registered, each with its settings."""
     while True:
         cluster = await asyncio.to_thread(running_cluster, (address,))
@@ -40,7 +40,7 @@ def test_a_slave_counts_if_it_copies(
     """Both slaves are registered, and their settings are the same but for the address from which they copy."""
     monkeypatch.setattr(audited, "COPIED_WITHIN_S", 3.0 if copies else 0.5)
 
-    async def run() -> Cluster:
+    async def run() -> DeployedCluster:
         async with (
             name_server(tmp_path) as (address, _),
             running(settings(tmp_path, "a", broker_role=SYNC, namesrv_addr=(address,))) as master,
@@ -62,7 +62,7 @@ def test_a_slave_counts_if_it_copies(
 def test_a_group_has_the_members_of_today(tmp_path: Path) -> None:
     """The files of its first members name three, and that of the fourth four."""
 
-    async def run() -> Cluster:
+    async def run() -> DeployedCluster:
         async with name_server(tmp_path) as (address, _):
             group = Group(tmp_path, namesrv_addr=(address,))
             try:
@@ -85,7 +85,7 @@ def test_a_group_has_the_members_of_today(tmp_path: Path) -> None:
 def test_an_address_without_a_host_is_not_asked() -> None:
     """It leads to whatever listens on this machine: here to the broker itself, so that nothing else can be reached."""
 
-    async def run() -> tuple[Cluster, list[int]]:
+    async def run() -> tuple[DeployedCluster, list[int]]:
         simulated = SimulatedCluster(2)
         address = await simulated.start()
         try:

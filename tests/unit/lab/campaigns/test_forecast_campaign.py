@@ -13,7 +13,7 @@ from lab.assessment.result import CONSUMERS, Result
 from lab.campaigns.forecasts import draws
 from lab.campaigns.forecasts.deployments import Deployment, Edit, choices_of, drawn_deployment, edited, systems
 from lab.campaigns.forecasts.draws import Draw, draw_of, hits_leader, is_safe
-from lab.campaigns.forecasts.score import Agreement, Comparison, exit_code_of, report_lines
+from lab.campaigns.forecasts.score import Agreement, MeasuredDraw, exit_code_of, report_lines
 from lab.discovery.reading import read_configuration
 from lab.discovery.shipped_examples import example_files
 from lab.errors import ExitCode, PlanError
@@ -32,7 +32,7 @@ CONSUMERS_WAITED = replace(LUCKY, waited_for_healing=(CONSUMERS,))
 
 
 def compared(forecast, row):
-    return Comparison(Draw("nats", 7, Deployment(("nodes=3",), {}), Path("conf"), None, forecast), row)
+    return MeasuredDraw(Draw("nats", 7, Deployment(("nodes=3",), {}), Path("conf"), None, forecast), row)
 
 
 @pytest.mark.parametrize(

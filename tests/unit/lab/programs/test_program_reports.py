@@ -8,10 +8,10 @@ import pytest
 from checkers import judgement
 from checkers.history.builder import build_history
 from checkers.history.event import Event
+from checkers.programs.result import ProgramFinding
 from checkers.verdict import Severity
 from lab.programs.application_history import (
     Acknowledgement,
-    Finding,
     Reading,
     application_events,
     application_meta,
@@ -52,7 +52,7 @@ def judged(*, is_lost=False, kind="kill", habits=(), findings=()):
 
 @pytest.mark.parametrize(("severity", "word"), list(zip(Severity, ("invalid", "unknown", "valid"), strict=True)))
 def test_the_stored_findings_of_an_earlier_release_give_their_verdict(severity, word):
-    verdict = judged(findings=[Finding("stored-twice", severity, "1 was stored twice")])
+    verdict = judged(findings=[ProgramFinding("stored-twice", severity, "1 was stored twice")])
     assert verdict.valid.word == word
     assert "the cluster broke" not in " ".join(verdict.summary.why)
 
