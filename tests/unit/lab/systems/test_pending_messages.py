@@ -104,7 +104,7 @@ def nats_consumer(held=0, undelivered=0, floor=4, delivered=7, **config):
     ],
 )
 def test_nats_holds_messages_between_the_ack_floor_and_the_last_delivery(consumer, ranges, is_exact, redelivery_s):
-    (pending,) = nats.pending_in({"total": 1, "consumers": [consumer]})
+    (pending,) = nats.parse_consumer_list({"total": 1, "consumers": [consumer]})
     assert (pending.ranges, pending.is_exact, pending.redelivery_s) == (ranges, is_exact, redelivery_s)
 
 
@@ -118,7 +118,7 @@ def test_nats_holds_messages_between_the_ack_floor_and_the_last_delivery(consume
 )
 def test_a_listing_of_nats_that_lacks_a_consumers_state_is_no_answer(listing):
     with pytest.raises(LookupError):
-        nats.pending_in(listing)
+        nats.parse_consumer_list(listing)
 
 
 def test_entries_of_a_stream_are_pending_by_their_rank(monkeypatch):
