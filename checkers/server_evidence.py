@@ -15,6 +15,7 @@ from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.explanation.loss_traces import loss_traces, trace_of_crash
 from checkers.explanation.message_causes import causes_of_lost, totals
+from checkers.explanation.service_traces import redelivery_traces, stall_traces
 from checkers.facts.facts import Facts
 from checkers.node_logs.kinds import LINE_CHARS
 from checkers.node_logs.reading import LogEntry, log_files, node_entries
@@ -43,6 +44,8 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         read_logs = _log_reader(facts, folder)
         of_crashes = _crash_traces(facts, verdict, folder, read_logs)
         traces = [*loss_traces(facts, verdict, read_logs), *of_crashes]
+        traces += stall_traces(facts, verdict, read_logs)
+        traces += redelivery_traces(facts, verdict, read_logs)
         matches = [(trace, recognize(trace) if recognize else ()) for trace in traces]
         defects = [defect for _, matched in matches for defect in matched]
         lines = _quoted_lines(facts, folder, traces, defects)

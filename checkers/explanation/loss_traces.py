@@ -79,7 +79,7 @@ def trace_of_crash(facts: Facts, outcome: CrashOutcome, report: CrashReport, log
         last_ack=outcome.time,
         claims=facts.history.meta.claims,
         faults=tuple(
-            _traced(fault) for fault in facts.cluster_windows if fault.injected.holds and fault.touches([node])
+            traced_fault(fault) for fault in facts.cluster_windows if fault.injected.holds and fault.touches([node])
         ),
         crashes=_crashes(facts, [node]),
         logs={node: log},
@@ -98,7 +98,7 @@ def _groups_never_recovered(verdict: Verdict) -> list[str]:
 
 def _trace_of_outage(facts: Facts, group: str, read_logs: Callable[[str], Sequence[LogEntry]]) -> LossTrace | None:
     """Return the trace of a group that never recovered, about the time of its last fault. None if it had no fault."""
-    members, faults = _members_and_faults(facts, group)
+    members, faults = members_and_faults(facts, group)
     if not faults:
         return None
     last = max(faults, key=lambda fault: fault.heal_end)
@@ -108,7 +108,7 @@ def _trace_of_outage(facts: Facts, group: str, read_logs: Callable[[str], Sequen
         first_sent=last.inject_begin,
         last_ack=last.heal_end,
         claims=facts.history.meta.claims,
-        faults=tuple(map(_traced, faults)),
+        faults=tuple(map(traced_fault, faults)),
         crashes=_crashes(facts, members),
         logs={node: read_logs(node) for node in members},
         nodes=tuple(node for node in members if last.touches([node])),
@@ -117,7 +117,7 @@ def _trace_of_outage(facts: Facts, group: str, read_logs: Callable[[str], Sequen
     )
 
 
-def _members_and_faults(facts: Facts, group: str) -> tuple[list[str], list[Window]]:
+def members_and_faults(facts: Facts, group: str) -> tuple[list[str], list[Window]]:
     """Return the nodes of a group, or of all if it is not known, and the proven faults that hit them."""
     known = facts.history.meta.groups
     groups = [known[group]] if group in known else known.values()
@@ -125,7 +125,7 @@ def _members_and_faults(facts: Facts, group: str) -> tuple[list[str], list[Windo
     return members, [fault for fault in facts.cluster_windows if fault.injected.holds and fault.touches(members)]
 
 
-def _traced(fault: Window) -> TracedFault:
+def traced_fault(fault: Window) -> TracedFault:
     return TracedFault(fault.effects, fault.targets, fault.inject_begin, fault.heal_end)
 
 
@@ -157,7 +157,7 @@ def _not_indexed(facts: Facts) -> Iterator[_Messages]:
 
 def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[LogEntry]]) -> LossTrace:
     meta, sends, time = facts.history.meta, facts.history.sends, facts.history.events.time
-    members, of_group = _members_and_faults(facts, loss.group)
+    members, of_group = members_and_faults(facts, loss.group)
     first_sent, last_ack = int(time[sends.invoked[loss.rows]].min()), int(time[sends.returned[loss.rows]].max())
     related = _related_faults(of_group, loss.faults, first_sent, last_ack)
     copies = _copies(facts, loss)
@@ -176,7 +176,7 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         acknowledgers=frozenset(filter(None, (node_of(facts, number) for number in named))),
         claims=meta.claims,
         is_topic_gone=loss.is_topic_gone,
-        faults=tuple(map(_traced, of_group)),
+        faults=tuple(map(traced_fault, of_group)),
         crashes=_crashes(facts, members),
         copies=copies,
         logs={node: read_logs(node) for node in members},

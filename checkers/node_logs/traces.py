@@ -21,6 +21,12 @@ last fault in place of those of sends."""
 AFTER_CRASH: Final = "after crash"
 """A crashed node did not start, or lacked its topic or a consumer group. The cause of such a trace is the name of that
 finding, and its times are those of the node's start and of the finding."""
+STALLED: Final = "stalled"
+"""The group did not serve although it had a quorum. Such a trace has the times of that stall, and also the logs of
+the name servers."""
+REDELIVERED: Final = "redelivered"
+"""Consumers got more messages again than the plan's bound allows. Such a trace has the times of the first and the last
+redelivery."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +68,26 @@ class LogBounds:
     leads: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class TracedRoute:
+    """The nodes of a group by their ids, as a name server listed them for a topic."""
+
+    time: int
+    name_server: str
+    topic: str
+    brokers: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OffsetRollback:
+    """A consumer group was told a smaller offset than it had last committed. A node is empty if no answer names it."""
+
+    committed_at: int
+    committed_to: str
+    fetched_at: int
+    fetched_from: str
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LossTrace:
     """Acknowledged messages of one group with the same `outcome` and `cause`. Times are those of the history."""
@@ -84,6 +110,8 @@ class LossTrace:
     begin: int = 0
     end: int = 0
     crash: CrashReport | None = None  # only with the outcome `AFTER_CRASH`
+    routes: Sequence[TracedRoute] = field(default=(), repr=False)  # only with `STALLED`
+    rollbacks: Sequence[OffsetRollback] = ()  # only with `REDELIVERED`
 
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
         """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern."""

@@ -20,6 +20,8 @@ from checkers.verdict import Anomaly, Findings, Severity
 
 REDELIVERED: Final = "redelivered"
 """The name of the count of redeliveries, and of their bound."""
+EXCEEDED: Final = "redelivered-exceeded"
+"""The finding about more redeliveries than their bound allows."""
 BY_FAULT: Final = "redeliveries"
 """The name of the table that has their number for each group and fault."""
 
@@ -46,6 +48,5 @@ def count_redeliveries(facts: Facts, groups: Sequence[str], findings: Findings) 
         text = f"{count}, allowed are {bound:,}; the first was {value} at {history.time_of(event) / 1e9:.3f} s"
         fault = max(table, key=lambda row: row["messages"])["fault"]
         findings.found(
-            Anomaly("redelivered-exceeded", Severity.VIOLATION, text, values=(value,), ops=(event,), core=(event,),
-                    fault=fault)
-        )  # fmt: skip
+            Anomaly(EXCEEDED, Severity.VIOLATION, text, values=(value,), ops=(event,), core=(event,), fault=fault)
+        )

@@ -48,6 +48,8 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 NAME: Final = CheckCode.PROGRESS_WITH_QUORUM
 TITLE: Final = "progress whenever a quorum is reachable"
 
+STALL: Final = "stall"
+"""The finding about a group that did not serve although it had to."""
 NEVER_RECOVERED: Final = "never-recovered"
 """The finding about a group that did not serve again after all healings."""
 
@@ -323,7 +325,7 @@ def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findin
     ops = _stalled_sends(facts, stall)
     severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
     findings.found(
-        Anomaly("stall", severity, text, stall.group, ops=ops, core=ops,
+        Anomaly(STALL, severity, text, stall.group, ops=ops, core=ops,
                 fault=window.id if window is not None else None)
     )  # fmt: skip
 

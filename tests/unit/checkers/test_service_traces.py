@@ -1,0 +1,48 @@
+"""Stalls and excess redeliveries have traces too, so that a system can recognize defects that lose nothing."""
+
+import pytest
+
+from checkers.explanation.service_traces import redelivery_traces, stall_traces
+from checkers.facts.facts import gather
+from checkers.judgement import judge
+from checkers.node_logs.traces import REDELIVERED, STALLED
+from tests.unit.checkers.raft import SERVERS, THREE
+from tests.unit.checkers.story import NODES, Story
+from tests.unit.checkers.test_consumer_offsets_kept import answered_by
+from tests.unit.checkers.test_progress_with_quorum import run
+
+MASTER, SLAVE = NODES
+
+
+def traces_of(collect, story):
+    history = story.history()
+    return list(collect(gather(history), judge(history), lambda node: ()))
+
+
+def test_the_longest_stall_is_traced_with_the_logs_of_the_name_servers():
+    story = run(lambda _, load: load.until(5).until(9, "fail").until(12).until(22, "fail").until(25))
+    (trace,) = traces_of(stall_traces, story)
+    assert (trace.outcome, trace.first_sent // 10**9) == (STALLED, 12)
+    assert set(trace.logs) == {*THREE, *SERVERS}
+    assert traces_of(stall_traces, run(lambda _, load: load.until(25))) == []
+
+
+def redelivering(bound, fetched):
+    """A group commits 2 to the slave, fetches its offset from the master, and gets one message again."""
+    story = Story(bounds={"redelivered": bound})
+    story.reader = story.group
+    story.tell("0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1 1>poll 1<poll=[0:a,1:b] 1>handle=[0:a,1:b] 1<handle")
+    answered_by(SLAVE, "1>commit(2) 1<commit(2)", story)
+    answered_by(MASTER, f"2>fetch 2<fetch({fetched})", story)
+    return story.at(5).tell("2>seek@1 2<poll=[1:b]").drain("[a,b]")
+
+
+@pytest.mark.parametrize(("fetched", "rollbacks"), [(1, [(f"{SLAVE}:10911", f"{MASTER}:10911")]), (2, [])])
+def test_excess_redeliveries_are_traced_with_the_offsets_that_moved_back(fetched, rollbacks):
+    (trace,) = traces_of(redelivery_traces, redelivering(0, fetched))
+    assert (trace.outcome, trace.first_sent // 10**9, trace.messages) == (REDELIVERED, 5, 0)
+    assert [(each.committed_to, each.fetched_from) for each in trace.rollbacks] == rollbacks
+
+
+def test_redeliveries_within_their_bound_have_no_trace():
+    assert traces_of(redelivery_traces, redelivering(1, 1)) == []
