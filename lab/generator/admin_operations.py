@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from checkers.claims import Claims
 from checkers.text.formatting import listed
-from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, SAME, SWITCH, ClusterTable, Plan
+from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, RECONFIGURE, SAME, SWITCH, ClusterTable, Plan
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
 from nemesis.topic_lever import ALTER, TopicChange
@@ -88,6 +88,8 @@ def _why_no_promotion(plan: Plan, claims: Claims) -> str:
         return "the former leader would return as a second leader"
     if plan.cluster.promote_by == SWITCH:
         return f"cluster.promote_by = {SWITCH} needs a leader that answers"
+    if plan.cluster.promote_by == RECONFIGURE:
+        return f"cluster.promote_by = {RECONFIGURE} promises nothing"
     return _why_refused(claims, PROMOTE, "kill")
 
 

@@ -79,8 +79,9 @@ LEVERS = ("nft", "iptables")
 FAST_HEAL = "fast-heal"
 TCPS = (FAST_HEAL, "linux")
 SWITCH = "switch"
+RECONFIGURE = "reconfigure"
 DISKS = ("folder", "ext4", "xfs")
-PROMOTE_BYS = ("call", "restart", SWITCH)
+PROMOTE_BYS = ("call", "restart", SWITCH, RECONFIGURE)
 AS_IT_WAS = "as-it-was"
 EMPTY = "empty"
 COPIED = "copied"
@@ -271,7 +272,8 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         str,
         key_doc(
             "mode master-slave: how a slave is promoted: call (an admin call), restart (brokerId and brokerRole "
-            "edited, then restarted) or switch (mqadmin switchMaster, which loses nothing while the master answers)",
+            "edited, then restarted), switch (mqadmin switchMaster, which loses nothing while the master answers) or "
+            "reconfigure (Apache's brokers only: mqadmin updateBrokerConfig without a restart, which loses messages)",
             SWITCH,
             words=PROMOTE_BYS,
         ),

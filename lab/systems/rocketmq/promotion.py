@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 from typing import Final
 
-from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, SAME, SWITCH, Plan
+from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, RECONFIGURE, SAME, SWITCH, Plan
 from lab.plans.topology import Topology
 from lab.systems.interface.contract import RunningCluster
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
@@ -90,7 +90,9 @@ class SlavePromotion:
         copied for the former masters in `to_copy_for`, which has the incarnations in which they were replaced.
         Raises LeverError."""
         returns_empty = self._plan.cluster.returns == EMPTY and not role.master
-        if self._plan.cluster.promote_by != "restart" and not returns_empty:
+        promote_by = self._plan.cluster.promote_by
+        cannot_follow = promote_by == RECONFIGURE and not role.master  # only a start makes Apache's brokers follow
+        if promote_by != "restart" and not returns_empty and not cannot_follow:
             return await self._nodes.change_role(node, role)
         stopped = await cluster.supervisor.terminate(node, TERMINATE_S)
         if returns_empty:

@@ -8,6 +8,7 @@ from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, UNREPORTED,
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache import controller_defects, slave_defects, store_defects
 from lab.systems.rocketmq.apache.defects_without_loss import DEFECTS_WITHOUT_LOSS
+from lab.systems.rocketmq.apache.reported_defects import REPORTED_DEFECTS
 
 _AFTER_FULL_DISK: Final = (
     "Give the store a volume of its own, and alert well below 90%; after a full disk, rebuild the consume queues and "
@@ -251,4 +252,5 @@ KNOWN_LOSSES: Final = (
         symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="stranded"),
     ),
     *DEFECTS_WITHOUT_LOSS,
+    *REPORTED_DEFECTS,
 )

@@ -337,8 +337,16 @@ class RocketMQSystem(RocketMQNodes):
         return reasons
 
     async def change_role(self, node: str, part: Assigned) -> str:
-        """Raise LeverError: a master/slave broker of RocketMQ reads its role only at its start."""
-        raise LeverError(f"{node} can become {part.role} by a restart only; set cluster.promote_by = restart")
+        """Set the role and the id of a running broker, as `mqadmin updateBrokerConfig` does. Raises LeverError.
+
+        Its permission is set to the present value, after which it registers at once.
+        """
+        permission = self._settings(node).get(PERMISSION, READ_AND_WRITE)
+        role = {"brokerId": str(part.broker_id), "brokerRole": part.role}
+        await self.change_settings(node, role | {PERMISSION: permission})
+        self._parts.pop(node, None)
+        self.prepare(node)  # the broker has replaced its file by one with all its settings
+        return f"set brokerId={part.broker_id} and brokerRole={part.role} on {node} without a restart"
 
     async def add_member(self, leader: str, node: str) -> str:
         """Raise LeverError: a master and its slaves have no membership."""
@@ -439,8 +447,8 @@ class RocketMQSystem(RocketMQNodes):
         return await answer_or_none(self._admin().topic_stats_at(node, topic)) is not None
 
     async def _role_and_id(self, node: str, boot: str) -> tuple[str, str] | None:
-        """Return the broker's role and id. They are requested only once for each start, because a broker keeps them
-        while it runs, and the long answer with its configuration would occupy a busy JVM."""
+        """Return the broker's role and id. They are requested only once for each start, because only `change_role`
+        changes them while it runs, and the long answer with its configuration would occupy a busy JVM."""
         known_boot, role_and_id = self._parts.get(node, ("", ("", "")))
         if boot and known_boot == boot:
             return role_and_id

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from lab.errors import PlanError
-from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, ROCKETMQ, Plan
+from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, RECONFIGURE, ROCKETMQ, Plan
 from lab.plans.topology import groups_of_faults
 from lab.systems.interface.topic_changes import step_refusal
 from lab.systems.product import NEEDS_OWN_NODES
@@ -28,8 +28,8 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
     if plan.cluster.mode == CONTROLLER:
         _registered_members(spec)
     by_call = spec.effects.has(Need.PROMOTION) and plan.cluster.promote_by != "restart"
-    if by_call and plan.cluster.system == ROCKETMQ:
-        raise PlanError('Apache\'s brokers change their role by a restart only: set cluster.promote_by = "restart"')
+    if by_call:
+        _offered_call(plan)
     if spec.effects.has(Need.PROMOTION) and plan.cluster.returns == COPIED and (by_call or plan.simulated):
         raise PlanError(
             f'cluster.returns = "{COPIED}" copies the files of a stopped slave: it needs cluster.promote_by = '
@@ -59,6 +59,17 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
         _fixed_members(spec)
     if spec.effects.has(Need.PROMOTION) and elects:
         raise PlanError(f"{spec.text}: a DLedger group elects its leader by itself; to hand over, ask for transfer")
+
+
+def _offered_call(plan: Plan) -> None:
+    """Raise PlanError unless the plan's brokers have the call by which it promotes a running slave."""
+    is_release, reconfigures = plan.cluster.system == ROCKETMQ, plan.cluster.promote_by == RECONFIGURE
+    if is_release and not reconfigures:
+        raise PlanError(
+            'Apache\'s brokers change their role safely by a restart only: set cluster.promote_by = "restart"'
+        )
+    if reconfigures and not is_release:
+        raise PlanError(f'cluster.promote_by = "{RECONFIGURE}" is for Apache\'s brokers; our own nodes have "call"')
 
 
 def _changed_group(spec: FaultSpec, plan: Plan) -> None:

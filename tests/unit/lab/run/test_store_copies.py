@@ -51,9 +51,9 @@ class Supervisor:
         return "started"
 
 
-def pair(folder, state_of_old):
+def pair(folder, state_of_old, returns=COPIED, promote_by="restart"):
     """Return the promotion of a pair, and its cluster."""
-    operator, _, _ = operator_of(ClusterTable(returns=COPIED, promote_by="restart"), state_of_old)
+    operator, _, _ = operator_of(ClusterTable(returns=returns, promote_by=promote_by), state_of_old)
     cluster = operator._cluster
     cluster.supervisor = Supervisor(folder, state_of_old)
     cluster.system.store_of = cluster.supervisor.store
@@ -67,6 +67,13 @@ def test_both_brokers_start_from_the_same_files(tmp_path, state):
     asyncio.run(cluster.supervisor.start(OLD) if state is NodeState.DEAD else promotion.demote_replaced(cluster, [OLD]))
     assert cluster.supervisor.started_with == dict.fromkeys((OLD, NEW), f"log of {NEW}")
     assert [path.name for path in (tmp_path / OLD).iterdir()] == ["store"]
+
+
+def test_reconfiguring_restarts_only_a_replaced_master_that_still_runs(tmp_path):
+    promotion, cluster = pair(tmp_path, NodeState.RUNNING, "as-slave", "reconfigure")
+    asyncio.run(promotion.promote(cluster, NEW, lambda: None))
+    asyncio.run(promotion.demote_replaced(cluster, [OLD, NEW]))
+    assert list(cluster.supervisor.started_with) == [OLD]
 
 
 def test_a_master_that_returns_before_the_copy_fails_the_promotion(tmp_path):

@@ -140,6 +140,13 @@ def test_what_fits_no_broker_is_refused() -> None:
         ),
         (
             {
+                "cluster": {"promote_by": "reconfigure"},
+                "fault": [{"kind": "promote", "target": "broker-a/slave", "at": "5s"}],
+            },
+            "is for Apache's brokers",
+        ),
+        (
+            {
                 "master": {"brokerRole": "SYNC_MASTER", "flushDiskType": "SYNC_FLUSH"},
                 "fault": [{"kind": "promote", "target": "broker-a/slave", "at": "5s"}],
             },

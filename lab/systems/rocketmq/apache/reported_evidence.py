@@ -1,0 +1,125 @@
+"""Recognizes the defects of `reported_defects`. Each function returns the lines that show its defect, or None.
+
+Several of them leave the same symptom, such as a redelivery. So each function also demands
+the step that leads to it.
+"""
+
+import math
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from checkers.facts.fault_effects import Effect
+from checkers.facts.restarts import FAILED_START
+from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.traces import REDELIVERED, STALLED, UNREACHABLE, LossTrace, TracedFault
+from checkers.node_logs.unusual import RESOLUTION_NS
+
+_MADE_MASTER: Final = re.compile(r"updateBrokerConfig, new config: .*\bbrokerRole=A?SYNC_MASTER")
+_OFFSET_TAKEN: Final = re.compile(r"Build +consume queue repeatedly, expectLogicOffset")
+_SLAVE_REQUEST: Final = re.compile(r"master transfer data from \d+ to slave\[\S+\], and slave request (?P<end>\d+)")
+_NO_SUCH_FILE: Final = re.compile(r"Offset not matched\. Request offset: (?P<asked>\d+), firstOffset: (?P<begin>\d+)")
+_BEYOND_END: Final = re.compile(r"the request offset: (?P<asked>\d+) over flow badly, broker max offset: [1-9]")
+_MOVED_TO_0: Final = re.compile(r"PULL_OFFSET_MOVED:correction offset.* requestOffset=(?P<asked>\d+), newOffset=0\b")
+_PERMISSION: Final = re.compile(r"topic changed, (?P<topic>\S+) OLD: .* NEW: .*\bperm=(?P<permission>\d+)")
+_EMPTY_FILE: Final = re.compile(r"/(?:commitlog|consumequeue/\S+)/\d{20}\s+0 length not matched")
+_READ_ONLY: Final = "4"
+_ID_WITHOUT_ROLE: Final = "-1"
+_ROUTE_SEEN_NS: Final = 5_000_000_000
+"""How long after a registration the lab has asked for the route."""
+
+
+def reconfigured_slave(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """A running broker was made a master. Before it started again, it acknowledged a missing message, and its queues
+    refused an offset that they had already."""
+    for node in sorted(trace.acknowledgers):
+        for time, _, update in trace.logged(node, _MADE_MASTER):
+            if refusal := _refused_entry(trace, node, time):
+                return update, refusal
+    return None
+
+
+def slave_behind_retention(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """The group never served again, and since the last fault began, its master has looked in vain for the end of a
+    slave's log, which precedes its own first file."""
+    if trace.outcome != UNREACHABLE:
+        return None
+    for master in trace.logs:
+        requests = {int(match["end"]): entry for _, match, entry in trace.logged(master, _SLAVE_REQUEST)}
+        for time, match, miss in trace.logged(master, _NO_SUCH_FILE):
+            asked = int(match["asked"])
+            if time >= trace.first_sent and 0 < asked < int(match["begin"]) and asked in requests:
+                return requests[asked], miss
+    return None
+
+
+def master_with_old_offsets(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Consumers committed to another broker while one was down. That one then told them less, and messages came again.
+    Nobody was promoted before, so it was the master."""
+    if trace.outcome != REDELIVERED:
+        return None
+    promoted = min((fault.begin for fault in trace.faults if Effect.PROMOTES in fault.effects), default=trace.last_ack)
+    for rollback in trace.rollbacks:
+        is_of_other_node = rollback.committed_to not in ("", rollback.fetched_from)
+        was_down = any(
+            stop.begin <= rollback.committed_at <= stop.end and Effect.LOSES_STORE not in stop.effects
+            for stop in _stops(trace, rollback.fetched_from)
+        )
+        has_stopped_since = any(
+            rollback.committed_at <= stop.begin <= rollback.fetched_at for stop in _stops(trace, rollback.committed_to)
+        )
+        if is_of_other_node and was_down and not has_stopped_since and rollback.fetched_at <= promoted:
+            return ()
+    return None
+
+
+def offset_beyond_end(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Before the last redelivery, a broker sent a consumer from beyond the end of a queue with messages to 0."""
+    if trace.outcome != REDELIVERED:
+        return None
+    for node in trace.logs:
+        overflows = {match["asked"]: entry for _, match, entry in trace.logged(node, _BEYOND_END)}
+        for time, match, correction in trace.logged(node, _MOVED_TO_0):
+            if match["asked"] in overflows and time <= trace.last_ack:
+                return overflows[match["asked"]], correction
+    return None
+
+
+def read_only_route(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """A name server's last change of the topic before the stall made it read-only, and it listed a member without a
+    role then."""
+    if trace.outcome != STALLED:
+        return None
+    without_role = [route for route in trace.routes if _ID_WITHOUT_ROLE in route.brokers]
+    for name_server, topic in dict.fromkeys((route.name_server, route.topic) for route in without_role):
+        changes = [line for line in trace.logged(name_server, _PERMISSION) if line[1]["topic"] == topic]
+        for time, match, change in [line for line in changes if line[0] <= trace.first_sent][-1:]:
+            listed_at = (route.time for route in without_role if route.name_server == name_server)
+            if match["permission"] == _READ_ONLY and any(0 <= each - time <= _ROUTE_SEEN_NS for each in listed_at):
+                return (change,)
+    return None
+
+
+def empty_log_file(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """A broker did not start, and has refused an empty file of its commit log or of a queue since its crash."""
+    if trace.crash is None or trace.cause != FAILED_START:
+        return None
+    refusals = trace.logged(trace.crash.node, _EMPTY_FILE)
+    return [entry for time, _, entry in refusals if time >= trace.begin - RESOLUTION_NS] or None
+
+
+def _refused_entry(trace: LossTrace, node: str, since: int) -> LogEntry | None:
+    """Return the first line in which a node refused a queue entry from an instant until its next stop. None unless it
+    has a missing message from that time in its log, and not in its queue."""
+    stops = (stop.begin for stop in _stops(trace, node) if stop.begin > since + RESOLUTION_NS)
+    until = min(stops, default=math.inf)
+    unindexed = (copy for copy in trace.copies.get(node, ()) if not copy.is_indexed)
+    if not any(since <= copy.sent < until for copy in unindexed):
+        return None
+    return next((entry for time, _, entry in trace.logged(node, _OFFSET_TAKEN) if since <= time <= until), None)
+
+
+def _stops(trace: LossTrace, node: str) -> Iterator[TracedFault]:
+    """Yield the faults that ended a node's process."""
+    ending = {Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS}
+    return (fault for fault in trace.faults if node in fault.targets and fault.effects & ending)

@@ -1,0 +1,122 @@
+"""RocketMQ's reported defects are named for their own evidence, and not for a near miss."""
+
+from dataclasses import replace
+
+import pytest
+
+from checkers.facts.fault_effects import Effect
+from checkers.node_logs.traces import REDELIVERED, STALLED, UNREACHABLE, OffsetRollback, TracedRoute
+from tests.unit.lab.finished_runs.test_known_defects import KILL, S, after_crash, copy_at, fault, logs, loss, named
+
+UPDATED = "15 INFO updateBrokerConfig, new config: [{brokerId=0, brokerRole=ASYNC_MASTER}] client: /10.0.0.1:1"
+REFUSED = "21 WARN Build  consume queue repeatedly, expectLogicOffset: 20 currentLogicOffset: 800 Topic: lab QID: 0"
+
+
+def unindexed(*lines, **more):
+    return replace(loss(copies=copy_at(6000), logs=logs(a=lines)), **more)
+
+
+@pytest.mark.parametrize(
+    ("trace", "is_named"),
+    [
+        (unindexed(UPDATED, REFUSED), True),
+        (unindexed(UPDATED.replace("brokerRole=ASYNC_MASTER", "brokerPermission=6"), REFUSED), False),
+        (unindexed(UPDATED), False),
+        (unindexed(UPDATED, REFUSED, faults=(fault(KILL, "a", 17, 18),)), False),  # it has counted again since
+        (unindexed(UPDATED, REFUSED, copies=copy_at(6000, sent_s=10)), False),
+        (unindexed(UPDATED, REFUSED, copies=copy_at(6000, is_indexed=True)), False),
+        (unindexed(UPDATED, REFUSED, acknowledgers={"b"}), False),
+    ],
+)
+def test_a_slave_that_becomes_the_master_without_a_restart(trace, is_named):
+    assert named(trace, mode="master-slave") == ["reconfigured-slave"] * is_named
+
+
+def without_loss(outcome, **more):
+    return replace(loss(**more), outcome=outcome, acknowledgers=frozenset())
+
+
+REQUESTED = "23 INFO master transfer data from 4000 to slave[/10.0.0.2:1], and slave request 4000"
+MISSED = "23 WARN Offset not matched. Request offset: 4000, firstOffset: 8192, lastOffset: 16384"
+BEYOND = "19 INFO the request offset: 90 over flow badly, broker max offset: 40, consumer: /10.0.0.3:1"
+MOVED = "19 WARN PULL_OFFSET_MOVED:correction offset. topic=lab, groupId=g, requestOffset=90, newOffset=0, suggest"
+
+
+@pytest.mark.parametrize(
+    ("outcome", "lines", "defects"),
+    [
+        (UNREACHABLE, [REQUESTED, MISSED], ["slave-behind-retention"]),
+        (UNREACHABLE, [REQUESTED, MISSED.replace("8192", "0")], []),  # the slave is ahead
+        (UNREACHABLE, [REQUESTED.replace("4000", "9000"), MISSED], []),  # a consumer has asked
+        (UNREACHABLE, [REQUESTED, MISSED.replace("23", "5")], []),
+        (STALLED, [REQUESTED, MISSED], []),
+        (REDELIVERED, [BEYOND, MOVED], ["offset-beyond-end"]),
+        (REDELIVERED, [BEYOND, MOVED.replace("newOffset=0", "newOffset=40")], []),
+        (REDELIVERED, [BEYOND.replace("offset: 40", "offset: 0"), MOVED], []),  # 0 is the end
+        (REDELIVERED, [BEYOND, MOVED.replace("19", "30")], []),
+        (UNREACHABLE, [BEYOND, MOVED], []),
+    ],
+)
+def test_positions_outside_of_a_log(outcome, lines, defects):
+    assert named(without_loss(outcome, logs=logs(a=lines)), "rocketmq 4.9.3", "master-slave") == defects
+
+
+ROLLBACK = OffsetRollback(committed_at=10 * S, committed_to="b", fetched_at=20 * S, fetched_from="a")
+MASTER_DOWN = fault(KILL, "a", 5, 15)
+
+
+@pytest.mark.parametrize(
+    ("rollback", "faults", "is_named"),
+    [
+        (ROLLBACK, [MASTER_DOWN], True),
+        (replace(ROLLBACK, committed_to="a"), [MASTER_DOWN], False),  # a kill takes what was not saved
+        (replace(ROLLBACK, committed_to=""), [MASTER_DOWN], False),
+        (ROLLBACK, [fault(KILL, "b", 12, 30)], False),  # a slave's copy lags
+        (ROLLBACK, [MASTER_DOWN, fault(KILL, "b", 18, 30)], False),
+        (ROLLBACK, [MASTER_DOWN, fault({Effect.PROMOTES}, "b", 6, 7)], False),
+        (ROLLBACK, [fault({*KILL, Effect.LOSES_STORE}, "a", 5, 15)], False),
+        (replace(ROLLBACK, fetched_at=30 * S), [MASTER_DOWN], False),
+    ],
+)
+def test_a_master_that_returns_with_old_offsets(rollback, faults, is_named):
+    trace = without_loss(REDELIVERED, rollbacks=[rollback], faults=tuple(faults))
+    assert named(trace, mode="master-slave") == ["master-with-old-offsets"] * is_named
+
+
+def changed(second, permission, topic="lab"):
+    return f"{second} INFO topic changed, {topic} OLD: QueueData [perm=6] NEW: QueueData [perm={permission}, flag=0]"
+
+
+@pytest.mark.parametrize(
+    ("lines", "listed_at", "ids", "is_named"),
+    [
+        ([changed(10, 4)], 11, ["-1", "0"], True),
+        ([changed(10, 4), changed(30, 6)], 11, ["-1", "0"], True),
+        ([changed(10, 4), changed(15, 6)], 11, ["-1", "0"], False),
+        ([changed(10, 4, "other")], 11, ["-1", "0"], False),
+        ([changed(10, 4)], 11, ["1", "2"], False),  # the group has no leader
+        ([changed(10, 4)], 5, ["-1", "0"], False),
+    ],
+)
+def test_a_route_that_a_member_without_a_role_has_made_read_only(lines, listed_at, ids, is_named):
+    route = TracedRoute(listed_at * S, "ns", "lab", dict(zip(ids, "ab", strict=True)))
+    trace = without_loss(STALLED, logs=logs(ns=lines), routes=[route])
+    assert named(trace, "rocketmq 5.1.4", "dledger") == ["dledger-read-only-route"] * is_named
+    assert named(trace, "rocketmq 5.2.0", "dledger") == []
+
+
+EMPTY = "WARN /store/commitlog/00000000000002097152\t0 length not matched message store config value"
+
+
+@pytest.mark.parametrize(
+    ("trace", "is_named"),
+    [
+        (after_crash("failed-start", f"9 {EMPTY}"), True),
+        (after_crash("failed-start", f"9 {EMPTY}".replace("commitlog", "consumequeue/lab/0")), True),
+        (after_crash("failed-start", f"9 {EMPTY}".replace("0 length", "4090 length")), False),
+        (after_crash("failed-start", f"2 {EMPTY}"), False),
+        (after_crash("vanished-topic", f"9 {EMPTY}"), False),
+    ],
+)
+def test_an_empty_file_of_the_commit_log(trace, is_named):
+    assert named(trace, "rocketmq 4.9.7", "master-slave") == ["empty-log-file"] * is_named
