@@ -103,6 +103,7 @@ REPORTED_DEFECTS: Final = (
         "starts again at 1, below the consumer's position.",
         breaks=Promise.STORED,
         evidence=_purge_reset_numbers,
+        frequency=Frequency(1, 1),
         control=_WITH_ALL_FIXES,
         is_only_named=True,
     ),

@@ -5,7 +5,7 @@ from typing import Final
 from checkers.check_names import CheckCode
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Versions
-from lab.systems.interface.reproductions import Control, ControlKind, Symptom
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.valkey.modes import WITH_SENTINELS
 from lab.systems.valkey.reported_defects import REPORTED_DEFECTS
 
@@ -37,6 +37,7 @@ KNOWN_LOSSES: Final = (
         reports=("redis #6062", "valkey #1291"),
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, cause="after-command"),
         control=Control(ControlKind.PROCEDURE, run="valkey-coordinated-failover"),
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "the last second, when a single node loses power",
