@@ -23,8 +23,12 @@ class AddedSettings:
 
 
 def added_settings(plan: Plan, settings: Resolved, claims: Claims) -> AddedSettings:
-    """Return the settings that the plan lacks so that a new consumer group skips no message, with sentences that tell
-    the user about them. This needs no server."""
+    """Return the client settings that the lab must add to a plan, with sentences that tell the user about them.
+
+    The lab's consumer group is new and has no stored progress, so without them it may skip messages after an early
+    fault. `settings` are the plan's present values, and `claims`, the system's guarantees under them, name the needed
+    ones. This needs no server.
+    """
     changes = lacking_changes(plan, settings, claims.to_keep_progress.settings)
     if not changes:
         return AddedSettings(changes=changes, assumed=[], conditions=[])
@@ -42,7 +46,10 @@ def added_settings(plan: Plan, settings: Resolved, claims: Claims) -> AddedSetti
 
 
 def origins_with_added(configuration: Configuration, tables: Mapping[str, Any]) -> Origins:
-    """Return where each setting in a plan's `tables` comes from. A value that differs from the user's configuration is
-    attributed to the lab."""
+    """Return where each setting comes from, for messages about it: the user's files or options, or the lab.
+
+    `tables` are the TOML tables of the plan that the lab runs. A value in them that differs from the user's
+    `configuration` is attributed to the lab.
+    """
     changed = (slot for slot in slots_in(tables) if value_at(tables, slot) != value_at(configuration.tables, slot))
     return {**configuration.value_origins, **dict.fromkeys(changed, Origin(Layer.LAB))}

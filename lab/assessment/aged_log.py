@@ -25,8 +25,8 @@ class AgedLog:
 def aged_log(plan: Plan) -> AgedLog:
     """Return the additions to a plan that make the brokers roll over to a second log file before the first fault.
 
-    They are small files, and messages that fill one in `FILL_S` seconds. If the lab cannot see or hasten the roll of a
-    file, the run only waits for as many messages as are sent in that time.
+    The additions are settings for small log files, and a message size that fills one in `FILL_S` seconds. If the lab
+    cannot see or hasten the roll of a file, the run only waits for as many messages as are sent in that time.
     """
     product = product_of(plan)
     can_see_files = not plan.simulated and product.survey is None

@@ -214,8 +214,8 @@ def _carry_out_runs(
 
 
 def _program_runs(candidates: Sequence[CandidateRuns], folder: Path, request: Request) -> dict[str, ProgramRuns]:
-    """Return, by candidate name, what runs the user's own programs through the events; empty if the user has named no
-    programs. Raises PlanError."""
+    """Return, by cluster name, an object that runs the user's own producer and consumers through the failure events on
+    that cluster. It is empty if the user has named no such programs. Raises PlanError."""
     if request.application is None:
         return {}
     return {
@@ -236,9 +236,9 @@ def _try_programs(programs: Iterable[ProgramRuns], show: Show) -> None:
 
 
 def _select_events(candidates: Sequence[CandidateRuns], request: Request) -> tuple[str, ...]:
-    """Reduce the events of each candidate to those of --only, and return the names of the omitted ones.
+    """Remove from each cluster the failure events that --only does not name, and return the names of those removed.
 
-    Raises PlanError if --only or --accept names an event that no candidate has.
+    Raises PlanError if --only or --accept names an event that no cluster has.
     """
     known = list(dict.fromkeys(event.name for candidate in candidates for event in candidate.events))
     refuse_unknown_events(known, request.only, request.gate.accepted)
@@ -250,8 +250,10 @@ def _select_events(candidates: Sequence[CandidateRuns], request: Request) -> tup
 
 
 def _announce(candidate: CandidateRuns, show: Show, *, with_events: bool) -> None:
-    """Print which programs will be run with the user's rights. `with_events` adds which events will be tried on the
-    candidate, and why the others cannot be."""
+    """Print, before the runs on a cluster begin, which programs will be run with the user's rights.
+
+    With `with_events`, also print which failure events will be tried on it, and why the others cannot be.
+    """
     checked = candidate.baseline.checked
     for sentence in (*render_foreign_programs(checked.plan), *checked.about_services):
         show.line(sentence)
@@ -265,7 +267,8 @@ def _announce(candidate: CandidateRuns, show: Show, *, with_events: bool) -> Non
 
 
 def _examination(candidates: Sequence[CandidateRuns]) -> Examination:
-    """Return the step that follows each run, and checks that its event has really put messages at risk."""
+    """Return the function that is called after each run to check that its failure event has really put messages at
+    risk. It gets the evidence that each event requires, and the events that follow each other within one run."""
     events = [event for candidate in candidates for event in candidate.events]
     events += [event.without_procedure for event in events if event.without_procedure]
     shared_clusters = [cluster for candidate in candidates for cluster in candidate.shared]
@@ -284,7 +287,11 @@ def _progress_line(agenda: AssessmentAgenda, cell: Cell, outcome: Outcome) -> st
 def _record_latencies(
     candidates: Sequence[CandidateRuns], runs: TableRuns, agenda: AssessmentAgenda, *, is_thorough: bool
 ) -> None:
-    """Record the send latency of each candidate that is compared with something: its advice, or another candidate."""
+    """Store the send latency in each of the `candidates`, the assessed clusters.
+
+    A single cluster without advice is skipped, since there is nothing to compare its latency with. With `is_thorough`
+    the latency is measured in further runs, and else taken from the runs that have ended.
+    """
     for candidate in candidates:
         if not candidate.advice.steps and len(candidates) == 1:
             continue

@@ -46,8 +46,11 @@ class AuditedRows:
 
     @property
     def subject(self) -> Subject:
-        """The topic that the lab builds, with its cluster. The deployment of a compose file is taken from its text,
-        since the running containers do not tell it."""
+        """The tested topic with its cluster, in the form that the audit judges.
+
+        For a compose file, the facts about the deployment are read from the file's text, since the running containers
+        do not tell them.
+        """
         subject = self._judged_by_changes[frozenset()].subject
         with contextlib.suppress(PlanError):
             deployment = auditable_configuration(subject.configuration).deployment
@@ -55,10 +58,11 @@ class AuditedRows:
         return subject
 
     def add_forecast(self, row: Row, event: Event, changes: Mapping[str, str]) -> Row:
-        """Return the result of an event with the audit's forecast for it, given the `changes` of settings in its run.
+        """Return the measured result of an event, together with the result that the audit predicts from the settings.
 
-        If the audit expects a loss or has a finding against the event, the result no longer counts as promised, since
-        the user's cluster may do worse than the lab's copy.
+        `changes` are the settings that the run had in place of the user's. If the audit expects a loss or has a finding
+        against the event, the result no longer counts as guaranteed, since the user's cluster may do worse than the
+        lab's copy.
         """
         judged = self._judge_changed_topic(changes)
         forecast = next((forecast for forecast in judged.forecasts if forecast.event == event.name), None)
@@ -81,8 +85,8 @@ class AuditedRows:
         return replace(candidate, configuration=configuration, findings=self._findings, topic_choice=choice)
 
     def _judge_changed_topic(self, changes: Mapping[str, str]) -> JudgedTopic:
-        """Return the audit's findings and forecasts for the tried topic with these changed settings. They are
-        cached."""
+        """Return the audit's findings for the tested topic, and the results that it predicts for the events, as if
+        these settings were changed. The result is cached."""
         key = frozenset(changes.items())
         if key not in self._judged_by_changes:
             assert self._audit.judge is not None
@@ -93,8 +97,11 @@ class AuditedRows:
 
 
 def _compose_file_findings(configuration: Configuration, audit: Audit) -> list[Finding]:
-    """Return the harmful findings that only the text of a compose file shows, such as a missing volume. `audit` is that
-    of its running containers. Other kinds of source have none."""
+    """Return the harmful findings that only the text of a compose file shows, such as a missing volume.
+
+    `audit` is the audit of the running containers, and the kinds of finding that it already has are left out. A cluster
+    that is not given as a compose file has no such findings.
+    """
     try:
         files = auditable_configuration(configuration)
         findings = () if files is configuration else audit_cluster(files).findings
@@ -105,9 +112,9 @@ def _compose_file_findings(configuration: Configuration, audit: Audit) -> list[F
 
 
 def _consumer_death_findings(judged: JudgedTopic) -> Iterator[Finding]:
-    """Yield the findings by which messages may be lost when a consumer dies, each marked with that failure alone.
+    """Yield the audit's findings that mean a possible loss when a consumer dies, changed to apply only to that failure.
 
-    `judged` is the audit for a consumer that the lab has left out, so no run can show such a loss.
+    `judged` is the audit for one of the user's consumers that the lab does not run, so no run can show such a loss.
     """
     death = frozenset({Failure.CONSUMER_DOWN})
     for finding in judged.findings:

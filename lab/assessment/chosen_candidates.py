@@ -104,8 +104,10 @@ def upgrade_versions(configurations: Sequence[Configuration], upgrade_to: str | 
 
 
 def fetch_servers(configurations: Sequence[Configuration], upgrade_to: str | None) -> None:
-    """Download the servers that the clusters and their upgrades need. Call it within a block of `fetching`. Raises
-    PlanError and SetupError."""
+    """Download the server programs that the clusters need, also in the versions of --upgrade-to.
+
+    Call it within `with fetching(...)`, which permits downloads. Raises PlanError and SetupError.
+    """
     for configuration, upgrade in zip(configurations, upgrade_versions(configurations, upgrade_to), strict=True):
         plan, _ = plan_from_tables(configuration.tables)
         fetch_missing(plan, [upgrade] if upgrade else [])

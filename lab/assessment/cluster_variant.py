@@ -59,9 +59,11 @@ _KINDS: Final = {Scope.SERVER: ChangeKind.SERVER, Scope.TOPIC: ChangeKind.TOPIC,
 
 
 def common_load(configurations: Sequence[Configuration], *, is_thorough: bool = False) -> dict[str, Any]:
-    """Return the table [load] that all clusters of an assessment run under, so that their results can be compared.
+    """Return the load (rate, clients, hosts, message size) for all clusters of an assessment. It is the same for all,
+    so that their results can be compared.
 
-    The first configuration that sets a key decides it. The defaults are lighter where that is exact enough.
+    The first configuration that sets a key decides it. The defaults are those of `LIGHT_LOAD` if that measures the
+    downtimes of every cluster exactly enough, unless the user has set a rate or clients, or asked for --thorough.
     """
     chosen: dict[str, Any] = {}
     for configuration in reversed(configurations):
@@ -95,7 +97,8 @@ class Variant:
         no_consumers: str = "",
         origins: Origins | None = None,
     ) -> None:
-        """Apply the changes to the tables, check the resulting plan, and derive what its settings promise."""
+        """Apply the `changes` of settings to the TOML `tables` of a plan, check the resulting plan, and derive which
+        failures the system guarantees to survive with these settings."""
         self.changes = dict(changes or {})
         self._tables = with_changes(tables, self.changes)
         self._no_consumers = no_consumers
@@ -121,7 +124,8 @@ class Variant:
 
     @cached_property
     def target(self) -> Target:
-        """The description of this cluster from which an event builds its faults."""
+        """The facts about this cluster that a failure event needs to choose its faults, such as its nodes, its timers
+        and its guarantees."""
         plan = self.plan
         product = product_of(plan)
         system_file = product.system_file(plan)
@@ -179,7 +183,8 @@ class Variant:
     def _load_and_drain(
         self, event: Event, load: dict[str, Any], *, rate: int
     ) -> tuple[dict[str, Any], dict[str, Any]]:
-        """Return the tables [load] and [drain] of an event's plan, from the keys of `load` that the event sets.
+        """Return the load of an event's run and the time limits of its drain, the last phase, in which the remaining
+        messages are read. They are the plan's tables [load] and [drain]; `load` has the keys that the event sets.
 
         Consumers are slowed down where they would otherwise hold no message, or leave none in the queue. The drain then
         gets the time that they need to catch up.
@@ -206,14 +211,17 @@ class Variant:
         return sign.period_s if sign is not None and sign.period_s <= LONGEST_PERIOD_S else 0.0
 
     def latency_plan(self, seed: int) -> Plan:
-        """Return a short plan without faults, which measures latencies. It has no timer slack, so that the servers'
-        timers fire on time."""
+        """Return a short plan without faults, which measures latencies.
+
+        It omits `timer_slack`, which saves CPU time by letting the servers' timers fire late, and so would distort
+        them.
+        """
         cluster = {key: value for key, value in self._tables.get("cluster", {}).items() if key != "timer_slack"}
         return self._checked_plan("latency", "Load without faults.", (), {}, seed=seed, cluster=cluster)
 
     def tables_for_programs(self, name: str, steps: Sequence[Step]) -> tuple[dict[str, Any], Source]:
-        """Return the unchecked tables of a plan that runs a user's own programs through these faults, and the source
-        that error messages name.
+        """Return a plan that runs the user's own programs through the faults `steps`, as TOML tables that are not
+        checked yet. The second result tells error messages where the settings come from.
 
         The plan has none of the lab's consumers, whose timers would lengthen every wait for the programs.
         """
@@ -240,8 +248,11 @@ class Variant:
         return _KINDS[self.checked.settings.declared.scope_of(key)]
 
     def needs_of_clients(self, key: str, value: str) -> str:
-        """Return what the application must change if the cluster moves to the mode `value`, as a clause. It is empty if
-        the change with this `key` is no change of the mode."""
+        """Return a clause that says what the application must change if the cluster moves to another mode of its
+        system.
+
+        The change is `key`=`value`. The clause is empty unless `key` is "--mode", and that mode needs other clients.
+        """
         mode = mode_named(product_of(self.plan).modes(), value) if key == f"--{MODE}" else None
         return mode.needs_of_clients if mode else ""
 
@@ -252,7 +263,11 @@ class Variant:
         return without_mode_for_other_clients(kept, product_of(self.plan).modes(), self.checked.settings.declared)
 
     def _raised_load(self, event: Event) -> dict[str, int]:
-        """Return the keys of [load] that an event has to raise, because it needs more than the common load has."""
+        """Return the load figures, such as {"rate": 200}, of which an event needs more than this cluster's usual load
+        has.
+
+        A figure that is 0 in the usual load is not raised.
+        """
         least = {"rate": event.least_group_rate * len(self.plan.cluster.nodes), **event.least_load}
         return {key: value for key, value in least.items() if 0 < getattr(self.plan.load, key) < value}
 
@@ -271,11 +286,13 @@ class Variant:
 def baseline_variant(
     configuration: Configuration, load: Mapping[str, Any], *, is_upgraded: bool = False
 ) -> tuple[Variant, Configuration]:
-    """Return the user's cluster as the lab runs it under `load`, without any advice, and the configuration with a list
-    of what the lab has assumed for that.
+    """Return the user's cluster as the lab runs it under `load` without any advice, which the advice is compared with.
 
-    A cluster that `is_upgraded` keeps its idle features, since the other version has to read their files, too. A
-    compose file is started once to learn its nodes. Raises PlanError and SetupError.
+    The second result is the `configuration` with sentences about what the lab has assumed or added for that.
+
+    To save CPU time, the lab turns off features that the runs do not use. A cluster that `is_upgraded` keeps them,
+    since the other version has to read their files, too. A compose file is started once to learn its nodes. Raises
+    PlanError and SetupError.
     """
     tables, variant, no_consumers = _add_lab_defaults(configuration, load)
     assumed = [*configuration.assumed]
@@ -298,10 +315,11 @@ def baseline_variant(
 
 
 def _add_lab_defaults(configuration: Configuration, load: Mapping[str, Any]) -> tuple[dict[str, Any], Variant, str]:
-    """Return the user's tables with the lab's load, consumers and operator, where the user has set none.
+    """Complete a user's configuration with the lab's load, its consumers and its way of promoting a follower, wherever
+    the user has set none.
 
-    The further results are the cluster, from which to read its claims, and why it has no consumers; that is empty if it
-    has some.
+    Return the TOML tables of the resulting plan, the cluster that they describe, and a sentence that says why the lab
+    runs no consumers on it. That sentence is empty if it runs some.
     """
     origins = configuration.value_origins
     tables = dict(configuration.tables)
@@ -323,8 +341,11 @@ def _add_lab_defaults(configuration: Configuration, load: Mapping[str, Any]) -> 
 
 
 def _derive_claims(checked: CheckedPlan) -> Claims:
-    """Return what the settings of a plan promise, including the `outlook`, which has the bounds of losses and the known
-    alternatives. Raises PlanError if a setting has a value from which they cannot be computed."""
+    """Return what the system guarantees with the settings of a plan.
+
+    The member `outlook` is filled in, too: how much may be lost at most, and which other setups are known. Raises
+    PlanError if a setting has a value from which that cannot be computed.
+    """
     product = product_of(checked.plan)
     claims = product.claims(checked.plan)
     try:

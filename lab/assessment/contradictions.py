@@ -22,7 +22,7 @@ class Contradiction(Enum):
 
 def measured_service(row: Row) -> Service:
     """Return whether the service continued, was degraded, needed an operator or stopped while the fault of an event
-    lasted. A forecast uses the same terms, so the two can be compared."""
+    lasted. The audit predicts the service in the same terms, so a run can be compared with that prediction."""
     if row.breakdown is Result.NO_FAILOVER:
         return Service.NEEDS_OPERATOR
     if row.breakdown or row.stalls or _waited_until_fault_ended(row, PRODUCERS):
@@ -47,7 +47,8 @@ def _waited_until_fault_ended(row: Row, who: str) -> bool:
 
 
 def find_contradiction(row: Row, forecast: Forecast) -> Contradiction | None:
-    """Return the worst way in which the measured result of an event is worse than its forecast; None if it fits.
+    """Return the worst way in which the measured result of an event is worse than `forecast`, the result that the audit
+    has predicted from the settings. Return None if it is no worse.
 
     Messages that a retention limit of the topic has removed do not count as a loss.
     """
@@ -68,7 +69,8 @@ def _oldest_loss_s(row: Row) -> float:
 
 
 def contradiction_text(row: Row, forecast: Forecast) -> str:
-    """Return sentences that say how the measured result of an event contradicts its forecast; empty if it does not."""
+    """Return sentences that say how the measured result of an event is worse than the audit has predicted (`forecast`);
+    empty if it is no worse."""
     match find_contradiction(row, forecast):
         case None:
             return ""

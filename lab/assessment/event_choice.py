@@ -38,9 +38,10 @@ def refuse_impossible_events(
 
 
 def _role_kill_events(configuration: Configuration, asked: Sequence[str]) -> Iterator[str]:
-    """Yield the event name kill-ROLE for each role that the cluster has beside its brokers.
+    """Yield the event name kill-ROLE, such as "kill-namesrv", for each role that the cluster has beside its brokers.
 
-    If only a start of the cluster tells its roles, yield each such name that was `asked` for, since it may exist.
+    If the roles are known only once the cluster has started, yield every name in `asked` that begins with "kill-", so
+    that an event which may exist is not refused.
     """
     plan = plan_to_show(configuration.tables, NOWHERE)
     if product_of(plan).knows_nodes(plan):

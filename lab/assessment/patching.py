@@ -36,10 +36,10 @@ _PURPOSES: Final = {
 
 
 def write_advice_patches(candidate: Candidate, folder: Path) -> Candidate:
-    """Write a patch of the user's files into `folder` for each step of the advice, in place of earlier ones.
+    """Write the advice for a cluster into `folder` as patches of the user's files, one for each step (set of changes).
 
-    Return the candidate with these patches, and with their lines in its changes. A cluster that was given as a plan or
-    without files gets none. Raises SetupError.
+    Patches of an earlier call are removed. Return the cluster's result with the new patches, and with the patched lines
+    in each advised change. A cluster that was given as a plan or without files gets none. Raises SetupError.
     """
     for name in (FIRST_PATCH, SECOND_PATCH, SERVERS_PATCH):
         remove_earlier(folder / name)
@@ -92,10 +92,11 @@ def write_audit_patch(audit: Audit, path: Path, accepted: Sequence[str] = ()) ->
 
 
 def _write_client_patch(audit: Audit, named: Named, code_steps: Sequence[ManualStep], path: Path) -> Patch:
-    """Write and return the patch for an audit of clients whose cluster no file describes.
+    """Write and return the patch that fixes an audit's findings if the user's files describe only clients, and no
+    cluster.
 
-    One round is enough, since their fixes uncover no other findings. `code_steps` are the changes that the user has to
-    make in source code.
+    The patched files are not audited again, since fixes of clients uncover no other findings. `code_steps` are the
+    changes that the user has to make in source code.
     """
     fixes = [*_wanted_fixes(audit)]
     try:
@@ -150,7 +151,8 @@ def _needs_fix(finding: Finding) -> bool:
 def _write_step_patches(
     named: Named, steps: Sequence[AdviceStep], paths: list[Path]
 ) -> Iterator[tuple[AdviceStep, Patch]]:
-    """Write a patch of the user's files for each step of the advice, each to the next unused one of `paths`.
+    """Write a patch of the user's files for each step (set of changes) of the advice, to the next unused one of
+    `paths`.
 
     Yield the step, with the patched lines in its changes, and its patch. Each patch applies on top of the one before.
     """
@@ -173,16 +175,19 @@ def _write_step_patches(
 
 
 def _attach_patched_lines(change: Change, outcomes: Sequence[Outcome], files: Configuration) -> Change:
-    """Return an advised change with the lines that the patch edits for it in the user's `files`. If none of the patch's
-    `outcomes` edits its setting, it is returned as it is."""
+    """Return an advised change with the lines that a patch edits for it, so that it can be shown as a diff.
+
+    `outcomes` has the edits of the patch for each setting, and `files` is the user's configuration before them. A
+    change without an edit is returned as it is.
+    """
     edits = [edit for outcome in outcomes if outcome.wanted.setting == change.setting for edit in outcome.edits]
     names = {path.resolve(): path for path in files.inventory.paths.values()}
     return replace(change, hunks=hunks_of_edits(edits, names)) if edits else change
 
 
 def _topology_steps(step: AdviceStep) -> Iterator[ManualStep]:
-    """Yield the instructions for the changes of the topology in a step of the advice, such as more replicas, and for
-    what the application must change with them. No patch can make those."""
+    """Yield instructions for the advised changes that no patch can make: those of the topology, such as more replicas,
+    and what the application must change with them."""
     changes = [change for change in step.changes if change.kind is ChangeKind.TOPOLOGY]
     if not changes:
         return
@@ -208,7 +213,8 @@ def _open_draft(named: Named, advised: Iterable[str]) -> Draft:
 
 
 def _write_draft(patch: Patch, draft: Draft, before: Configuration, outcomes: Sequence[Outcome], path: Path) -> Patch:
-    """Write the pending edits of a draft to `path`, if it has any, and return `patch` with warnings for the user.
+    """Write the edits in `draft`, a copy of the user's files, to the patch file `path`. Return `patch` with warnings
+    for the user added to its instructions. No file is written if there are no new edits.
 
     The warnings name errors that the edits add, options that the result relies on, and dangers of the restart. `before`
     is the cluster without the edits, and `outcomes` says which changes the draft could make.

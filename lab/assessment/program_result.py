@@ -24,8 +24,8 @@ class ProgramResult(StrEnum):
 
     @property
     def gate(self) -> str:
-        """What this result means for the exit code: valid, invalid or unknown. A program that is stuck is unknown, as
-        for `lab try`, since it may only need longer."""
+        """What this result means for the exit code: valid, invalid or unknown. A program that never resumed counts as
+        unknown, as in `lab try`, since it may only need longer."""
         if self in (ProgramResult.LOSS, ProgramResult.LONG_DOWNTIME):
             return "invalid"
         is_undecided = self in (ProgramResult.STUCK, ProgramResult.NOT_TRIED, ProgramResult.UNDECIDED)
@@ -105,8 +105,8 @@ class Programs:
 
     @property
     def gate(self) -> str:
-        """What this means for the exit code: invalid if consumers skipped messages at their start, unless --accept
-        allows that."""
+        """What the start of the user's consumers means for the exit code: invalid if they skipped messages that were
+        sent before it, unless --accept allows that; else valid."""
         return "invalid" if self.skipped_at_start and not self.is_start_accepted else "valid"
 
     def to_json(self) -> dict[str, Any]:

@@ -54,8 +54,8 @@ class RemainingProblem(Enum):
 
 
 def advice_steps(candidate: Candidate) -> tuple[AdviceStep, ...]:
-    """Return the steps of the advice for a cluster. A `Candidate` that a program has built with `changes` but without
-    `steps` counts as having one step."""
+    """Return the steps of the advice for a cluster. A step is a set of changes with one purpose, such as surviving a
+    power cut. A `Candidate` that a program has built with `changes` but without `steps` counts as having one step."""
     if candidate.steps or not candidate.changes:
         return candidate.steps
     only_step = AdviceStep(
@@ -173,7 +173,8 @@ def _is_one_node_down(row: Row) -> bool:
 
 
 def _event_failures(row: Row) -> frozenset[Failure]:
-    """Return the kinds of failure that the row's event consists of, as its forecast names them."""
+    """Return the kinds of failure that an event consists of, such as a broker that is down. They are read from the
+    audit's prediction for the event, so a result without one has none."""
     return row.forecast.failures if row.forecast else frozenset()
 
 
@@ -190,8 +191,8 @@ def _why_no_advice(losing_rows: list[Row], is_interrupted: bool) -> AdviceState:
 
 
 def _only_unsafe_row(candidate: Candidate) -> Row | None:
-    """Return the result of the one event that has cost messages, if all other events were survived as the settings
-    promise; else None."""
+    """Return the result of the only event that has cost messages, if the cluster survived all others as its settings
+    guarantee; else None. Advice against the vendor's view is then needed for that event alone."""
     losing = [row for row in candidate.rows if row.needs_advice]
     others = [row for row in candidate.rows if row.is_applicable and not row.needs_advice]
     return losing[0] if len(losing) == 1 and others and all(row.is_promised for row in others) else None

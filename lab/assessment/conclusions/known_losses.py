@@ -36,7 +36,8 @@ def losses_by_system(candidates: Sequence[Candidate]) -> list[SystemLosses]:
 
 
 def losses_added_by_upgrade(candidate: Candidate) -> list[Exposure]:
-    """Return the known losses that the candidate gets with its upgrade."""
+    """Return the known ways of losing messages that the version of --upgrade-to has, and the cluster's present one
+    lacks."""
     return [exposure for exposure in candidate.exposures if exposure.is_added_by_upgrade]
 
 
@@ -49,7 +50,8 @@ def defects_added_by_move(candidate: Candidate, first: Candidate) -> list[KnownL
 
 
 def unavoidable_known_losses(candidate: Candidate) -> list[KnownLoss]:
-    """Return the known losses that the candidate may have with any settings."""
+    """Return the losses that the lab has reproduced in other tests, and that this cluster may have with any
+    settings."""
     return [exposure.loss for exposure in candidate.exposures if exposure.is_unavoidable]
 
 

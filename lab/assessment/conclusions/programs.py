@@ -78,7 +78,8 @@ class ProgramTable:
 
     @property
     def accepted_failures(self) -> set[str]:
-        """The names in --accept without which the user's programs would change the exit code."""
+        """The names in --accept that excuse a result of the user's programs which would otherwise change the exit
+        code."""
         names = {row.event for row, programs in self.pairs if programs.gate != programs.result.gate}
         if self.common.skipped_at_start and self.common.is_start_accepted:
             names.add(CONSUMER_START)
@@ -94,8 +95,8 @@ class ProgramTable:
 def _is_loss_by_programs(row: Row, programs: ProgramRow) -> bool:
     """Return whether the user's programs, and not the cluster, have lost messages in an event.
 
-    `row` is the same event with the lab's clients. That they lost nothing may be luck. So it clears the cluster only if
-    its settings promise that, or if the messages that the programs missed are still stored.
+    `row` is the same event with the lab's clients, which must have lost nothing. Since that may be luck, the cluster's
+    settings must also guarantee it, or the messages that the programs missed must still be stored.
     """
     return bool(programs.lost) and not row.lost and (row.result is Result.PROMISED or programs.never_handled > 0)
 

@@ -20,7 +20,8 @@ class Harm(Enum):
 
 
 def row_result(row: Row, *, with_limit: bool = True) -> Result:
-    """Return the worst that an event has shown. Unless `with_limit` is set, a downtime above --downtime is ignored."""
+    """Return the kind of an event's result, such as a loss or a failed check; the worst if several apply. With
+    `with_limit` false, a downtime above --downtime is ignored."""
     return row.result if with_limit else replace(row, exceeds_downtime=False).result
 
 
@@ -37,7 +38,7 @@ def classify_harm(row: Row) -> Harm:
 
 
 def excludes_loss(row: Row) -> bool:
-    """Return whether a run has shown that no message is lost, which is more than to find no loss."""
+    """Return whether a run proves that no message was lost: it is valid, and its losses were counted and are 0."""
     return row.verdict == VALID and row.lost == 0
 
 
@@ -54,7 +55,7 @@ class Table:
 
     def __init__(self, rows: Iterable[Row]) -> None:
         """Sort the results of a cluster's events into lists by what each has shown. `lucky` are the valid ones that the
-        settings do not promise."""
+        settings do not guarantee, and `at_risk` those of them in which sends were acknowledged too early."""
         self.rows = list(rows)
         self.applicable = [row for row in self.rows if row.is_applicable and not (row.is_skipped and row.is_promised)]
         self.skipped = [row for row in self.rows if row.is_skipped]
@@ -85,8 +86,8 @@ class Table:
 
     @property
     def needing_operator(self) -> list[Row]:
-        """The events in which an operator had to act, unless sends stayed down even after the promotion of a
-        follower."""
+        """The events in which an operator had to act. Those in which sends stayed down even after the promotion of a
+        follower are left out, since the operator did not help there."""
         return [row for row in self.rows if row.operator and not (row.needs_promotion and row.stalls)]
 
     @property
@@ -96,8 +97,8 @@ class Table:
 
     @property
     def has_survived(self) -> bool:
-        """Whether every event that the cluster can have is valid, and there is at least one. Events that were left out
-        for their length do not count."""
+        """Whether every event that the cluster can have is valid, and there is at least one. Events that were not run
+        because they would take too long do not count."""
         return bool(self.valid) and self.valid == [row for row in self.applicable if not row.is_left_out]
 
     @property
@@ -107,7 +108,8 @@ class Table:
 
     @property
     def is_unsafe(self) -> bool:
-        """Whether the cluster failed in an event, or survived one without promising it. Undecided is not unsafe."""
+        """Whether the cluster failed in an event, or survived one that its settings do not guarantee to survive. An
+        undecided event does not make it unsafe."""
         return bool(self.failures or self.lucky)
 
     def _rows_with_result(self, *results: Result) -> list[Row]:

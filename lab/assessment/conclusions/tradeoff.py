@@ -50,7 +50,8 @@ class Cost:
 
 
 def main_steps(candidate: Candidate) -> list[AdviceStep]:
-    """Return the steps of the advice that build on each other, without the alternative that changes only servers."""
+    """Return the sets of advised changes that build on each other: against the failure of one node, and then against a
+    power cut. The alternative for users who can change only their servers is left out."""
     return [step for step in advice_steps(candidate) if step.goal is not Goal.SERVERS_ALONE]
 
 
@@ -131,8 +132,11 @@ def added_duplicates(rows: Sequence[Row], advised_rows: Sequence[Row]) -> Duplic
 
 
 def _notable_latency_difference(steps: Sequence[AdviceStep]) -> Difference | None:
-    """Return the latency figure to report for the advice: one that got slower, from the last step that has one, or else
-    the median with the last step. Return None if that step was not measured."""
+    """Return the one latency figure, with and without the advice, that the summary reports.
+
+    It is a figure that got slower, from the last of the `steps` of the advice that has one. Otherwise it is the median
+    with the last step, or None if that step was not measured.
+    """
     costs = [step.latency_cost for step in reversed(steps)]
     figures: list[Difference] = [figure for cost in costs if cost is not None for figure in cost.differences]
     last_median = figures[0] if figures and costs[0] is not None else None

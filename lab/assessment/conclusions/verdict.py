@@ -120,8 +120,11 @@ def _verdict_reason(assessment: Assessment) -> tuple[VerdictReason, int]:
 
 
 def _valid_reason(table: Table, program_tables: Sequence[ProgramTable]) -> tuple[VerdictReason, int]:
-    """Return what limits a valid verdict, and in how many events: failures that the exit code ignores, failures that
-    --accept excuses, or events that the cluster cannot have."""
+    """Return what a valid verdict does not cover, and the number of such events.
+
+    The first that applies is returned: failures that count only if --only names their event, failures that --accept
+    excuses, or events that the cluster cannot have. Otherwise it is `VALID` and 0.
+    """
     accepted_events = [
         row.event for row in table.rows if row.is_accepted and (row.verdict != VALID or row.exceeds_downtime)
     ]
@@ -137,7 +140,7 @@ def _valid_reason(table: Table, program_tables: Sequence[ProgramTable]) -> tuple
 
 
 def _worst_failure(table: Table) -> VerdictReason:
-    """Return the gravest kind of failure in a table whose events all fail the gate."""
+    """Return the gravest kind of failure among the results in `table`, each of which makes the exit code invalid."""
     if table.losing:
         return VerdictReason.LOSS
     if table.unstarted:

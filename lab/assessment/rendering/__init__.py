@@ -37,8 +37,10 @@ __all__ = ["PAGE", "render_html", "render_markdown", "render_row", "render_text"
 
 
 def write_page(assessment: Assessment, path: Path) -> Path:
-    """Write the page to `path`, and the same as Markdown beside it, and the headline for `lab runs`; return `path`.
-    Raises SetupError."""
+    """Write an assessment as an HTML page to `path`, and return `path`.
+
+    Beside it go the same as Markdown, and a file with the verdict that `lab runs` lists. Raises SetupError.
+    """
     headline = Headline(assessment.verdict, first_screen.verdict_sentence(assessment))
     try:
         path.parent.mkdir(parents=True, exist_ok=True)

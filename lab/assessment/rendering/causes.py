@@ -41,8 +41,8 @@ def cause_line(row: Row, settings: Sequence[ShownSetting] = ()) -> str:
 def _loss_causes_text(row: Row, settings: Sequence[ShownSetting]) -> str:
     """Return a short sentence for each cause of an event's lost messages, with the settings that are responsible.
 
-    Return the longer reason of the run's verdict instead if a message has no cause with a short form, or if a known
-    defect matches.
+    Return the full reason from the run's verdict instead if the causes in `_SHORT_CAUSES` do not explain every lost
+    message, or if a known defect matches the run.
     """
     causes_by_name: dict[str, list[Cause]] = {}
     for cause in row.causes:

@@ -40,8 +40,8 @@ def comparison_lists(assessment: Assessment) -> dict[str, list[str]]:
 
 
 def mode_choices(assessment: Assessment) -> dict[str, str]:
-    """Return the lab's general recommendation of a mode for each tested system that has several, as a question with its
-    answer."""
+    """Return the lab's general recommendation of a mode (a topology, such as "dledger") for each tested system that has
+    several. Each is a question with its answer."""
     choices = (candidate.mode_choice for candidate in assessment.candidates)
     return {choice.question: choice.answer for choice in choices if choice}
 

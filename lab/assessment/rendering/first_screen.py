@@ -25,12 +25,14 @@ _TONES: Final[dict[RiskLevel, Tone]] = {
 
 
 def headline_tone(assessment: Assessment) -> Tone:
-    """Return the colour of the headline. It is green only if every event was tried, promised and served."""
+    """Return the colour of the verdict at the top of the page. It is green only if every event was tried, lost nothing
+    as the settings guarantee, and let the service resume by itself."""
     return _TONES[worst_risk_level(assessment)]
 
 
 def candidate_tone(assessment: Assessment, candidate: Candidate) -> Tone:
-    """Return the colour of one cluster's summary. It is green only if every event was tried, promised and served."""
+    """Return the colour of one cluster's summary. It is green only if every event was tried, lost nothing as the
+    settings guarantee, and let the service resume by itself."""
     return _TONES[candidate_risks(candidate, assessment.omitted_events).level]
 
 
@@ -76,8 +78,10 @@ def cautions(assessment: Assessment) -> list[str]:
 
 
 def _labelled_cautions(assessment: Assessment) -> dict[str, str]:
-    """Return each caution about the assessed clusters with the form in which it is shown. That begins with the names of
-    its clusters, unless it applies to all."""
+    """Return the notes without which the results could mislead, each mapped to the text that is shown for it.
+
+    That text is "NAMES: NOTE" if the note applies to only some of the clusters, and else the note itself.
+    """
     names_by_text: dict[str, list[str]] = {}
     for candidate in assessment.candidates:
         for text in _candidate_cautions(candidate):
@@ -103,9 +107,11 @@ def _candidate_cautions(candidate: Candidate) -> list[str]:
 
 
 def split_cautions(assessment: Assessment) -> tuple[list[str], list[str]]:
-    """Return the `cautions` for the top of the page, and those that go below the table.
+    """Return the notes without which the results could mislead, in two lists: those for the top of the page, and those
+    that go below the table.
 
-    The top has those about the tried topic, and as many others as fit into `WORDS_ABOVE_ADVICE`.
+    The top has the notes about the tested topic, and as many others as fit into `WORDS_ABOVE_ADVICE`, so that the
+    advice stays on the first screen.
     """
     topic_lines = {line for candidate in assessment.candidates for line in candidate.configuration.topic_lines}
     about_topics = [shown for text, shown in _labelled_cautions(assessment).items() if text in topic_lines]

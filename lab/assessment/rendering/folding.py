@@ -49,8 +49,8 @@ def _sort_key(row: Row) -> tuple[int, bool, int, float]:
 
 
 def has_passed(row: Row) -> bool:
-    """Return whether a reader can skip an event: it has kept its promise in every run, the service resumed by itself,
-    and the user's programs, if any, had neither a loss nor duplicates."""
+    """Return whether a reader can skip an event: it lost nothing in any run, as the settings guarantee, the service
+    resumed by itself, and the user's programs, if any, had neither a loss nor duplicates."""
     is_disputed = any(run.verdict != row.verdict for run in row.other_runs)
     if row.programs and (row.programs.result is not ProgramResult.NO_LOSS or row.programs.has_duplicates):
         return False
@@ -68,11 +68,11 @@ def _has_duplicates(row: Row) -> bool:
 
 
 def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = (), *, can_unfold: bool = True) -> Folded:
-    """Return the results of a table in three parts: those to show, those that have passed and are folded into one line,
-    and those that do not apply.
+    """Return the results of a cluster's events in three parts: those to show, those that have passed and are summed up
+    in one line, and those that do not apply.
 
-    An event stays visible if it has not passed in one of the `advised_rows`. One with duplicates does so, too, unless
-    the reader `can_unfold` the line.
+    An event is shown if it has not passed with the advice (`advised_rows`). One with duplicates is shown, too, unless
+    the reader can expand the summary line (`can_unfold`).
     """
     ordered = worst_first(rows)
     visible = _events_not_passed(advised_rows)

@@ -113,7 +113,8 @@ def step_defect_texts(candidate: Candidate, step: AdviceStep) -> Iterator[str]:
 
 
 def _describe_loss(shared: SharedLoss) -> ShownLoss:
-    """Return a known loss in words. Its remedy names the tested clusters that have it."""
+    """Return the texts for the table of losses that the lab has reproduced in other tests. The text about how to avoid
+    the loss names the assessed clusters that have such a remedy."""
     loss = shared.loss
     tested = f" (as tested in {quoted(shared.remedied)})" if shared.remedied else ""
     return ShownLoss(loss.what, versions_text(loss), remedies_text(loss) + tested, loss.run, loss.source)

@@ -144,8 +144,10 @@ def patch_markdown(patch: Patch, level: str = "##") -> str:
 
 
 def _diff_blocks(changes: Sequence[Change]) -> Iterator[str]:
-    """Yield the lines that these changes add and remove, each after its place. They are indented code, which no text of
-    a user's file can end."""
+    """Yield the lines that these changes add and remove, as Markdown, each group after the place that it belongs to.
+
+    They are indented instead of fenced, so that no text from a user's file can end the code block.
+    """
     for hunk in (hunk for change in changes for hunk in change.hunks):
         yield f"{markdown_cell(hunk.where)}:"
         yield "\n".join(f"    {visible_line(row)}" for row in hunk.rows)
@@ -176,8 +178,10 @@ def _step_blocks(candidate: Candidate, step: AdviceStep) -> Iterator[str]:
 
 
 def _event_blocks(rows: Sequence[Row]) -> Iterator[str]:
-    """Yield the table of events, the worst first, and below it the remarks that its cells have no room for. A promise
-    that several events have stands once above the table."""
+    """Yield the Markdown table of events, the worst first, and below it the remarks that its cells have no room for.
+
+    A sentence about what the settings guarantee stands once above the table if several events have it.
+    """
     shared = phrases.shared_promise(rows)
     if shared:
         yield f"**{phrases.PROMISE}** {_escape_text(shared)}"

@@ -184,8 +184,8 @@ def forecast_text(forecast: Forecast) -> str:
 
 
 def shared_promise(rows: Sequence[Row]) -> str:
-    """Return the most common sentence about what the settings promise, if several events have it; else nothing. A page
-    says it once above those events."""
+    """Return the most common sentence about what the settings guarantee, if several events have it; else an empty text.
+    A page prints that sentence once above those events instead of repeating it."""
     promises = Counter(sentence(row.promise) for row in rows if row.promise)
     return next((text for text, number in promises.most_common(1) if number > 1), "")
 
@@ -203,8 +203,10 @@ def _lost_figure(row: Row) -> str:
 
 
 def downtime_text(row: Row, who: str) -> str:
-    """Return how long the producers or the consumers (`who`) stalled in an event, for a table. It says so if the stall
-    ended only with the fault, or not at all."""
+    """Return how long the producers or the consumers (`who`) stalled in an event, for a table.
+
+    Words such as "until healed" or "no end seen" follow the figure if the stall ended only with the fault, or never.
+    """
     if (interval := row.down_s(who)) is None:
         return NOTHING
     if interval[1] is None:

@@ -53,8 +53,8 @@ def result_label(programs: ProgramRow) -> str:
 
 
 def programs_line(programs: ProgramRow) -> str:
-    """Return the line that is printed when a run with the user's programs has ended. It says nothing about a promise,
-    since the runs that tell what the cluster promises come later."""
+    """Return the line that is printed when a run with the user's programs has ended. It does not say whether the result
+    is guaranteed, since the runs that tell what the cluster guarantees come later."""
     if programs.result is ProgramResult.UNPROMISED:
         return "no loss"
     return result_label(programs) + (f": {programs.reason}" if programs.result.gate == "unknown" else "")
@@ -118,9 +118,10 @@ def screen_lines(candidate: Candidate, width: int, *, verbose: bool) -> list[str
 
 
 def add_program_risks(candidate: Candidate, cluster_texts: Sequence[str]) -> list[str]:
-    """Return the sentences of the summary line "Risk", with those about the user's programs added to `cluster_texts`.
+    """Return the sentences of the summary line "Risk": `cluster_texts`, which are about the runs with the lab's
+    clients, and those about the user's programs.
 
-    Those are about the runs with the lab's clients, and come first only if these runs have lost messages.
+    The programs come first, unless the runs with the lab's clients have lost messages.
     """
     if not (table := program_table(candidate)).pairs:
         return [*cluster_texts]
@@ -169,8 +170,8 @@ def _loss_detail(row: Row) -> str:
 
 
 def add_program_changes(candidate: Candidate, cluster_texts: Sequence[str], *, has_advice: bool) -> list[str]:
-    """Return the sentences of the summary line "Change", with what the user's programs need added to `cluster_texts`.
-    Those come first only if the cluster `has_advice`."""
+    """Return the sentences of the summary line "Change": `cluster_texts`, which are about the cluster, and those about
+    what to change in the user's programs. The programs come first, unless the cluster `has_advice`."""
     table = program_table(candidate)
     if table.common.weak_acknowledgements:
         program_texts = ["Change your programs.", *table.common.weak_acknowledgements]

@@ -119,7 +119,8 @@ def _downtime_texts(risks: Risks) -> Iterator[str]:
 
 
 def _is_safe_only_by_procedure(row: Row) -> bool:
-    """Return whether an event was survived with the manual's procedure for operators, and was not run without it."""
+    """Return whether an event was survived with the vendor's procedure for bringing back an old leader, and was not run
+    without that procedure. The summary then warns that skipping it is known to lose messages."""
     return row.verdict == VALID and row.without_procedure is not None and row.without_procedure.verdict == NOT_TRIED
 
 

@@ -37,7 +37,7 @@ def render_text(assessment: Assessment, width: int | None = None, *, verbose: bo
     """Return an assessment for a terminal, in lines that fit `width` apart from commands and paths. The summary and the
     verdict come last, so that they stay visible.
 
-    With `verbose`, all that the page says stands before the advice, and no event is folded.
+    With `verbose`, all details of the HTML page come first, and the events that have passed are listed in full.
     """
     width = screen_width(width)
     candidates = assessment.candidates

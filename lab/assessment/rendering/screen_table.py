@@ -20,10 +20,10 @@ ONE_GROUP: Final = "†"
 
 
 def events_table(rows: Sequence[Row], width: int, settings: Sequence[ShownSetting] = (), *, folds: bool) -> list[str]:
-    """Return the lines of the table of events for a terminal, with the cause, the samples and the duplicates below each
-    event. `settings` are those of the runs.
+    """Return the lines of the table of events for a terminal. Below each event stand the cause of its failure, the
+    measurements of its downtime, and its duplicates. `settings` are those of the runs, which a cause may name.
 
-    If it `folds`, the events that have passed or do not apply are only named below the table.
+    With `folds`, the events that have passed or do not apply are only named below the table.
     """
     parts = folded_rows(rows, can_unfold=False) if folds else Folded(worst_first(rows), passed=[], inapplicable=[])
     head, *bodies = table_rows(HEAD, [(row.event, *row_cells(row)) for row in parts.shown], width)

@@ -66,7 +66,7 @@ def worsening_label(candidate: Candidate, event: str) -> str:
 
 
 def changes_text(changes: Sequence[Change]) -> str:
-    """Return changes as part of a sentence."""
+    """Return advised changes as part of a sentence: "3 replicas and `acks=all`"."""
     return listed(str(change) if change.kind is ChangeKind.TOPOLOGY else f"`{change}`" for change in changes)
 
 
@@ -90,8 +90,8 @@ def effect_texts(candidate: Candidate, step: AdviceStep) -> list[str]:
 
 
 def _losses_sentence(candidate: Candidate, effect: AdviceEffect, changes_phrase: str) -> str:
-    """Return a sentence that says whether messages were still lost with a step of the advice. Unless every event has a
-    result with the step, it names those that it holds for."""
+    """Return a sentence that says whether messages were still lost with some advised changes, which `changes_phrase`
+    names. If not every event has a result with them, the sentence names the events that it holds for."""
     if effect.still_losing:
         losses = events_phrase(effect.still_losing, lambda row: _loss_comparison(candidate, row))
         text = f"With {changes_phrase}, messages were still lost {losses}"
@@ -223,8 +223,8 @@ def _single_run_suffix(step: AdviceStep, rows: Sequence[Row]) -> str:
 
 
 def _single_benefit_text(candidate: Candidate, helped: Row) -> str:
-    """Return what the reader has to weigh if advice against the vendor's view was needed in only one event,
-    `helped`."""
+    """Return sentences that help the reader decide on a change which the vendor advises against, and which only one
+    event has needed. `helped` is the result of that event."""
     text = f"These runs needed the change only {when_clause(helped)}"
     if known := quoted(loss.what.rstrip(".") for loss in losses_avoided_by_advice(candidate)):
         return f"{text}. In other tests it also avoids these losses: {known}."

@@ -77,7 +77,7 @@ def headline(assessment: Assessment) -> str:
 
 
 def reason_text(assessment: Assessment) -> str:
-    """Return the reason of the verdict alone, as a clause."""
+    """Return why an assessment has its verdict, as a clause such as "the cluster did not recover"."""
     return _reason_clause(assessment, headline_facts(assessment))
 
 
@@ -110,8 +110,11 @@ def _reason_clause(assessment: Assessment, facts: Headline) -> str:
 
 
 def _where_lost(candidates: Sequence[Candidate]) -> str:
-    """Return the end of "messages were lost ...": in how many events, and for several clusters by which ones, and how
-    the others did. Without it, the verdict would seem to blame all events and all clusters."""
+    """Return the words that complete "messages were lost ...", such as "in 3 events".
+
+    For several clusters they say which ones lost messages, and how the others did. Without these words, the verdict
+    would seem to blame all events and all clusters.
+    """
     names_by_events: dict[str, list[str]] = {}
     for candidate in candidates:
         if rows := Table(candidate.rows).unaccepted.losing:
@@ -137,7 +140,7 @@ def loss_stall_and_advice_texts(candidate: Candidate, *, is_interrupted: bool = 
 
 def open_questions(candidate: Candidate) -> list[str]:
     """Return sentences about what limits the results of a cluster: events without a result, the conditions of the test,
-    and runs that did worse than their forecast."""
+    and runs that did worse than the audit had predicted."""
     return [*missing_result_texts(candidate), *condition_texts(candidate), *contradicted_forecast_texts(candidate)]
 
 

@@ -21,7 +21,8 @@ def screen_width(wanted: int | None = None) -> int:
 
 
 def wrapped(text: str, width: int, indent: str = "", first: str | None = None) -> list[str]:
-    """Return the lines of a paragraph. A path or another long word stays whole, so that it can be copied."""
+    """Return a paragraph as lines of at most `width` columns. Each begins with `indent`, or the first with `first` if
+    that is given. A path or another long word stays whole, so that it can be copied."""
     return textwrap.wrap(
         text,
         width,

@@ -46,7 +46,8 @@ class VariantRun:
 
     @property
     def avoids_loss(self) -> bool:
-        """Whether the run was decided, and no message is missing."""
+        """Whether the run proves that its settings avoid the loss: it is valid or invalid, no message is or may be
+        missing, and the cluster recovered."""
         outcome = self.outcome
         return outcome.verdict in (VALID, INVALID) and not needs_advice(outcome) and not may_hide_loss(outcome)
 
@@ -62,8 +63,12 @@ class AdviceSearch:
     """
 
     def __init__(self, event: Event, baseline: Variant, outcome: Outcome, claimed: Changes | None = None) -> None:
-        """Collect the changes that may help: those that the run blames for its loss, all that the system knows, and the
-        fewest of them with which it promises to survive the event."""
+        """Collect the changes of settings that may prevent the loss in `outcome`, the event's run with the user's
+        settings.
+
+        They are those that the causes of the loss suggest, all that are known against this event, and the fewest of
+        both kinds with which the system guarantees to survive it.
+        """
         self.event = event
         self._baseline = baseline
         self._outcome = outcome
@@ -78,7 +83,8 @@ class AdviceSearch:
         )
 
     def next_variant(self) -> Variant | None:
-        """Return the cluster with the next changes to try against the loss, and pass its run to `record` afterwards.
+        """Return the cluster with the next changes to try against the loss. The caller runs the event on that cluster,
+        and passes the run to `record`.
 
         Return None if the search is over: the last attempt lost nothing, or nothing useful is left to try.
         """
@@ -103,8 +109,12 @@ class AdviceSearch:
         return adds_promise and not self._attempts
 
     def _select_claimed_changes(self) -> dict[str, str]:
-        """Return those changes of the whole advice step (`claimed`) that are meant for this event: the fewest with
-        which the system promises to survive it, or else those that reduce its risk."""
+        """Return the part of `_claimed` that this event needs: the fewest changes with which the system guarantees to
+        survive it, or else those that reduce its risk.
+
+        `_claimed` has the changes that the system's guarantees suggest for a whole group of events, such as all
+        failures of one node. The result is empty if it has none for this event.
+        """
         if not self._claimed:
             return {}
         advised_event = self.event.after(self._claimed)
@@ -122,10 +132,11 @@ class AdviceSearch:
         return self.event.scope is Scope.TWO and stops_sends(variant.claims) and not stops_sends(unchanged.claims)
 
     def _build_attempt(self, changes: Changes) -> Variant | None:
-        """Return the cluster on which to try these changes; None if the system refuses them.
+        """Return the cluster on which to try these changes against the loss; None if the system refuses them.
 
-        It also has the rest of the advice step (`claimed`) if the system accepts both together. If the event takes a
-        broker down, it has what keeps sends going without that broker, too.
+        It also gets the changes that are expected to be advised for related events (`_claimed`), if the system accepts
+        both together. If the event takes a broker down and sends would then stop, it gets the changes that keep them
+        going, too.
         """
         variant = self._variant_or_none({**(self._claimed or {}), **changes}) or self._variant_or_none(changes)
         if variant is not None and Failure.BROKER_DOWN in self.event.failures and stops_sends(variant.claims):
@@ -145,8 +156,9 @@ class AdviceSearch:
 
     @property
     def changes(self) -> dict[str, str]:
-        """The changes that this search adds to the advice: those of the last attempt, and those that the system's
-        promise needs beside them. Empty if that attempt still lost messages or did not run."""
+        """The changes of settings that this search adds to the advice: those of its last run, and any others without
+        which the system does not guarantee to survive the event. Empty if that run still lost messages or did not take
+        place."""
         if not self._attempts:
             return {}
         last = self._attempts[-1]
@@ -156,8 +168,11 @@ class AdviceSearch:
         return {**needed_for_promise, **last.changes}
 
     def advice(self, describe: Describe) -> Advice:
-        """Return the advice for the event as far as the search has come: the changes of the last attempt unless that
-        failed, and else why there are none. `describe` finds a setting in the user's files."""
+        """Return the advice against the event's loss, as far as the search has come.
+
+        It has the changes of the last run if that lost nothing. Otherwise it has changes that could not be tried, or
+        says why there are none. `describe` adds to a setting its place in the user's files.
+        """
         if self.known_loss:
             return Advice(text=_KNOWN_LOSS, is_unavoidable=True)
         last = self._attempts[-1] if self._attempts else None
@@ -177,7 +192,8 @@ class AdviceSearch:
         return _attach_changes(advice, related, describe)
 
     def _caveats(self, attempt: VariantRun) -> Iterator[str]:
-        """Yield a sentence for each reason not to rely on an attempt that has shown no loss."""
+        """Yield a sentence for each reason not to rely on changed settings, although their run (`attempt`) showed no
+        loss."""
         outcome = attempt.outcome
         if not outcome.ran:
             yield f"The lab could not try this change: {outcome.reason}"
@@ -199,8 +215,8 @@ class AdviceSearch:
         return "No known setting makes the system promise this, so the change only reduces the risk."
 
     def _changes_for_other_events(self, changes: Changes) -> Changes:
-        """Return those changes of an attempt that only other events need. They are part of the same advice step, but
-        neither the promise of this event nor the causes of its losses call for them."""
+        """Return those of a run's `changes` that it had only because other events need them, so that this event's
+        advice can leave them out. Neither the guarantee for this event nor the causes of its losses call for them."""
         needed = {*(self._claimed_for_event or self._promising or self._blamed or self._remedies)}
         for attempt in self._attempts:
             needed.update(self._blamed_changes(attempt.outcome))
@@ -257,20 +273,25 @@ class AdviceSearch:
         return Advice(text=text, is_unavoidable=True)
 
     def _needed_changes(self) -> Changes:
-        """Return the best changes that are known without an attempt: those that make the system promise to survive the
-        event, else those that the run blames for its loss, else those that reduce the risk."""
+        """Return the best changes against the loss that are known without trying any: those with which the system
+        guarantees to survive the event, else those that the causes of the loss suggest, else those that reduce the
+        risk."""
         return self._promising or self._blamed or advice_for(self._baseline, self.event)
 
     def _suggested_remedy(self, outcome: Outcome) -> Remedy:
-        """Return the remedy for the losses of a run: the event's own if it has one, and else that of the causes which
-        the run has found, with the settings against the largest loss first."""
+        """Return the changes that should prevent the losses of a run.
+
+        If the event defines such changes, those are returned. Otherwise the changes against each cause of a loss are
+        combined, beginning with the cause that has lost the most messages.
+        """
         if self.event.remedy is not None:
             return self.event.remedy
         largest_first = sorted(outcome.causes, key=lambda cause: -cause.messages)
         return combined(cause.remedy for cause in largest_first)
 
     def _blamed_changes(self, outcome: Outcome) -> dict[str, str]:
-        """Return the settings that a run suggests against its losses, and that the user's cluster lacks."""
+        """Return the settings that should prevent the losses of a run, without those that the user's cluster already
+        has."""
         return self._baseline.lacking(self._suggested_remedy(outcome).changes)
 
     def _failed_attempts_text(self) -> str:

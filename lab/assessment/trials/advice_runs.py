@@ -34,20 +34,21 @@ class CandidateCells(Protocol):
     events: Sequence[Event]
 
     def cell(self, event: Event, variant: Variant) -> EventCell:
-        """Return the cell that runs an event on a cluster with some settings."""
+        """Return the cell for an event on the cluster `variant`. A cell has the plan, and identifies the runs of it."""
 
     def row_runs(self, cell: EventCell, runs: TableRuns) -> RowRuns:
-        """Return all runs that count for the result of a cell."""
+        """Return all runs that count for the result of `cell`, which is one event with one set of settings."""
 
     def final_row(self, cell: EventCell, runs: TableRuns) -> Row:
-        """Return the result of a cell, from all its runs that have ended."""
+        """Return the result of `cell`, one event with one set of settings, from all its runs that have ended."""
 
 
 class AdviceRuns:
     """The advice for the `tried` events of a candidate, while its runs go on."""
 
     def __init__(self, cells: CandidateCells, tried: Sequence[Event], *, is_thorough: bool = False) -> None:
-        """Begin without advice, and predict from the system's claims which changes its steps will have."""
+        """Begin without advice, and predict from the system's guarantees which changes will be advised against the
+        `tried` events."""
         self.searches: dict[str, AdviceSearch] = {}
         self.steps: dict[Goal, Variant] = {}  # the cluster of the second step has the first one, too
         self.conflict = ""
@@ -63,7 +64,8 @@ class AdviceRuns:
 
     @property
     def advised(self) -> Variant | None:
-        """The cluster with all the advice, which is steps 1 and 2; None without advice."""
+        """The cluster with all advised changes, those against the failure of one node and those against a power cut;
+        None without advice."""
         return self.steps.get(Goal.POWER_CUT) or self.steps.get(Goal.ONE_NODE)
 
     @property
@@ -74,8 +76,8 @@ class AdviceRuns:
 
     @property
     def is_expected(self) -> bool:
-        """Whether there will probably be advice. Until that is known, the system's claims and the losses so far
-        decide."""
+        """Whether there will probably be advice. Until the runs have settled that, it is expected if an event has lost
+        messages, or if the system's guarantees suggest any change."""
         return bool(self.steps) if self.is_final else bool(self._claimed[Goal.POWER_CUT] or self.searches)
 
     def expects_attempt(self, event: Event) -> bool:
@@ -85,12 +87,16 @@ class AdviceRuns:
         return may_still_lose and bool(self._claimed[goal_of(event)])
 
     def waits_for(self, cell: EventCell) -> bool:
-        """Return whether a search for advice waits for the run of this cell, which tries its next changes."""
+        """Return whether the search for advice against an event's loss cannot go on until `cell` has run. That cell is
+        the event with the changes that the search tries next."""
         return self._pending_attempts.get(cell.event.name) is cell
 
     def expected_rows(self) -> list[tuple[Goal, Event]]:
-        """Return the runs with advice that will probably be needed, as pairs of a step and an event, for the estimate
-        of the time left. Return none once the advice is final, or with --thorough."""
+        """Return the events that will probably be run with advice, for the estimate of the time left.
+
+        Each comes with the goal of that advice, such as `Goal.POWER_CUT`. Return none once the advice is final, or with
+        --thorough.
+        """
         if self.is_final or self._is_thorough:
             return []
         undecided = [event for event in self._events if event.name not in self._baseline_rows]
@@ -108,9 +114,11 @@ class AdviceRuns:
         return [*against_losses, *showing_cost]
 
     def _expected_cost_events(self, goals: set[Goal]) -> dict[Goal, tuple[str, ...]]:
-        """Return for each expected step of the advice the events that will be run only to show what it costs.
+        """Return the names of the events that will probably be run with advice only to show its cost in downtime, by
+        the goal of that advice.
 
-        `goals` are the steps that losses call for. Any advice also has step 1, if the claims name changes for that.
+        `goals` are those that the losses call for, such as surviving a power cut. Any advice also has `Goal.ONE_NODE`,
+        if the system's guarantees suggest changes for that.
         """
         if goals and self._claimed[Goal.ONE_NODE]:
             goals = goals | {Goal.ONE_NODE}
@@ -124,8 +132,11 @@ class AdviceRuns:
         return events
 
     def advance(self, runs: TableRuns) -> None:
-        """Update the advice from the runs that have ended: begin a search for each event that has lost messages, let
-        each search choose its next attempt, and combine their changes into steps."""
+        """Update the advice from the runs that have ended.
+
+        A search for better settings begins for each event that has lost messages, and each search chooses what to try
+        next. The changes found so far are combined into `steps`; if they contradict each other, `conflict` says so.
+        """
         self._begin_searches(runs)
         attempts = (self._advance_search(search, runs) for search in self.searches.values())
         self._pending_attempts = {cell.event.name: cell for cell in attempts if cell is not None}
@@ -147,16 +158,17 @@ class AdviceRuns:
                 self._is_baseline_complete = False
                 continue
             if event.name not in self.searches and (run := row_runs.deciding_run()) and needs_advice(run.outcome):
+                # --thorough searches for each event alone, unless the advice may spread the nodes over zones
                 claimed = None if self._is_thorough and event.spread is None else self._claimed[goal_of(event)]
                 self.searches[event.name] = AdviceSearch(event, self._baseline, run.outcome, claimed)
             if event.name not in self._baseline_rows:
                 self._baseline_rows[event.name] = self._cells.final_row(cell, runs)
 
     def wanted_cells(self, runs: TableRuns) -> Iterator[tuple[EventCell, EventCell | None]]:
-        """Yield each cell (an event with some advice) that is known to be needed, together with the cell whose next run
-        it waits for; that is None if its result is complete.
+        """Yield each pair of an event and advised settings (a cell) whose result is known to be needed.
 
-        Until the advice is final, a cell needs only a verdict, and no further samples of its downtime.
+        With each comes the cell to run next for that result; None if the result is complete. Until the advice is final,
+        a result needs only a verdict, and no further samples of its downtime.
         """
         final_cells = [cell for goal in self.steps for cell in self._step_cells(goal)] if self.is_final else []
         for cell in final_cells:
@@ -167,9 +179,11 @@ class AdviceRuns:
             yield cell, self._cells.row_runs(cell, runs).next_verdict_cell()
 
     def runs_event_with_step(self, goal: Goal, event: Event) -> bool:
-        """Return whether an event is run again with the step of the advice that has this goal.
+        """Return whether an event is run again with the changes that are advised for `goal`, such as surviving a power
+        cut.
 
-        Without --thorough, those are only the events that the step should cure, and a few that show its downtime.
+        Without --thorough, those are only the events whose losses the changes should prevent, and a few that show their
+        effect on the downtime.
         """
         name = event.name
         if goal is Goal.SERVERS_ALONE:
@@ -186,9 +200,10 @@ class AdviceRuns:
         return was_at_risk or name in self._downtime_events(goal) or name in self.events_to_cure(goal)
 
     def events_to_cure(self, goal: Goal) -> list[str]:
-        """Return the names of the events whose losses the step of the advice with this goal should prevent.
+        """Return the names of the events whose losses should be prevented by the changes that are advised for `goal`.
 
-        If there is no step against a power cut, the first step also stands for the power cuts that it has cured.
+        If no further changes are advised against a power cut, `Goal.ONE_NODE` also gets the power cuts that its changes
+        have cured.
         """
         if goal is Goal.ONE_NODE and Goal.POWER_CUT not in self.steps:
             cured_power_cuts = [name for name in self._losing_events(Goal.POWER_CUT) if self.searches[name].changes]
@@ -196,8 +211,11 @@ class AdviceRuns:
         return self._losing_events(Goal.ONE_NODE if goal is Goal.SERVERS_ALONE else goal)
 
     def step_tried_by(self, cell: EventCell) -> Goal | None:
-        """Return the step of the advice whose changes a cell's runs have; None if they have the user's settings. An
-        attempt whose changes are no step yet counts for the step that its event belongs to."""
+        """Return the goal of the advice that is tried in `cell`, an event with one set of settings; None if those are
+        the user's own settings.
+
+        Changes that a search is still trying out count for the goal that their event belongs to.
+        """
         if not cell.variant.changes:
             return None
         matching = (goal for goal, variant in self.steps.items() if variant.changes == cell.variant.changes)
@@ -210,9 +228,11 @@ class AdviceRuns:
         return [key for key in changes if key in to_copy and self._baseline.change_kind(key) is ChangeKind.APPLICATION]
 
     def _downtime_events(self, goal: Goal) -> tuple[str, ...]:
-        """Return the events that show how a step of the advice changes the downtime, whether or not they lost messages.
+        """Return the names of the events to run with the advice for `goal` even if they lost nothing, to show how it
+        changes the downtime.
 
-        The first step that does more than spread the nodes is run on all of them, and the others only on a slow disk.
+        The first step of the advice that does more than spread the nodes over zones gets all such events. Any other
+        step gets only the slow disk.
         """
         first_goal = next(other for other, variant in self.steps.items() if variant.changes != SPREAD)
         if goal is not first_goal:
@@ -227,13 +247,14 @@ class AdviceRuns:
         return event in self.searches and self.searches[event].known_loss is not None
 
     def _losing_events(self, goal: Goal) -> list[str]:
-        """Return the names of the events that have cost messages and belong to the step of the advice with this goal.
-        Known losses that no setting avoids are left out."""
+        """Return the names of the events that have cost messages and that the advice for `goal` is meant for: power
+        cuts of all nodes for `Goal.POWER_CUT`, and the others for `Goal.ONE_NODE`. Known losses that no setting avoids
+        are left out."""
         avoidable = (event for event in self._events if not self._has_known_loss(event.name))
         return [event.name for event in avoidable if event.name in self.searches and goal_of(event) is goal]
 
     def _step_cells(self, goal: Goal) -> list[EventCell]:
-        """Return a cell for each event that is run with the step of the advice that has this goal."""
+        """Return the events to run with the changes that are advised for `goal`, each paired with those settings."""
         return [
             self._cells.cell(event, self.steps[goal])
             for event in self._cells.events
@@ -259,10 +280,11 @@ class AdviceRuns:
         return bool(is_node_down and event.scope is Scope.ONE and with_service(self._baseline, {}))
 
     def _early_cells(self) -> Iterator[EventCell]:
-        """Yield the cells (events with some advice) that can run before the advice is final.
+        """Yield the events, each paired with changed settings, that can run before the advice is final.
 
-        They are the latest attempt of each search, and the events of each step that has just the changes which the
-        claims predict, since further losses will probably add nothing to such a step.
+        They are the latest changes that each search has chosen, and the events of each step of the advice whose changes
+        are exactly those predicted from the system's guarantees. Further losses will probably add nothing to such a
+        step.
         """
         for name, search in self.searches.items():
             if name in self._pending_attempts:
@@ -277,8 +299,8 @@ class AdviceRuns:
                 yield from self._step_cells(goal)
 
     def _advance_search(self, search: AdviceSearch, runs: TableRuns) -> EventCell | None:
-        """Give a search for advice the results of its attempts that have ended, and return the cell whose run it waits
-        for next; None if the search is over."""
+        """Pass the runs that have ended to the search for advice against one event's loss. Return the event with the
+        changed settings that it needs a run of next; None if the search is over."""
         if search.last_changes:  # a repetition of its last attempt may have lost messages
             last_cell = self._cells.cell(search.event, self._baseline.changed(search.last_changes))
             search.record(_finished_attempt(self._cells.row_runs(last_cell, runs)))
@@ -291,8 +313,12 @@ class AdviceRuns:
         return None
 
     def _combine_steps(self) -> dict[Goal, Variant]:
-        """Return the cluster of each step of the advice, from the changes that the searches have found and those that
-        the claims call for. A step that adds no change is left out. Raises PlanError if the changes conflict."""
+        """Return, for each goal of the advice, the cluster with the changes for that goal.
+
+        The changes are those that the searches have found, and those that the system's guarantees suggest. The cluster
+        against a power cut includes the changes against the failure of one node. A goal that adds no change is left
+        out. Raises PlanError if the changes conflict.
+        """
         found_for_node = self._found_changes(Goal.ONE_NODE)
         found_for_power = self._found_changes(Goal.POWER_CUT)
         if not (found_for_node or found_for_power or self._curable_stalls):
@@ -311,13 +337,13 @@ class AdviceRuns:
         return {goal: self._baseline.changed(changes) for goal, changes in changes_by_goal.items() if changes}
 
     def _found_changes(self, goal: Goal) -> dict[str, str]:
-        """Return the changes that the searches have found against the losses that the step with this goal should
-        prevent."""
+        """Return the changes of settings that the searches have found so far, merged for all events that lost messages
+        and that the advice for `goal` is meant for."""
         return {key: value for name in self._losing_events(goal) for key, value in self.searches[name].changes.items()}
 
     def _server_only_changes(self, first_step: Changes) -> dict[str, str]:
-        """Return an alternative to the first step of the advice for users who cannot change their application. It has
-        server settings that bound the loss in place of the client settings.
+        """Return an alternative to `first_step`, the changes against the failure of one node, for users who cannot
+        change their application. In place of the client settings, it has server settings that limit how much is lost.
 
         Return no changes if the step needs no client setting, or no such bound is known.
         """
@@ -333,8 +359,8 @@ class AdviceRuns:
 
 
 def _finished_attempt(row_runs: RowRuns) -> VariantRun:
-    """Return the result of an attempt against a loss that needs no further run. If it could not be run at all, its
-    outcome says why."""
+    """Return the worst run of an event with some changed settings, once no further run is needed for its verdict. If
+    the event could not be run at all, return a placeholder whose outcome says why."""
     if run := row_runs.deciding_run():
         return run
     event_cell = row_runs.event_cell

@@ -46,7 +46,8 @@ class AssessmentAgenda:
     def __init__(
         self, candidates: Sequence[CandidateRuns], runs: TableRuns, at_once: float, on_progress: OnProgress | None
     ) -> None:
-        """Begin with no cells, and with an estimate of the pace that assumes an idle machine."""
+        """Begin with nothing to run. Until runs have been timed, the estimate of the time left assumes an idle
+        machine."""
         self._candidates = candidates
         self._runs = runs
         self._on_progress = on_progress
@@ -65,8 +66,8 @@ class AssessmentAgenda:
     def cells(self) -> list[Cell]:
         """Return the cells (events with some settings) that need a run now, in the order in which they should start.
 
-        One job keeps the order of the table. Otherwise those that need the machine alone come first, and then the
-        longest work, including the runs that wait for it.
+        With --jobs 1 they keep the order of the events. Otherwise those that need the machine alone come first, and
+        then the longest, counting the runs that have to wait for each.
         """
         self._entries = []
         self._needed = {}
@@ -83,7 +84,7 @@ class AssessmentAgenda:
         return [event_cell.cell for event_cell in order]
 
     def note_running(self, running: Sequence[Cell]) -> None:
-        """Take note of the runs that go on, and report the progress.
+        """Record which runs are in progress now, and report the progress of the assessment.
 
         For the estimate of the time left, this measures how long ended runs took, and how many runs fit side by side.
         """
@@ -122,7 +123,7 @@ class AssessmentAgenda:
         return replace(entry.progress, stage=Stage.RUNNING) if is_running else entry.progress
 
     def cell_plan(self, cell: Cell, seed: int, _rate: int) -> Plan:
-        """Return the plan for the next run of a cell, with this seed.
+        """Return the plan for the next run of `cell`, an event with one set of settings, with this seed.
 
         Raises PlanError if a cluster with the cell's settings has failed to start several times and never started, so
         that the remaining events do not each wait for the same failure.
@@ -138,12 +139,17 @@ class AssessmentAgenda:
         return event_cell.seeded_plan(seed)
 
     def look_up(self, cell: Cell) -> tuple[CandidateRuns, EventCell]:
-        """Return the candidate that a cell of the batch belongs to, and the cell with its event and its plan."""
+        """Return, for a `cell` by which the scheduler identifies runs, the assessed cluster that it belongs to, and the
+        record with its event, settings and plan."""
         return self._owners[cell.key]
 
     def _register(self, candidate: CandidateRuns, cell: EventCell, needed: EventCell | None) -> None:
-        """Put a cell (an event with some settings) on the agenda and into the progress, and write its plan file.
-        `needed` is the cell whose next run it waits for; None if its result is complete."""
+        """Add `cell`, an event with one set of settings, to the progress display, and schedule the run that it needs
+        next.
+
+        `needed` is the cell of that run, which may be another one, such as a repetition; None if no run is needed. The
+        plan files of both are written when they are first seen.
+        """
         for event_cell in filter(None, (cell, needed)):
             if event_cell.cell.key not in self._owners:
                 self._owners[event_cell.cell.key] = (candidate, event_cell)
@@ -166,19 +172,23 @@ class AssessmentAgenda:
         self._entries.append(_Entry(progress, needed))
 
     def _time_including_advice_s(self, cell: EventCell) -> float:
-        """Return the expected time of a cell's run, doubled if a run with advice will probably follow it."""
+        """Return the expected seconds for a run of `cell`, an event with one set of settings. They are doubled if it
+        will probably lose messages, since the event is then run again with advice."""
         candidate, _ = self._owners[cell.cell.key]
         return cell.expected_s * (2 if candidate.expects_attempt_after(cell) else 1)
 
     def _time_including_followers_s(self, cell: EventCell) -> float:
-        """Return the expected time of a cell's run and of the next run that must wait for it. That is an attempt with
-        advice after a loss, or a run that shows the cost of the advice after such an attempt."""
+        """Return the expected seconds for a run of `cell` (an event with some settings) and the next run that must wait
+        for it, so that long chains can start first.
+
+        A loss is followed by a run that tries changes against it, and that one by a run that shows their cost.
+        """
         candidate, _ = self._owners[cell.cell.key]
         return 2 * cell.expected_s if candidate.advice.waits_for(cell) else self._time_including_advice_s(cell)
 
     def _predict_advice_cells(self) -> Iterator[EventCell]:
-        """Yield a cell for each run with advice that will probably be needed and is not on the agenda yet. It is the
-        event's cell with the user's settings, which stands in for the estimate of its time."""
+        """Yield the events that will probably be run with advice but are not scheduled yet, for the estimate of the
+        time left. Each is paired with the user's settings, since the advised ones are not known yet."""
         listed = {(entry.progress.candidate, entry.progress.step, entry.progress.event) for entry in self._entries}
         for candidate in self._candidates:
             for goal, event in candidate.advice.expected_rows():
@@ -204,6 +214,7 @@ class AssessmentAgenda:
 
         counted_above = {key for key, cell in self._needed.items() if self._owners[key][0].expects_attempt_after(cell)}
         for cell in self._expected_cells:
+            # the first run with advice after a probable loss is already in `work`
             if cell.cell.key in counted_above:
                 counted_above.remove(cell.cell.key)
             else:

@@ -78,16 +78,16 @@ def candidate_result(candidate: CandidateRuns, runs: TableRuns) -> Candidate:
 
 
 def _baseline_row(candidate: CandidateRuns, cell: EventCell, runs: TableRuns) -> Row:
-    """Return the result of an event with the user's settings, and with the advice against its loss, if any was
-    sought."""
+    """Return the result of an event with the user's own settings. If it lost messages and advice was sought, that
+    advice is attached."""
     row = candidate.final_row(cell, runs)
     search = candidate.advice.searches.get(cell.event.name)
     return replace(row, advice=None if search is None else search.advice(partial(_describe_change, candidate)))
 
 
 def _tried_step(candidate: CandidateRuns, goal: Goal, baseline_rows: Sequence[Row], runs: TableRuns) -> AdviceStep:
-    """Return the step of the advice with this goal: the changes that it adds, the result of each event with it, and
-    what it costs. `baseline_rows` are the results with the user's settings."""
+    """Return the part of the advice for one `goal`, such as surviving a power cut: the changes that it adds, the result
+    of each event with them, and what they cost. `baseline_rows` are the results with the user's own settings."""
     advice = candidate.advice
     variant = advice.steps[goal]
     previous = advice.steps.get(Goal.ONE_NODE, candidate.baseline) if goal is Goal.POWER_CUT else candidate.baseline
@@ -114,10 +114,11 @@ def _tried_step(candidate: CandidateRuns, goal: Goal, baseline_rows: Sequence[Ro
 
 
 def _advised_row(candidate: CandidateRuns, goal: Goal, cell: EventCell, baseline_row: Row, runs: TableRuns) -> Row:
-    """Return the result of an event with a step of the advice, or a result marked as skipped if the step is not run on
-    that event.
+    """Return the result of an event with the changes that are advised for `goal`. If the event is not among those that
+    are run with them, the result is marked as skipped.
 
-    A skipped event counts as promised only if its run with the user's settings (`baseline_row`) speaks for that, too.
+    A skipped event counts as guaranteed only if the advised settings guarantee it and the audit does not object. Also,
+    its run with the user's settings (`baseline_row`) must be valid, in the same mode, and have broken no guarantee.
     """
     row = replace(candidate.final_row(cell, runs), step=goal)
     if cell.plan is None or candidate.advice.runs_event_with_step(goal, cell.event) or row.verdict != NOT_TRIED:
@@ -134,8 +135,12 @@ def _advised_row(candidate: CandidateRuns, goal: Goal, cell: EventCell, baseline
 def _forecast_costs(
     candidate: CandidateRuns, before: Variant, advised: Variant, rows: Sequence[Row]
 ) -> Iterator[ExpectedCost]:
-    """Yield where the service is forecast to get worse with a step of the advice, for the events that would show its
-    cost but were not run with it. `before` is the cluster without the step, and `rows` are the step's results."""
+    """Yield each event in which advised changes are predicted to make the service worse, so that the user learns of
+    costs that no run has shown.
+
+    Only the events that usually show such costs count, and only if `rows`, the results with the changes, have no run of
+    them. `before` and `advised` are the cluster without and with the changes.
+    """
     tried = {row.event for row in rows if row.verdict != NOT_TRIED}
     for event in candidate.all_events:
         if event.name in (*COST_OF_DISK, *COST_OF_COPIES) and event.name not in tried:
@@ -145,8 +150,8 @@ def _forecast_costs(
 
 
 def _untried_steps(candidate: CandidateRuns, rows: Sequence[Row]) -> Iterator[AdviceStep]:
-    """Yield the steps of the advice that have no run, since only an edit of the user's compose file makes their
-    changes. `rows` are the results with the user's settings, which have the advice for each event."""
+    """Yield the parts of the advice that could not be run, since they need an edit of the user's compose file, which
+    the lab runs as it is. `rows` are the results with the user's settings, each with the advice against its loss."""
     earlier: Changes = {}
     for goal in (Goal.ONE_NODE, Goal.POWER_CUT):
         if goal in candidate.advice.steps:
@@ -160,8 +165,8 @@ def _untried_steps(candidate: CandidateRuns, rows: Sequence[Row]) -> Iterator[Ad
 
 
 def _last_advised_rows(steps: Sequence[AdviceStep]) -> list[Row]:
-    """Return the result of each event with the last of these steps that it was run with. An event that all steps have
-    skipped has its row of the last step."""
+    """Return one result for each event: the one with the most advice that it was run with. Each of the `steps` adds
+    changes to the one before. An event that was run with none gets its skipped result of the last step."""
     rows_by_event = zip(*(step.rows for step in reversed(steps)), strict=True)
     return [next((row for row in rows if not row.is_skipped), rows[0]) for rows in rows_by_event]
 
@@ -206,14 +211,16 @@ def _setting_locations(candidate: CandidateRuns, key: str) -> tuple[Location, ..
 
 
 def _compared_modes(baseline: Variant) -> tuple[str, ...]:
-    """Return the mode of the user's cluster and those to which the user may move instead; none without such a move."""
+    """Return the names of the modes (topologies of the system) that are worth comparing: that of the user's cluster,
+    and then those that it could move to. Return none if no such move is known."""
     present = product_of(baseline.plan).mode(baseline.plan)
     others = [remedy.topology[MODE] for remedy in baseline.claims.outlook.alternatives if MODE in remedy.topology]
     return tuple(dict.fromkeys((present.name, *others))) if present and others else ()
 
 
 def _system_title(plan: Plan) -> str:
-    """Return what people call the system of a plan, such as "Kafka". A system file without a title gives its name."""
+    """Return what people call the system of a plan, such as "Kafka". A system that is defined in a Python file, and has
+    no title there, gets the name of that file."""
     product = product_of(plan)
     system_file = product.system_file(plan)
     if system_file is None:

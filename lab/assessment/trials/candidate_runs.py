@@ -120,21 +120,25 @@ class CandidateRuns:
         return product_of(self.baseline.plan).programs_digest(self.baseline.plan)
 
     def cells(self, variant: Variant) -> list[EventCell]:
-        """Return for each selected event the cell that runs it on a cluster with the settings of `variant`."""
+        """Return a cell for each selected event on the cluster `variant`. A cell pairs an event with one set of
+        settings, and has the plan that runs it."""
         return [self.cell(event, variant) for event in self.events]
 
     def cell(self, event: Event, variant: Variant) -> EventCell:
-        """Return the cell that runs an event on a cluster with the settings of `variant`. Equal changes have the same
-        cell, so that no plan runs twice."""
+        """Return the cell for an event on the cluster `variant`: the plan that runs it, and the key of its runs.
+
+        Variants with equal changes of settings get the same cell, so that no plan runs twice.
+        """
         key = (event.name, frozenset(variant.changes.items()))
         if key not in self._cells:
             self._cells[key] = self._new_cell(event.after(variant.changes), variant)
         return self._cells[key]
 
     def prepare(self, options: RunOptions) -> None:
-        """Set up the search for advice, and decide which events share a cluster. Call it once the events are selected.
+        """Set up the search for advice, and decide which events run one after the other on the same cluster instead of
+        on a new one each. Call it once the events are selected.
 
-        Sharing saves starts, so it is used only if the events do not all fit on the machine at once.
+        Such sharing saves starts of servers, so it is used only if the events do not all fit on the machine at once.
         """
         self._options = options
         runnable = [cell.event for cell in self.cells(self.baseline) if cell.plan is not None]
@@ -147,8 +151,8 @@ class CandidateRuns:
             self.shared = [cluster for cluster in clusters if self.cell(cluster.event, self.baseline).plan is not None]
 
     def resume(self, runs: TableRuns) -> None:
-        """Group the events on shared clusters as an earlier, interrupted call did, so that its runs still count,
-        although the present options might group them differently."""
+        """Restore which events an earlier, interrupted call ran together on one cluster. Its runs then still count,
+        although the present options might group the events differently."""
         for name in runs.earlier_scenarios():
             possible = [event for event in self._sharable if self.cell(event, self.baseline).plan is not None]
             earlier = parse_shared_cluster(name, possible, self.baseline.target)
@@ -170,11 +174,11 @@ class CandidateRuns:
         return replace(unshared, shared=self.cell(cluster.event, self.baseline), sharing=sharing)
 
     def _cell_without_procedure(self, cell: EventCell) -> EventCell | None:
-        """Return the cell that runs the same event without the manual's procedure for operators, to show what that
-        procedure is needed for.
+        """Return the event of `cell` in the form in which operators skip the vendor's procedure for bringing back an
+        old leader. Its run shows what that procedure is needed for.
 
-        Return None unless such runs are asked for, the cell has the user's settings, and the procedure is promised to
-        avoid a loss.
+        Return None unless such runs are asked for, `cell` has the user's own settings, and the system guarantees that
+        nothing is lost with the procedure.
         """
         event = cell.event
         if cell.variant is not self.baseline or event.without_procedure is None or cell.plan is None:
@@ -189,8 +193,8 @@ class CandidateRuns:
         return self._cells_without_procedure[event.name]
 
     def _sample_cell(self, original: EventCell, run: SampleRun) -> EventCell:
-        """Return the cell for a further run that samples the downtime of the `original` cell's event. It has a key, a
-        seed and a plan file of its own, and is cached."""
+        """Return a copy of `original`, an event with one set of settings, for a further `run` that measures its
+        downtime again. The copy has a key, a seed and a plan file of its own, and is cached."""
         key = original.further_run_key(run.name)
         if key not in self._sample_cells:
             planned = self._new_cell(run.event(original.event), original.variant)
@@ -202,16 +206,15 @@ class CandidateRuns:
         return self._sample_cells[key]
 
     def wanted_cells(self, runs: TableRuns) -> Iterator[tuple[EventCell, EventCell | None]]:
-        """Yield each cell (an event with some settings) that is known to be needed, first with the user's settings and
-        then with advice. With each comes the cell whose next run it waits for; that is None if its result is
-        complete."""
+        """Yield each pair of an event and settings (a cell) whose result is known to be needed, first with the user's
+        settings and then with advice. With each comes the cell to run next for that result; None if it is complete."""
         for cell in self.cells(self.baseline):
             yield cell, self.row_runs(cell, runs).next_cell()
         yield from self.advice.wanted_cells(runs)
 
     def expects_attempt_after(self, cell: EventCell) -> bool:
-        """Return whether a cell has the user's settings and will probably lose messages, so that a run with advice has
-        to wait for it."""
+        """Return whether a run with advice will probably have to follow `cell`, an event with one set of settings. That
+        is so if those are the user's own settings, and the event will probably lose messages with them."""
         return cell.variant is self.baseline and self.advice.expects_attempt(cell.event)
 
     def later_work(self) -> Iterator[Work]:
@@ -234,8 +237,11 @@ class CandidateRuns:
         return [run.outcome for cell in cells for tried in (cell, cell.alone) for run in runs.of(tried.cell)]
 
     def single_run_row(self, cell: EventCell, outcome: Outcome, command: str = "") -> Row:
-        """Return the result of one run of a cell (an event with some settings), judged by --downtime and --accept, and
-        with the audit's forecast. `command` repeats the run."""
+        """Return the result of an event from the `outcome` of one run, judged by --downtime and --accept.
+
+        `cell` has the event and its settings, and `command` repeats the run. The result also has what the audit has
+        predicted, and by how much the servers' timers may make the stalls differ between runs.
+        """
         row = build_row(cell.event, cell.variant.claims, outcome, command, self._gate.downtime_s)
         row = self.audited.add_forecast(row, cell.event, cell.variant.changes)
         producers_spread_s = timer_spread_s(cell.variant.target)
@@ -244,8 +250,8 @@ class CandidateRuns:
         return replace(row, is_accepted=self._gate.accepts(cell.event), timer_spread_s=spread_s)
 
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:
-        """Build the cell that runs an event on a cluster with the settings of `variant`, with its plan and the name of
-        its plan file. If the event cannot be tried, the cell has no plan, and its obstacle says why."""
+        """Build the record (the cell) for running an event on the cluster `variant`, with its plan and the name of its
+        plan file. If the event cannot be tried, the record has no plan, and `cell.obstacle` says why."""
         settings = ", ".join(f"{key}={value}" for key, value in sorted(variant.changes.items()))
         cell = self._batch_cell(event, variant, column=f"{self.name} with {settings}" if settings else self.name)
         try:
@@ -341,8 +347,9 @@ def _load_notes(plan: Plan, *, usual_rate: int) -> Iterator[str]:
 def _plan_for_this_machine(event: Event, variant: Variant) -> Plan:
     """Return the plan of an event in a form that this machine can run.
 
-    If the machine cannot hold fsyncs before a power cut, the plan does without. Such a run can still show a loss, but
-    cannot confirm a promise, so a promised event is refused. Raises SetupError, and what `Variant.event_plan` raises.
+    If the machine cannot delay the servers' fsyncs before a power cut, the plan omits that delay. Such a run can still
+    show a loss, but cannot confirm that there is none, so it is refused if the settings guarantee to survive the event.
+    Raises SetupError, NotApplicableError and PlanError.
     """
     plan = variant.event_plan(event)
     try:

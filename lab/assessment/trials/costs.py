@@ -39,7 +39,7 @@ def run_demand(variant: Variant) -> Demand:
 
 
 def plan_demand(checked: CheckedPlan) -> Demand:
-    """Return what a run of this plan is expected to need."""
+    """Return the CPUs and the memory that a run of this plan is expected to need. A high send rate raises the CPUs."""
     usual = _usual_demand(checked)
     return replace(usual, cpus=max(usual.cpus, checked.plan.load.rate * CPU_S_OF_MESSAGE))
 

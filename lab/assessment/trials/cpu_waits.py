@@ -18,8 +18,8 @@ def is_distorted(run: CellRun) -> bool:
     """Return whether other runs on the machine have lengthened the downtime of this run, because one of its nodes had
     no CPU for a notable part of an outage.
 
-    An outage that lasted until the healing does not count, since no repetition could replace it by a shorter one. Nor
-    does one from which the cluster never recovered.
+    An outage that lasted until the lab ended the fault does not count, since no repetition could replace it by a
+    shorter one. Nor does one from which the cluster never recovered.
     """
     observed = observed_in(run.outcome)
     if observed.never_recovered:
@@ -44,10 +44,11 @@ def stalls_only_in_first(first: Outcome, second: Outcome) -> bool:
 
 
 def correct_downtimes(alone: Outcome, distorted: Outcome) -> Outcome | None:
-    """Return a run that waits for a CPU have `distorted`, with the downtimes of its repetition `alone` on the machine.
+    """Return the outcome `distorted`, in which nodes waited for a CPU, with the downtimes of `alone`, a repetition of
+    that run with the machine to itself.
 
-    It keeps its verdict and its losses, and also its own downtimes if they are longer even without the waits. Return
-    None if the repetition has no result, or would hide that clients were served again never, or only after the healing.
+    The verdict and the losses stay, and so does a downtime that is longer even without the waits. Return None if the
+    repetition has no result, or would hide that clients were never served again, or only after the fault had ended.
     """
     is_endless = any(down and down[1] is None for down in (distorted.rto_s, distorted.consumer_rto_s))
     if is_endless or alone.verdict not in (VALID, INVALID) or stalls_only_in_first(distorted, alone):
@@ -91,10 +92,10 @@ def _cpu_wait_s(fault: ObservedFault) -> float:
 
 
 def _downtime_minus_waits(longest: Interval | None, outages: Sequence[tuple[Span | None, float]]) -> Interval | None:
-    """Return the bounds of a run's `longest` downtime, less the longest wait for a CPU.
+    """Return the bounds of a run's `longest` downtime after subtracting the longest time that a node waited for a CPU.
 
-    `outages` has the span and the wait of each fault. A wait explains only the outage of its own fault, so the result
-    is never below what remains of any of those.
+    `outages` has, for each fault, the begin and end of its outage and the seconds of its wait. A wait explains only the
+    outage of its own fault, so the result is never shorter than any outage minus its own wait.
     """
     if longest is None:
         return None
@@ -107,8 +108,8 @@ def _downtime_minus_waits(longest: Interval | None, outages: Sequence[tuple[Span
 
 
 def _copy_timing(alone: ObservedFault, distorted: ObservedFault) -> ObservedFault:
-    """Return the fault of a `distorted` run with the length and the outages that it had in the repetition `alone`. The
-    spans are shifted to the distorted fault's beginning."""
+    """Return the fault `distorted`, during which a node waited for a CPU, with the length and the outages of `alone`,
+    the same fault in a repetition with the machine to itself. Its times are shifted to begin with `distorted`."""
     shift_s = distorted.span[0] - alone.span[0] if distorted.span and alone.span else 0.0
 
     def shifted(span: tuple[float, float] | None) -> tuple[float, float] | None:

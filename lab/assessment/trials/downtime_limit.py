@@ -36,5 +36,6 @@ def apply_downtime_limit(row: Row, faults: Iterable[ObservedFault], allowed_s: f
 
 
 def _mark_undecided(row: Row, reason: str) -> Row:
-    """Return the result as unknown, for a `reason` that keeps its downtime from being judged by --downtime."""
+    """Return the result of a run with the verdict unknown, since it is unclear whether its downtime exceeds --downtime.
+    `reason` says why."""
     return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="", may_exceed_downtime=True)

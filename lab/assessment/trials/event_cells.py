@@ -38,7 +38,8 @@ class EventCell:
 
     @property
     def alone(self) -> "EventCell":
-        """The cell for one more run of this plan, beside which no other goes on."""
+        """A copy of this cell for one more run of its plan with the machine to itself, so that no other run can
+        lengthen the downtime."""
         cell = replace(self.cell, configuration=f"{self.cell.configuration}, alone", more_runs=0)
         return replace(self, cell=replace(cell, is_alone=True, alone_through=Phase.RECOVERY))
 
@@ -48,7 +49,8 @@ class EventCell:
         return self.cell.scenario, f"{self.cell.configuration}, {name}"
 
     def seeded_plan(self, seed: int) -> Plan:
-        """Return the plan of a cell that can be tried, with another seed."""
+        """Return the plan of this event with another seed. Call it only if the event can be tried, and so has a
+        plan."""
         assert self.plan is not None, "a cell with an obstacle gets no run"
         return msgspec.structs.replace(self.plan, seed=seed)
 

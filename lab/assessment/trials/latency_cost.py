@@ -105,8 +105,9 @@ def estimate_latency_cost(baseline: Sequence[Outcome], advised: Sequence[Outcome
 def measure_latency_cost(runs: TableRuns, name: str, plan_of: Callable[[bool, int], Plan]) -> LatencyCost:
     """Return the cost of the advice in send latency, from runs without faults that alternate with and without it.
 
-    They go one at a time, whatever --jobs says. `plan_of(is_advised, seed)` returns the plan of such a run, and `name`
-    is the candidate's. An interrupted call continues like the other cells of `runs`.
+    The runs go one at a time, whatever --jobs says. `plan_of(is_advised, seed)` returns the plan of such a run, and
+    `name` is that of the cluster. They are recorded in `runs`, so those that ended before an interruption are not
+    repeated.
     """
     return LatencyCost(_run_latency_turns(runs, name, plan_of, TURNS), runs.machine)
 

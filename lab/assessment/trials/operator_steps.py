@@ -31,8 +31,11 @@ def count_lost_by_promotion(outcome: Outcome, faults: Mapping[str, ObservedFault
 
 
 def _may_damage_store(fault: ObservedFault, claims: Claims) -> bool:
-    """Return whether a fault may remove acknowledged messages from a node's store, given when the settings have them
-    written and synced."""
+    """Return whether a fault may remove acknowledged messages from a node's store.
+
+    That depends on `claims`, which say whether a message is written and synced before it is acknowledged: a kill loses
+    what is not written, and a power cut what is not synced.
+    """
     effects = effects_of(fault.kind)
     return (
         effects.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE, Effect.FAILS_DISK)

@@ -22,8 +22,11 @@ def lost_count(outcome: Outcome) -> int:
 
 
 def proven_missing_count(outcome: Outcome) -> int | None:
-    """Return how many acknowledged messages are proven to be gone from the brokers; None if that is not known. A run
-    that lacks some and is still unknown has a broken history, so it proves nothing."""
+    """Return how many acknowledged messages are proven to be gone from the brokers; None if that is not known.
+
+    Missing messages make a run invalid. If its verdict is unknown nevertheless, its recorded history is broken, and
+    proves nothing.
+    """
     return None if outcome.lost and outcome.verdict == UNKNOWN else outcome.lost
 
 
@@ -49,7 +52,8 @@ def never_recovered(outcome: Outcome) -> bool:
 
 
 def needs_advice(outcome: Outcome) -> bool:
-    """Return whether a run has cost messages. A cluster that does not recover gives none of its messages back."""
+    """Return whether a run calls for changed settings: it has lost messages, or its cluster never recovered, so that
+    none of its messages can be read."""
     return bool(lost_count(outcome)) or never_recovered(outcome)
 
 

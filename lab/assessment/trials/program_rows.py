@@ -27,7 +27,8 @@ _WAITED: Final = "A program went on only when the lab had ended the fault; a lon
 def program_row(event: Event, trial: TrialResult, downtime_s: float | None) -> ProgramRow:
     """Return what one run of an event (`trial`) did to the user's programs. `downtime_s` is the limit of --downtime.
 
-    The result is at best `UNPROMISED`, since only the run with the lab's clients tells what the cluster promises.
+    The result is at best `UNPROMISED`, which is no loss but no guarantee. Only the run with the lab's own clients tells
+    what the cluster guarantees.
     """
     figures = trial.figures
     observed = _observed_faults(trial)
@@ -125,10 +126,10 @@ def merge_samples(samples: Sequence[ProgramRow]) -> ProgramRow:
 
 
 def _leaves_doubt(finding: ProgramFinding) -> bool:
-    """Return whether a finding of `lab try` keeps an event from passing.
+    """Return whether a finding about the user's programs keeps an event from passing.
 
-    Notes do not, except the one that a loss may be hidden behind shared keys. `lab try` only warns of that, but a
-    result of the assessment cannot pass with a warning.
+    Every finding above the severity of a note does. So does the note that a loss may be hidden because several messages
+    have the same key: `lab try` only warns of that, but a result of an assessment cannot pass with a warning.
     """
     return finding.severity is not Severity.NOTE or finding.kind == UNPROVEN
 
@@ -163,7 +164,8 @@ def finding_paragraph(text: str) -> str:
 def missing_risk_proof(event: Event, trial: TrialResult) -> NoRisk | None:
     """Return why a run with the user's programs does not prove that its event put messages at risk; None if it does.
 
-    The proofs are those of the lab's own runs. For an empty queue, the text is that of `lab try`, if it has one.
+    The event needs the same evidence as with the lab's own clients. If the reason is an empty queue, the text of the
+    run's own finding about that is preferred.
     """
     examined = msgspec.to_builtins(_drop_preparations(event, _observed_faults(trial)))
     outcome = replace(decode_outcome(trial.verdict_json), examined=examined)
@@ -180,8 +182,11 @@ def _observed_faults(trial: TrialResult) -> Observed:
 
 
 def _drop_preparations(event: Event, observed: Observed) -> Observed:
-    """Return the observed faults without those that only prepare the event, such as making a backlog. The others get
-    the cluster's state from before the preparation, as the proofs of risk expect it."""
+    """Return the observed faults without those that only prepare the event, such as making a backlog.
+
+    The remaining faults get the cluster's state from before the preparation, since the check that the event put
+    messages at risk expects that state.
+    """
     before = next((fault.before for fault in observed.faults.values() if fault.before is not None), None)
     faults = {
         fault_id: msgspec.structs.replace(fault, before=before)
@@ -197,10 +202,9 @@ def _is_preparation(event: Event, fault_id: str) -> bool:
 
 
 def _waited_for_healing(fault: ObservedFault, *, is_served: bool) -> bool:
-    """Return whether the user's producer or consumers were not seen to be served again during a fault.
+    """Return whether the user's producer or consumers were not seen to resume before the lab ended a fault.
 
-    If the lab has not watched their reaction, `is_served` decides: whether a message came in the first half of the
-    fault.
+    If the lab has not watched for that, `is_served` decides: whether a message came in the first half of the fault.
     """
     if fault.reaction.producers is None:
         return not is_served

@@ -89,10 +89,11 @@ class ProgramRuns:
         return replace(candidate, rows=tuple(rows), programs=programs)
 
     def _add_result(self, row: Row, event: Event) -> Row:
-        """Return the result of an event with the lab's clients, with that of the user's programs attached.
+        """Return `row`, the result of an event with the lab's clients, with the result of the user's programs attached.
 
-        If the programs lost nothing, they share the cluster's promise, unless they have created the topic themselves:
-        the promise holds only for the topic of the user's files.
+        If the programs lost nothing and the cluster's settings guarantee that, their result counts as guaranteed, too.
+        It does not if they have created the topic themselves, since the guarantee holds only for the topic of the
+        user's files.
         """
         programs = self._rows.get(event.name, ProgramRow(ProgramResult.NOT_TRIED, INTERRUPTED))
         is_promised = row.result is Result.PROMISED and not self._application.creates_topic
@@ -113,7 +114,8 @@ class ProgramRuns:
     def _run_samples(self, event: Event) -> ProgramRow:
         """Run an event with the user's programs, and return its result.
 
-        With --downtime it passes only with enough samples, so it is run again until it has those, or one does not pass.
+        One measurement of the downtime may be too few for --downtime. With that option, the event is run again until
+        there are enough, or until a run does not pass.
         """
         allowed_s = self._gate.downtime_s
         samples = [self._run_sample(event, 0)]
@@ -125,7 +127,8 @@ class ProgramRuns:
         return merge_samples(samples)
 
     def _run_sample(self, event: Event, sample: int) -> ProgramRow:
-        """Run an event with the user's programs for the sample with this number, and return the result.
+        """Run an event with the user's programs for one measurement of its downtime, and return the result. `sample`
+        counts these measurements from 0.
 
         Only a run that has put nothing at risk is repeated, so no repetition removes a finding. The kill of a consumer
         is repeated within one run instead.

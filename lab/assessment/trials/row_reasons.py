@@ -52,15 +52,16 @@ def _leading_sentences(outcome: Outcome) -> str:
 
 
 def failed_check_clauses(outcome: Outcome) -> tuple[str, ...]:
-    """Return in plain words what the failed checks of a verdict found, for readers who do not know their names."""
+    """Return a clause in plain words for what each failed check of an invalid run has found, up to `REASONS` of them.
+    They are for readers who do not know the names of the checks."""
     lines = [sentence for sentence in outcome.sentences if sentence.finding and outcome.verdict == INVALID]
     meanings = (meaning_of(line.check, line.finding) or f"The check {line.check} failed" for line in lines)
     return tuple(dict.fromkeys(map(first_clause, meanings)))[:REASONS]
 
 
 def _summarize_checks(reasons: Sequence[Sentence], outcome: Outcome) -> Sequence[Sentence]:
-    """Return the sentences of a verdict with one summary in plain words in place of the lines of the failed checks.
-    Those lines stay if they come first, since they are then all that is known."""
+    """Return `reasons`, the sentences of a verdict, with the lines of the failed checks replaced by one summary in
+    plain words. If such a line comes first, nothing is replaced, since those lines are then all that is known."""
     if not (findings := failed_check_clauses(outcome)) or reasons[0].finding:
         return reasons
     summary = f"The report {'also ' if lost_count(outcome) else ''}shows that {', and that '.join(findings)}."

@@ -66,8 +66,8 @@ class RowRun:
 
     @property
     def is_sample(self) -> bool:
-        """Whether the run counts as one sample of the downtime: it has a result, and its downtime is that of one fault,
-        as it was measured."""
+        """Whether the run counts as one measurement of the event's downtime: it is valid or invalid, and its downtime
+        is that of a single fault, without any correction."""
         return self.has_result and self.is_whole_downtime
 
     def replace_outcome(self, outcome: Outcome, note: str, *, is_whole: bool = True) -> "RowRun":
@@ -103,7 +103,8 @@ class RowRuns:
     without_procedure: EventCell | None = None  # its run follows one with the procedure that has lost nothing
 
     def next_cell(self) -> EventCell | None:
-        """Return the cell of the next run that this event needs; None if its result is complete.
+        """Return what to run next for this event, as a cell (a plan with the key of its runs); None if no run is
+        needed.
 
         First come the runs for the verdict, then a repetition alone on the machine if other runs have distorted the
         downtime, and then further samples of the downtime. A long event gets neither of the last two.
@@ -119,20 +120,27 @@ class RowRuns:
         return self._next_sample_cell()
 
     def _next_cell_without_procedure(self) -> EventCell | None:
-        """Return the cell that runs the event without the manual's procedure, if it still needs its run. It gets one
-        only after the event has lost nothing with the procedure."""
+        """Return the run to schedule in which operators skip the vendor's procedure for bringing back an old leader.
+
+        Return None if that run is not wanted or has ended, and unless the event has been run with the procedure and
+        lost nothing.
+        """
         cell = self.without_procedure
         outcomes = [row_run.run.outcome for row_run in self.all_runs]
         has_survived = any(outcome.ran for outcome in outcomes) and not any(map(lost_count, outcomes))
         return cell if cell is not None and has_survived and self.runs.lacks(cell.cell) else None
 
     def run_without_procedure(self) -> RowRun | None:
-        """Return the run of the event without the manual's procedure for operators; None until one has ended."""
+        """Return the run of the event in which operators skipped the vendor's procedure for bringing back an old
+        leader; None until one has ended."""
         return None if self.without_procedure is None else next(iter(self._ended_runs(self.without_procedure)), None)
 
     def missing_samples(self) -> int:
-        """Return how many more samples of the event's downtime --downtime needs. It needs none if the event is long, or
-        if it fails or is undecided anyway."""
+        """Return how many more times the event's downtime must be measured before --downtime can judge it.
+
+        It is 0 without that option, for an event that takes too long to repeat, and for one that fails or is undecided
+        anyway.
+        """
         event = self.event_cell.event
         if event.is_long or self.downtime_s is None:
             return 0
@@ -150,9 +158,10 @@ class RowRuns:
         return max(0, wanted - sum(row_run.is_sample for row_run in ended))
 
     def next_verdict_cell(self) -> EventCell | None:
-        """Return the cell of the next run that this event needs for its verdict; None if it has one.
+        """Return what to run next so that this event gets its verdict; None if it has one.
 
-        A shared cluster comes first. The event gets a cluster of its own only if no shared run stands for it.
+        If the event is to run with others on one cluster, that run comes first. The event gets a cluster of its own
+        only if that run has given it no usable result.
         """
         if self.shared is not None and self.runs.lacks(self.shared.cell):
             return self.shared
@@ -175,15 +184,19 @@ class RowRuns:
 
     @cached_property
     def all_runs(self) -> list[RowRun]:
-        """All runs that count for the event: those for its verdict, the repetition alone on the machine, a shared run
-        whose failure no later run has shown, and the further samples in the order in which they were taken."""
+        """All runs that count for the event's result.
+
+        In this order, they are those for its verdict, the repetition with the machine to itself, any failed run
+        together with other events whose failure did not recur, and the further measurements of the downtime.
+        """
         alone = self._ended_runs(self.event_cell.alone)
         first_runs = [*(_correct_by_repetition(row_run, alone) for row_run in self._verdict_runs()), *alone]
         samples = [row_run for ended in self._sample_runs for row_run in ended.row_runs] if first_runs else []
         return [*map(self._add_shared_findings, first_runs), *self._unreproduced_shared_runs(), *samples]
 
     def _next_sample_cell(self) -> EventCell | None:
-        """Return the cell of the next run that samples the event's downtime; None if no more are needed or possible.
+        """Return what to run next to measure the event's downtime again; None if no more samples are needed or
+        possible.
 
         One run takes several samples if the fault can be repeated. Once a run has given too few, each further sample
         gets a new cluster, and the machine to itself.
@@ -212,8 +225,12 @@ class RowRuns:
         return ended
 
     def _find_sample_run(self, number: int, stored_keys: Collection[tuple[str, str]]) -> _EndedSampleRun | None:
-        """Return the sampling run with this number if it has ended. Its key includes how many faults it had, which
-        depends on the samples that were missing then, so each possible count is looked up."""
+        """Return the results of the run with this `number` among those that measure the downtime again; None unless it
+        has ended.
+
+        `stored_keys` are the keys of all ended runs. A key includes how many faults the run had, which depends on the
+        samples that were missing then, so each possible count is looked up.
+        """
         for faults in range(1, MOST_SAMPLES):
             sample_run = SampleRun(number, faults)
             is_stored = self.event_cell.further_run_key(sample_run.name) in stored_keys
@@ -222,21 +239,23 @@ class RowRuns:
         return None
 
     def _verdict_runs(self) -> list[RowRun]:
-        """Return the runs that give the event its verdict: its part of a shared run, and those on a cluster of its
-        own."""
+        """Return the runs that give the event its verdict: its part of a run with several events on one cluster, and
+        its runs on a cluster of its own."""
         return [*self._shared_parts(), *self._ended_runs(self.event_cell)]
 
     def _add_shared_findings(self, row_run: RowRun) -> RowRun:
-        """Return a run of the event with what an earlier run on a shared cluster has shown beyond it.
+        """Return a run of the event, with the problems added that only an earlier run of several events on one cluster
+        has shown, so that a repetition does not hide them.
 
-        Early acknowledgements count for the event that met them. A stall that began with no event counts for the first
-        event of that cluster.
+        Sends that were acknowledged too early count for the event in which that happened. A stall that no event
+        explains counts for the first event of that run.
         """
         for shared_run in self._shared_runs():
             shared = shared_run.run.outcome
             outcome = carry_over_early_acknowledgements(shared, self.event_cell.event.name, row_run.run.outcome)
             if outcome is not None:
                 row_run = row_run.replace_outcome(outcome, _SHARED_EVIDENCE)
+            # an unexplained stall is reported once, by the first event of the run
             if self.event_cell is not self.sharing[0]:
                 continue
             for carry_over in (carry_over_consumer_stall, carry_over_producer_stall):
@@ -245,7 +264,7 @@ class RowRuns:
         return row_run
 
     def _ended_runs(self, cell: EventCell) -> list[RowRun]:
-        """Return the runs of a cell that have ended, each with the command that repeats it."""
+        """Return the ended runs of `cell`, an event with one set of settings, each with the command that repeats it."""
         return [RowRun(run, cell.command(run.seed), self.runs.is_earlier(run)) for run in self.runs.of(cell.cell)]
 
     def _shared_runs(self) -> list[RowRun]:
@@ -256,7 +275,8 @@ class RowRuns:
         return [replace(row_run, shared_with=others) for row_run in self._ended_runs(self.shared)]
 
     def _shared_parts(self) -> list[RowRun]:
-        """Return this event's part of each run that it shared with other events, if that part can stand for it."""
+        """Return this event's part of each run that had several events on one cluster. A run is left out if it gives
+        the event no usable result, as after a loss in it."""
         return [
             row_run.replace_outcome(part, duplicates_text(row_run.run.outcome))
             for row_run in self._shared_runs()
@@ -264,8 +284,11 @@ class RowRuns:
         ]
 
     def _unreproduced_shared_runs(self) -> list[RowRun]:
-        """Return the failed runs on a shared cluster that count against this event, because the repetitions on new
-        clusters have not shown their failure again. So no finding is dropped."""
+        """Return the failed runs of several events on one cluster that count against this event.
+
+        The events of such a run are repeated, each on a new cluster. If the failure does not recur there, the run is
+        attributed to one of them, so that no finding is dropped.
+        """
         name = self.event_cell.event.name
         repetitions = {cell.event.name: [run.outcome for run in self.runs.of(cell.cell)] for cell in self.sharing}
         return [
@@ -287,8 +310,11 @@ def _select_worst(runs: Sequence[CellRun]) -> CellRun:
 
 
 def _correct_by_repetition(row_run: RowRun, alone: Sequence[RowRun]) -> RowRun:
-    """Return a run with the downtimes of its repetition `alone` on the machine, if other runs had distorted its own and
-    that repetition can replace them. Else return it as it is."""
+    """Return a run with corrected downtimes, if waits for a CPU beside other runs had lengthened them.
+
+    The downtimes come from `alone`, its repetition with the machine to itself. Without a usable repetition, the run is
+    returned as it is.
+    """
     if not alone or not is_distorted(row_run.run):
         return row_run
     outcome = correct_downtimes(alone[0].run.outcome, row_run.run.outcome)

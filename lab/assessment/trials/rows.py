@@ -73,7 +73,8 @@ def examine_evidence(outcome: Outcome, verdict: Mapping[str, Any], evidence: Seq
 
 
 def untried_row(event: Event, reason: str, *, is_applicable: bool = True) -> Row:
-    """Return the row of an event without a run."""
+    """Return the result of an event that has no run, with the `reason` for that. `is_applicable` is false if the
+    cluster cannot have the event at all."""
     return Row(
         event.name,
         event.title,
@@ -162,8 +163,11 @@ def _measured_row(event: Event, claims: Claims, outcome: Outcome, observed: Obse
 
 
 def _judge_promise(event: Event, claims: Claims, observed: Observed, evidence: Evidence | None) -> Promised:
-    """Return whether the settings promise to survive an event, and why. They do not if the run could not test that
-    promise, or has seen acknowledgements that came too early for it."""
+    """Return whether the cluster's settings guarantee to survive an event, and why.
+
+    `claims` are the system's guarantees under those settings. They do not count if the run could not test them, or if
+    its `evidence` shows that sends were acknowledged earlier than they allow.
+    """
     if observed.unsupported:
         return Promised(False, observed.unsupported)
     promised = event.promised(claims)
@@ -192,8 +196,8 @@ def _mark_breakdown(row: Row, result: Result, outcome: Outcome) -> Row:
 def merge_rows(worst: Row, others: Sequence[Row]) -> Row:
     """Return one result for several runs of an event: that of the `worst` run, with notes about the `others`.
 
-    One of those takes its place if only that fails the gate, as by a stall in a run that put nothing at risk, or if
-    only its stall may exceed --downtime.
+    Another run takes the place of `worst` if it makes the exit code invalid and `worst` does not, as by too long a
+    stall in a run that put nothing at risk. It also does if `worst` is valid, and its own stall may exceed --downtime.
     """
 
     def gravest_first(row: Row) -> tuple[bool, bool]:
@@ -214,8 +218,8 @@ def merge_rows(worst: Row, others: Sequence[Row]) -> Row:
 
 
 def _carry_over_risk(row: Row, others: Sequence[Row]) -> Row:
-    """Return a valid result with the evidence of any other run of its event that has acknowledged sends too early. It
-    then no longer counts as promised."""
+    """Return `row`, the result of a run, marked as at risk and not guaranteed if it is valid but one of the `others`,
+    further runs of its event, has acknowledged sends too early. Else return it as it is."""
     risky = next((other for other in others if other.is_at_risk), None)
     if risky is None or row.verdict != VALID or row.is_at_risk:
         return row

@@ -55,14 +55,17 @@ def can_repeat_in_one_run(event: Event, variant: Variant) -> bool:
 
 
 def examine_repeated_run(outcome: Outcome, verdict: Mapping[str, Any], evidence: Sequence[Proof]) -> Outcome:
-    """Return the outcome of a run that had its fault several times, with one part for each time. `verdict` is the
-    content of its verdict.json, and `evidence` has the proofs of risk that each part needs."""
+    """Return the outcome of a run that had its fault several times, with a separate outcome for each time stored in it.
+
+    `verdict` is the content of its verdict.json. `evidence` says what each fault must show to prove that it put
+    messages at risk.
+    """
     own_ids = {fault["id"]: fault["id"].rpartition("-")[0] for fault in verdict["faults"]}
     return examine_shared_run(outcome, verdict, own_ids, dict.fromkeys(own_ids, evidence))
 
 
 def extract_samples(repeated: Outcome) -> list[Outcome]:
-    """Return an outcome for each fault of a run that had its fault several times. A fault counts only if it began on a
-    recovered cluster and has all its proofs of risk."""
+    """Return an outcome for each fault of a run that had its fault several times, so that each counts as a measurement
+    of the downtime. A fault counts only if it began on a recovered cluster and provably put messages at risk."""
     parts = (extract_part(fault_id, repeated) for fault_id in observed_in(repeated).faults)
     return [part for part in parts if part is not None]

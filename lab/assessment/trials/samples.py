@@ -47,7 +47,11 @@ def merge_downtimes(row: Row, runs: Sequence[Row]) -> Row:
 
 def _take_longer_downtime(row: Row, other: Row, who: str) -> Row:
     """Return `row` with the downtime of `who`, the producers or the consumers, raised to that of the `other` run where
-    that is longer. If the whole figure is the other's, what explains it is taken over, too."""
+    that is longer.
+
+    If both bounds then come from the other run, so do the facts that explain them: whether and how long the clients
+    waited for the end of the fault, and the wait for a CPU.
+    """
     longest = longest_interval(row.down_s(who), other.down_s(who))
     if longest == row.down_s(who):
         return row
@@ -64,8 +68,8 @@ def _take_longer_downtime(row: Row, other: Row, who: str) -> Row:
 
 
 def require_samples(row: Row, missing: int) -> Row:
-    """Return the result of an event as unknown if it would pass although samples of its downtime are `missing`, and
-    else as it is."""
+    """Return the result of an event with the verdict unknown if it would pass, but --downtime needs `missing` more
+    measurements of its downtime. Else return it as it is."""
     if not missing or row.result.gate != VALID:
         return row
     taken = len(row.sampled_down_s)

@@ -55,8 +55,8 @@ def shared_clusters(variant: Variant, events: Sequence[Event]) -> list[SharedClu
 
 
 def can_follow_others(event: Event, variant: Variant) -> bool:
-    """Return whether an event can share a cluster with others: it is a single fault, and the settings promise that the
-    cluster survives it."""
+    """Return whether an event can run after others on the same cluster, instead of on a new one: it is a single fault,
+    and the settings guarantee that the cluster survives it."""
     return event.may_share_cluster and event.is_promised(variant.claims) and len(event.steps(variant.target)) == 1
 
 
@@ -95,10 +95,14 @@ def _chain_faults(events: Sequence[Event], target: Target) -> list[Step]:
 def examine_shared_run(
     outcome: Outcome, verdict: Mapping[str, Any], own_ids: Mapping[str, str], evidence: Mapping[str, Sequence[Proof]]
 ) -> Outcome:
-    """Return the outcome of a run with several events, with a part for each event that needs no run of its own.
+    """Return the outcome of a run with several events, with a separate outcome stored in it for each event that needs
+    no run of its own.
 
-    That is each which began on a recovered cluster and has all its proofs of risk (`evidence`), unless the run has a
-    finding. `verdict` is the content of its verdict.json, and `own_ids` has the id of each fault in a plan of its own.
+    An event gets one if it began on a recovered cluster and provably put messages at risk, as its `evidence` defines.
+    None does if the run is not valid, or has a loss or an unexplained stall.
+
+    `verdict` is the content of the run's verdict.json. `own_ids` has, by event, the id that its fault has in a plan of
+    its own.
     """
     parts = {}
     if not _has_finding(outcome, verdict):
@@ -120,8 +124,8 @@ def extract_part(event: str, shared: Outcome) -> Outcome | None:
 
 
 def _has_finding(outcome: Outcome, verdict: Mapping[str, Any]) -> bool:
-    """Return whether a run with several events cannot stand for them: it is not valid, has lost messages, or has a
-    stall that one of the events may have caused, although no single fault explains it."""
+    """Return whether the events of a run with several events must each be repeated on a new cluster: the run is not
+    valid, has lost messages, or has a stall that an event may have caused, although no single fault explains it."""
     if outcome.verdict != VALID or lost_count(outcome):
         return True
     if outcome.consumer_standstill_s and not _stalled_before_faults(verdict):
@@ -134,7 +138,7 @@ def _stalled_before_faults(verdict: Mapping[str, Any]) -> bool:
     """Return whether the consumers' longest unexplained stall in a run had ended before its first fault, so that no
     event has caused it. `verdict` is the content of its verdict.json.
 
-    New JVMs cause such stalls, and the part of every event in the run shows it.
+    JVMs that have just started cause such stalls. The result of every event in the run reports the stall anyway.
     """
     details = {record["checker"]: record.get("details", {}) for record in verdict["records"]}
     standstill = details.get(RECOVERY, {}).get("standstill")
@@ -169,10 +173,11 @@ def duplicates_text(shared: Outcome) -> str:
 
 
 def events_blamed_for_shared_failure(shared: Outcome, repetitions: Mapping[str, Sequence[Outcome]]) -> set[str]:
-    """Return the events whose results must show the failure of a run that they shared, since their `repetitions` on new
-    clusters did better.
+    """Return the events to which the failure of `shared`, a run with several events on one cluster, is attributed.
 
-    Each cause of a loss blames the first event that it names. If no cause names one, the first event is blamed.
+    `repetitions` has, by event, the later runs on new clusters. The suspects for each cause of a loss are the events
+    that it names, or all if no cause names any. The first suspect is blamed, unless a repetition of one of them did at
+    least as badly, and so reports the failure itself.
     """
     suspects_by_cause = [[name for name in repetitions if name in cause.faults] for cause in shared.causes]
     suspect_groups = [suspects for suspects in suspects_by_cause if suspects] or [list(repetitions)]
@@ -185,8 +190,11 @@ def events_blamed_for_shared_failure(shared: Outcome, repetitions: Mapping[str, 
 
 
 def carry_over_consumer_stall(shared: Outcome, repetition: Outcome) -> Outcome | None:
-    """Return the `repetition` of an event with the stall that consumers had without a fault in an earlier, valid run
-    with several events. Return None if that run had no longer such stall."""
+    """Return `repetition`, the run of an event on a new cluster, with the consumers' stall from `shared`, an earlier
+    run with several events, so that the repetition does not hide it.
+
+    It is the stall that no fault explains. Return None unless `shared` is valid, and its stall is the longer one.
+    """
     shared_stall = shared.consumer_standstill_s
     if shared.verdict != VALID or shared_stall is None:
         return None
@@ -197,8 +205,12 @@ def carry_over_consumer_stall(shared: Outcome, repetition: Outcome) -> Outcome |
 
 
 def carry_over_producer_stall(shared: Outcome, repetition: Outcome) -> Outcome | None:
-    """Return the `repetition` of an event with the time without acknowledgements that no fault explains in an earlier,
-    valid run with several events. Return None if that run had no longer such time."""
+    """Return `repetition`, the run of an event on a new cluster, with the producers' stall from `shared`, an earlier
+    run with several events, so that the repetition does not hide it.
+
+    It is the time without acknowledgements that no fault explains. Return None unless `shared` is valid, and its stall
+    is the longer one.
+    """
     if shared.verdict != VALID or unexplained_gap_s(shared) <= unexplained_gap_s(repetition):
         return None
     others = (record for record in repetition.records if record.checker != RECOVERY)
@@ -206,8 +218,11 @@ def carry_over_producer_stall(shared: Outcome, repetition: Outcome) -> Outcome |
 
 
 def carry_over_early_acknowledgements(shared: Outcome, event: str, repetition: Outcome) -> Outcome | None:
-    """Return the `repetition` of an event with the early acknowledgements that the event met in an earlier run with
-    several events. Return None if it met none there, or the repetition has a loss or such acknowledgements itself."""
+    """Return `repetition`, the run of an `event` on a new cluster, with the sends that were acknowledged too early at
+    that event in `shared`, an earlier run with several events. The repetition then does not hide that risk.
+
+    Return None if there were no such sends, or if the repetition has a loss or such sends itself.
+    """
     shared_fault = observed_in(shared).faults.get(event)
     faults = observed_in(repetition).faults
     if shared_fault is None or not _acknowledged_early(shared_fault):
@@ -227,7 +242,8 @@ def drop_sends_of_other_events(event: str, shared: Outcome) -> Outcome:
 
 
 def _acknowledged_early(fault: ObservedFault) -> bool:
-    """Return whether sends were acknowledged in the window before a fault, in which they could not be made safe."""
+    """Return whether sends were acknowledged in the time just before a fault in which the lab kept them from becoming
+    safe, as by delaying fsyncs."""
     return bool(fault.sends and fault.sends.window and fault.sends.window.acknowledged)
 
 

@@ -11,9 +11,11 @@ from lab.assessment.trials.row_runs import RowRun
 
 
 def result_without_procedure(procedure: ReturnProcedure, row_run: RowRun | None) -> WithoutProcedure:
-    """Return what an event does if operators skip the manual's `procedure`, from the run that skipped it, if any.
+    """Return what an event does if operators skip `procedure`, the vendor's instructions for bringing back an old
+    leader.
 
-    A run without a loss may be luck, so the text then tells the known risk, too.
+    `row_run` is the run that skipped it, if there is one. A run without a loss may be luck, so the text then tells the
+    known risk, too.
     """
     if row_run is None or not row_run.run.outcome.ran:
         return WithoutProcedure(

@@ -54,7 +54,11 @@ def _is_much_longer(stall_s: float, other: Interval, spread_s: float) -> bool:
 
 
 def expected_cost(event: Event, before: Claims, advised: Claims) -> ExpectedCost | None:
-    """Return the service that is forecast for an event with the advice; None unless it is worse than without."""
+    """Return how the service is predicted to suffer in an event with the advice; None unless that is worse than
+    without.
+
+    `before` and `advised` are the system's guarantees without and with the advice. No run is needed.
+    """
     service = forecast_of(event, advised).service
     if service <= forecast_of(event, before).service:
         return None
