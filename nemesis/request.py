@@ -51,6 +51,7 @@ class FaultSpec:
                 raise self._unknown_name(name, [*known, *words], groups)
 
     def _unknown_name(self, name: str, known: list[str], groups: list[str]) -> CatalogueError:
+        """Return the error for a target that the cluster does not have, with the names that it does have."""
         if name in known:  # a word such as proxy, where a group or a role of this cluster has to stand
             return CatalogueError(f"{self.text}: this cluster has no group or role {name}; it has {', '.join(groups)}")
         return unknown_word(self.text, "target", name, known)
@@ -80,10 +81,12 @@ class Request:
         shown: Mapping[str, str] | None = None,
         names: tuple[str, ...] | None = None,
     ) -> FaultSpec:
-        """Return the spec of the fault that ``make`` builds from its description for histories.
+        """Return the checked `FaultSpec` for this parsed request. ``make`` builds the fault from its description, such
+        as "leader,signal=KILL".
 
-        The description has the options ``shown``, by default all. It must have each one that changes the effects or
-        the needs, since those of the event are read from it. ``names`` are by default those in the target.
+        The description is recorded in the history. It has the options ``shown``, by default all, and must have each one
+        that changes the fault's effects or needs, since these are read back from it. ``names`` are the nodes and groups
+        to check against the topology, by default those in the target.
         """
         options = (f"{key}={value}" for key, value in (self.options if shown is None else shown).items())
         described = ",".join(filter(None, (self.word, *options, self.after_text)))
@@ -104,7 +107,11 @@ class Request:
 
 
 def names_in(text: str, word: str) -> tuple[str, ...]:
-    """Return the nodes and groups that a target word of the spec `text` names. Raises CatalogueError."""
+    """Return the names of nodes and groups in a fault's target `word`, without role words: "broker-a/leader+broker-b-0"
+    gives "broker-a" and "broker-b-0".
+
+    `text` is the whole fault, for error messages. Raises CatalogueError.
+    """
     names: list[str] = []
     for part in word.split("+"):
         group, slash, last = part.strip().rpartition("/")

@@ -56,5 +56,6 @@ class TopicAdmin(Protocol):
         ...
 
     async def reported(self, request: TopicRequest, node: str) -> int | None:
-        """Return what one broker reports in place of the request's value; None if that broker need not know it."""
+        """Return a broker's current value of what the request changes, such as the number of partitions; None if that
+        broker need not know it."""
         ...

@@ -14,7 +14,11 @@ from nemesis.vocabulary import effects_of
 
 
 def window_options(fault: str, ending: str) -> tuple[Option, Option]:
-    """Return the options of the window before a fault; `ending` says what is special to that fault."""
+    """Return the declarations of the options ``window`` and ``longest``, which stop replication for a short time just
+    before a fault.
+
+    `fault` is the fault's text for the examples, and `ending` the part of the help that is special to it.
+    """
     example = f"{fault},window=replication"
     says = f"replication: during its last few sends, the target's packets to the other brokers are lost; {ending}"
     says += "; outside-replication: several targets still reach each other"
@@ -29,7 +33,11 @@ def window_options(fault: str, ending: str) -> tuple[Option, Option]:
 def spec_after_window(
     request: Request, fault: Callable[..., Fault], shown: Mapping[str, str] | None = None, **arguments: object
 ) -> FaultSpec:
-    """Return `Request.spec_on_targets` for a fault whose class also takes the `window` that the request asks for."""
+    """Return the `FaultSpec` of a fault that may be preceded by a short stop of replication or fsyncs, as its option
+    ``window`` asks.
+
+    The class `fault` gets that as its argument `window`, beside its target and the `arguments`.
+    """
     return request.spec_on_targets(fault, shown, window=_parse_window(request.text, request.options), **arguments)
 
 

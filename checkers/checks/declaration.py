@@ -47,5 +47,6 @@ class Checker:
 
 
 def has_events(*names: str) -> Callable[[Facts], bool]:
-    """Return a test for runs that hold events or operations of one of these kinds."""
+    """Return a predicate for `Checker.applies` that is true if the lab recorded an event with one of these names in the
+    run."""
     return lambda facts: any(facts.history.lab(name) for name in names)

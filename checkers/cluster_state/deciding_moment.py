@@ -46,8 +46,11 @@ def deciding_moment(verdict: Verdict, facts: Facts, cluster: ClusterHistory) -> 
 
 
 def _worst_instant(cluster: ClusterHistory, faults: Sequence[Window], lost_times: Sequence[int], run_end: int) -> int:
-    """Return an instant of the most disturbed state during some faults: the last acknowledgement of a lost message in
-    that state, or else its middle."""
+    """Return the instant to show for these faults: one within the period in which the cluster was most disturbed.
+
+    It is the last time in that period at which a lost message was acknowledged (`lost_times`), or else the period's
+    middle.
+    """
     begin = min(fault.inject_end for fault in faults)
     end = max(fault.heal_begin if fault.heal_seen else fault.inject_end + AFTERMATH_NS for fault in faults)
     end = max(begin, min(end, run_end))

@@ -56,8 +56,11 @@ class ClusterHistory:
 
 
 def cluster_history(facts: Facts) -> ClusterHistory:
-    """Return what a history shows of its cluster. Roles are what each node said of itself, and only proven faults
-    count. What was not recorded is `Condition.UNKNOWN`, or `Links.has_unknown`."""
+    """Return how the state of each node and network link changed during a run, for the report's picture of the cluster.
+
+    Roles are what each node said of itself, and only proven faults count. What was not recorded is `Condition.UNKNOWN`,
+    or `Links.has_unknown`.
+    """
     meta = facts.history.meta
     statuses = facts.observed.statuses or facts.observed.appointed
     groups = _replicas_by_group(meta, statuses)

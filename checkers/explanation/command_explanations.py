@@ -36,6 +36,7 @@ def explain_by_command(facts: Facts, loss: Loss) -> LossExplanation | None:
     """
     commands = [window for window in facts.windows if window.is_command and recorded_command(window).argv]
     commands = [command for command in commands if command.inject_begin <= loss.missing_by]
+    # The server's own eviction may have removed the messages, so no command is blamed.
     if not commands or last_eviction_ns(facts) >= loss.sent:
         return None
     return _explain_by_leader_change(facts, loss, commands) or _explain_by_removal(facts, loss, commands)
@@ -130,7 +131,8 @@ def _commands_text(commands: Sequence[Window]) -> str:
 
 
 def excused_text(facts: Facts) -> str:
-    """Return how many acknowledged messages are gone as may_remove allows, and after which commands; "" if none."""
+    """Return the sentence that says how many acknowledged messages an operator's commands removed with the plan's
+    permission (`may_remove`); "" if none."""
     if not (count := facts.excused_count):
         return ""
     removals = facts.retention.by_commands

@@ -21,7 +21,10 @@ LAST_LINES: Final = 5
 
 
 def crash_findings(facts: Facts, verdict: Verdict) -> list[CrashOutcome]:
-    """Return the outcomes of crashes that are violations in a verdict, the first of each node and finding."""
+    """Return the failed starts and vanished topics or consumer groups that the verdict counts as violations.
+
+    Only the first of each kind per node is kept, and at most `REPORTS_MAX` in all.
+    """
     record = verdict.record(CheckCode.PROCESSES_HEALTHY)
     violations = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION] if record else []
     events = {index for anomaly in violations for index in anomaly.ops}
@@ -33,7 +36,11 @@ def crash_findings(facts: Facts, verdict: Verdict) -> list[CrashOutcome]:
 
 
 def crash_report(outcome: CrashOutcome, log: Sequence[LogEntry], shown: Callable[[str], str]) -> CrashReport:
-    """Return the report of an outcome. `log` is that of its node, and `shown` makes a node's text safe to show."""
+    """Return the evidence for one failure after a crash: the interrupted file operation, the files left behind, and log
+    lines.
+
+    `log` is that of the crashed node, and `shown` makes a node's text safe to show.
+    """
     crash = outcome.crash
     return CrashReport(
         finding=str(outcome.finding),

@@ -38,7 +38,8 @@ def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
 
 
 def _sends_show_recovery(facts: Facts) -> bool:
-    """Tell whether a brief load after the last fault had as many acknowledged sends as the gate asks for."""
+    """Tell whether enough sends were acknowledged after the last fault to show a recovery: at least the run's minimum
+    `recovered_send_ok`."""
     history = facts.history
     sends = facts.history.sends
     is_later = (history.events.time[sends.invoked] > (last_change(facts) or 0)) & (sends.sentinel == 0)

@@ -24,7 +24,11 @@ _LogReader = Callable[[str], Sequence[LogEntry]]
 
 
 def stall_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> Iterator[LossTrace]:
-    """Yield a trace of the longest stall of each group that has stalled. `read_logs` takes a node's name."""
+    """Yield the evidence (times, faults, logs and routes) about the longest stall of each replica group that the
+    verdict reports as stalled.
+
+    Known defects are recognized from such evidence. `read_logs` returns the log of the node with a given name.
+    """
     record = verdict.record(CheckCode.PROGRESS_WITH_QUORUM)
     if record is None:
         return
@@ -52,8 +56,11 @@ def stall_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> Itera
 
 
 def redelivery_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> Iterator[LossTrace]:
-    """Yield a trace for each group of brokers whose messages were redelivered, if the redeliveries exceed their bound.
-    `read_logs` takes a node's name."""
+    """Yield the evidence (times, faults, logs and offsets that went back) for each replica group whose messages were
+    redelivered; nothing unless the redeliveries exceed the plan's limit.
+
+    Known defects are recognized from such evidence. `read_logs` returns the log of the node with a given name.
+    """
     record = verdict.record(delivery_to_consumer_groups.NAME)
     if record is None or not _violations(verdict, delivery_to_consumer_groups.NAME, EXCEEDED):
         return
@@ -80,13 +87,15 @@ def redelivery_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> 
 
 
 def _violations(verdict: Verdict, check: str, finding: str) -> list[Anomaly]:
+    """Return the violations of the kind `finding` that one check of the verdict has reported."""
     record = verdict.record(check)
     anomalies = record.anomalies if record else ()
     return [each for each in anomalies if each.type == finding and each.severity is Severity.VIOLATION]
 
 
 def _rollbacks(facts: Facts, consumer_group: str, group: str) -> Iterator[OffsetRollback]:
-    """Yield the fetches of offsets in a group's queues that answered less than the last acknowledged commit."""
+    """Yield each case in which a consumer group fetched an offset below its last acknowledged commit, in the queues of
+    the replica group `group`."""
     operations = [
         operation
         for kind in ("commit", "fetch-offset")
@@ -112,5 +121,6 @@ def _rollbacks(facts: Facts, consumer_group: str, group: str) -> Iterator[Offset
 
 
 def _answering_node(facts: Facts, operation: Operation) -> str:
+    """Return the name of the node that answered an operation, or its address if no node has that."""
     address = str(operation.field("node") or "")
     return facts.history.meta.node_at(address) or address

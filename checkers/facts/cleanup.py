@@ -20,8 +20,12 @@ DISK_MARGIN: Final = 0.05
 
 
 def possible_cleanup(history: History, windows: Sequence[Window], statuses: Sequence[Status]) -> str:
-    """Return a clause that says why a group with these statuses may have deleted old messages in this run; empty if it
-    cannot have."""
+    """Return why the brokers of a group may have deleted old messages by themselves, such as "a disk may have been 85%
+    full"; empty if they cannot have.
+
+    A log that lacks its beginning may then be no loss. `windows` are the run's faults, and `statuses` the reports of
+    the group's nodes.
+    """
     claims = history.meta.claims
     if claims.cleanup is None and not claims.retention_setting:
         return ""

@@ -13,7 +13,10 @@ UNBOUNDED_NS: Final = int(NEVER) // 2
 
 
 def largest_clock_error_ns(windows: Iterable[Window]) -> int:
-    """Return the sum of the errors of all faults of clocks; `UNBOUNDED_NS` if one has not recorded its size.
+    """Return by how much the clock faults among `windows` can have shifted a node's time, all added up; `UNBOUNDED_NS`
+    if one has not recorded its size.
+
+    A node with a wrong clock may delete messages as expired too early.
 
     The direction does not matter: a clock that is behind gives messages times that are too early.
     """

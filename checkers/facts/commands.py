@@ -40,7 +40,10 @@ class RecordedCommand(msgspec.Struct, frozen=True):
 
     @property
     def last_output(self) -> str:
-        """The last line of its output that is not indented, as those of a stack trace are; for a sentence."""
+        """The last line of the command's output that is not indented, shortened for quoting in a sentence.
+
+        Indented lines are skipped because they are usually the frames of a stack trace.
+        """
         lines = [line for line in self.output.splitlines() if line.strip()]
         line = next((line for line in reversed(lines) if not line[0].isspace()), lines[-1] if lines else "")
         return visible_line(clipped(line.strip(), SHOWN_CHARACTERS))
@@ -52,7 +55,10 @@ class RecordedCommand(msgspec.Struct, frozen=True):
 
 
 def recorded_command(window: Window) -> RecordedCommand:
-    """Return the command of a step. Any other fault, and a damaged record, give one that excuses nothing."""
+    """Return the command line, output and `may_remove` of an operator's command that the plan ran.
+
+    For any other fault, and for a damaged record, the result is empty, and so excuses no missing message.
+    """
     evidence = window.evidence.get("inject")
     if not window.is_command or not isinstance(evidence, Mapping):
         return RecordedCommand()
@@ -112,11 +118,13 @@ def judge_removals(history: History, windows: Sequence[Window], missing: Mask, g
     commands = removing_commands(windows)
     begun = np.full_like(sent, NEVER)
     ended = np.full_like(sent, NEVER)
+    # In reverse, so that the earliest command that may remove a message is written last.
     for command in reversed(commands):
         removable_from = sent if recorded_command(command).may_remove == ALL else consumed
         is_covered = removable_from <= command.inject_end
         begun[is_covered] = command.inject_begin
         ended[is_covered] = command.inject_end
+    # A message that was gone before the command began is not excused by it.
     excused = missing & (begun < NEVER) & (gone_by >= begun - OVERTAKING_NS)
     if history.meta.claims.consuming_removes:  # these have left without any command
         excused &= consumed == NEVER
@@ -131,7 +139,11 @@ def judge_removals(history: History, windows: Sequence[Window], missing: Mask, g
 
 
 def _consumed_at(history: History) -> Int:
-    """Return for each value by when every consumer group had handled it; NEVER if one did not, or if there is none."""
+    """Return for each message (by value number) the time by which every consumer group had handled it.
+
+    It is NEVER if some group did not, or if the run has no groups. For a group that records no handling, receiving the
+    message counts.
+    """
     reads = history.reads
     entries = history.entries
     by_group = []

@@ -66,7 +66,8 @@ class CrashOutcome:
 
 
 def crash_outcomes(facts: Facts) -> list[CrashOutcome]:
-    """Return all that went wrong after the crashes of a run, in the order of time."""
+    """Return the failed starts and the vanished topics and consumer groups that followed crashes, in the order of
+    time."""
     if not (crashes := recorded_crashes(facts.history)):
         return []
     outcomes = [
@@ -78,8 +79,11 @@ def crash_outcomes(facts: Facts) -> list[CrashOutcome]:
 
 
 def _failed_start_outcome(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> CrashOutcome | None:
-    """Return a node's failed start as an outcome of its last crash, with the excuse if there is one; None if no crash
-    led to it."""
+    """Return the record of a node that failed to start after a crash; None if no crash led to the failure.
+
+    The node's last crash is blamed. The record has an excuse if the failure is no defect: the plan damaged the store,
+    the vendor documents a repair, or the power was cut and the settings promise no sync.
+    """
     if not (unrecovered := _unrecovered_crashes(facts, crashes, failure)):
         return None
     claims = facts.history.meta.claims
@@ -106,7 +110,7 @@ def _failed_start_outcome(facts: Facts, crashes: Sequence[Crash], failure: Faile
 
 
 def _has_damaged_store(facts: Facts, failure: FailedStart) -> bool:
-    """Return whether the plan may have left a node a store with which it cannot start.
+    """Return whether a planned fault may have damaged a node's stored data, which would excuse its failed start.
 
     Changed bytes, failed writes and a removal from the group can stay unnoticed for several starts. An emptied store
     explains a failed start only until the node has served with its new one.
@@ -120,10 +124,11 @@ def _has_damaged_store(facts: Facts, failure: FailedStart) -> bool:
 
 
 def _unrecovered_crashes(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> list[Crash]:
-    """Return the crashes that may have caused a failed start: the node's last one, and earlier ones since it last
-    served.
+    """Return the crashes that may have caused a failed start: the node's last one, and earlier ones since it was last
+    ready.
 
-    There are none if it has served since its last crash, or if a roll has started it.
+    The list is empty if the node recovered from its last crash, or if another fault, such as a rolling restart, started
+    it.
     """
     node_crashes = [crash for crash in crashes if crash.node == failure.node and crash.time <= failure.time]
     if not node_crashes or failure.fault not in ("", node_crashes[-1].fault):
@@ -138,10 +143,11 @@ def _unrecovered_crashes(facts: Facts, crashes: Sequence[Crash], failure: Failed
 
 
 def _vanishing_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> CrashOutcome | None:
-    """Return a topic or group that a node has lost as an outcome of one of its crashes; None if it never crashed.
+    """Return the record of a topic or consumer group that a node lost, with the crash to blame; None if the node never
+    crashed.
 
-    Any crash of the node may have been the cause. That after which it first reported the absence is blamed, or else the
-    last.
+    Any crash of the node may have been the cause. The last one before the node first reported the absence is blamed, or
+    else its last of all.
     """
     node_crashes = [crash for crash in crashes if crash.node == vanished.node and crash.time <= vanished.time]
     if not node_crashes:
@@ -161,7 +167,10 @@ def _vanishing_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Vanishe
 
 
 def _lacking_since(facts: Facts, vanished: Vanished) -> int:
-    """Return the time of the first status with which the node reported the absence, and never took that back."""
+    """Return since when a node has been reporting that it lacks the vanished topic or consumer group.
+
+    The search goes back through the node's statuses, and stops at one in which it was ready and did not lack it.
+    """
     since = vanished.time
     for status in reversed(facts.history.lab("status")):
         value = status.value if isinstance(status.value, dict) else {}
@@ -175,7 +184,10 @@ def _lacking_since(facts: Facts, vanished: Vanished) -> int:
 
 
 def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashOutcome]:
-    """Yield the groups that a member had to create after a crash of a broker, although they had existed before it."""
+    """Yield a record for each consumer group that a consumer had to create again after a broker's crash.
+
+    The group had existed before the crash, so the cluster has lost it. No crash is blamed twice.
+    """
     history = facts.history
     reads = facts.history.reads
     served = (reads.kind == POLL) & (reads.type == OK) & (reads.group >= 0)
@@ -186,6 +198,7 @@ def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashO
     for creation in creations:
         earlier = [other.t_asked for other in creations if other.time < creation.t_asked]
         last_existed = int(asked[answered < creation.t_asked].max(initial=max(earlier, default=-1)))
+        # The first creation of a group shows no loss.
         if last_existed < 0:
             continue
         faults = {fault.id for fault in _faults_begun_by(facts, creation.time)}
@@ -206,7 +219,8 @@ def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashO
 
 
 def _absence_excuse(facts: Facts, missing: Missing, crashes: Sequence[Crash], time: int) -> Excuse | None:
-    """Return why it is no finding that a topic or a consumer group is gone after these crashes; None if it is one.
+    """Return why the cluster was allowed to lose a topic or consumer group after these crashes; None if the loss is a
+    defect.
 
     Nodes take topics and groups from each other, so a fault of any node counts.
     """

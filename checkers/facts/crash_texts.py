@@ -27,7 +27,8 @@ def vanished_text(outcomes: Sequence[CrashOutcome], words: Words) -> str:
 
 
 def excuse_text(outcome: CrashOutcome) -> str:
-    """Return the sentence that says why something that went wrong after a crash is excused; empty if it is not."""
+    """Return the sentence that says why a failed start, or a vanished topic or consumer group, does not count as a
+    defect; empty if it does count."""
     if outcome.excuse is None:
         return ""
     if outcome.excuse is Excuse.REPAIR and outcome.repair is not None:

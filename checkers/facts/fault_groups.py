@@ -8,8 +8,12 @@ from checkers.history.meta import Meta
 
 
 def groups_hit(meta: Meta, fault: Window) -> frozenset[str]:
-    """Return the groups of a fault's targets, and those whose nodes it cuts off from each other, from clients or from
-    name servers. That is every group if a target belongs to none, or if the fault does not say what it hit."""
+    """Return the names of the replica groups that a fault can have disturbed directly.
+
+    They are the groups of its targets, and those whose nodes it cuts off from each other, from clients or from name
+    servers. All groups are returned if they share nodes, if a target belongs to no group, or if the fault does not say
+    what it hit.
+    """
     group_by_name = {node: name for name, group in meta.groups.items() for node in (name, *group.nodes)}
     is_confined = bool(fault.targets) and not fault.is_command and group_by_name.keys() >= set(fault.targets)
     if not has_independent_groups(meta) or not is_confined or fault.cut is None:

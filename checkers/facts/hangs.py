@@ -34,7 +34,11 @@ Table = TypeVar("Table", Sends, Reads, Entries, Ends)
 
 
 def history_before(history: History, index: int) -> History:
-    """Return a history without what clients and nodes did from the event with this index on. No index changes."""
+    """Return a copy of the history that ends before the event number `index`, to judge a hang without the restart that
+    followed it.
+
+    The lab's events about the whole run are kept, and all events keep their numbers.
+    """
     reads = _first_rows(history.reads, int(np.count_nonzero(history.reads.returned < index)))
     other_events = {
         name: [event for event in events if event.index < index or (event.process == LAB and name not in _STATE_EVENTS)]
@@ -56,11 +60,11 @@ def _first_rows(table: Table, count: int) -> Table:
 
 
 def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> Facts:
-    """Return the facts by which a run is judged in which the lab restarted a hung cluster.
+    """Return the facts to judge for a run in which the cluster hung and the lab restarted it.
 
-    `before` are the facts until the restart, and `after` those of the whole history. The later ones are used, with the
-    messages that the restart itself may have removed as undecided. The earlier ones are used if the later ones decide
-    less, or lack a loss that was proven.
+    `before` is derived from the history up to the restart, and `after` from the whole history. The result is `after`,
+    in which each loss that the restart itself may have caused becomes undecided. It is `before` if `after` decides
+    less, or lacks a loss that `before` has proven.
     """
     lost = after.lost
     proven = _lost_rows(before)
@@ -91,7 +95,8 @@ def _lost_rows(facts: Facts) -> Int:
 
 
 def _serves(facts: Facts, group: str) -> bool:
-    """Tell whether a group got ready in the drain, and acknowledged an end marker in each of its queues."""
+    """Tell whether a replica group worked at the end of the run: it became ready, and each of its queues acknowledged
+    the last message that the lab sends before the final read (the end marker)."""
     queues = [name for name in facts.history.queues if split_queue(name)[1] == group]
     return bool(facts.drain.step(DrainRule.READY, (group,)) and facts.drain.step(DrainRule.END_MARKER, queues))
 

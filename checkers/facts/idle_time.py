@@ -69,15 +69,20 @@ class IdleTime:
         return next((end for begin, end in self.spans if begin <= instant < end), instant)
 
     def load_times(self, instants: Int) -> Int:
-        """Return the instants on a clock that stands still during idle time. NEVER stays as it is."""
+        """Convert times of the history to a clock that stands still while the producers are idle.
+
+        With an idle span from 10 to 15, the time 12 becomes 10, and 20 becomes 15. NEVER stays as it is.
+        """
         times = instants.astype(np.int64)
         for begin, end in self.spans:
             times -= np.clip(instants, begin, end) - begin
         return np.where(instants == NEVER, NEVER, times)
 
     def history_times(self, load_times: Int) -> Int:
-        """Convert times of the clock that stands still during idle time (`load_times`) back to the earliest times of
-        the history."""
+        """Convert times of the clock that stands still while the producers are idle back to times of the history.
+
+        With an idle span from 10 to 15, the time 15 becomes 20. The time 10 stays 10, the earliest that fits.
+        """
         times = load_times.astype(np.int64)
         for begin, end in self.spans:
             times += np.where((times > begin) & (load_times < NEVER), end - begin, 0)
@@ -92,8 +97,11 @@ class IdleTime:
         return float("inf") if span[1] == NEVER else (span[1] - span[0] - self.idle_ns(*span)) / 1e9
 
     def subtract_waits(self, begins: Int, ends: Int) -> IdleTime:
-        """Return the idle time in which none of these requests was under way. A client that waits does ask for the
-        service, whatever the producers were told."""
+        """Return a copy whose idle spans leave out the times in which a request was waiting for its answer.
+
+        `begins` and `ends` are the times of the requests. A client that waits does ask for the service, whatever the
+        producers were told.
+        """
         spans: list[Span] = []
         for since, until in self.spans:
             inside = (begins < until) & (ends > since)
@@ -121,7 +129,8 @@ class IdleTime:
         return [(since, until) for since, until in parts if since < until]
 
     def fills(self, begin: int, end: int) -> bool:
-        """Tell whether a span was idle, apart from an instant at its ends."""
+        """Tell whether the producers were idle for practically all of a span: they were active for less than
+        `BRIEF_LOAD_NS`, and for less time than they were idle."""
         if end <= begin:
             return self.covers(begin)
         return self.loaded_ns(begin, end) < min(BRIEF_LOAD_NS, self.idle_ns(begin, end))
@@ -132,10 +141,15 @@ class IdleTime:
 
 
 def idle_time(history: History, span: Phases) -> IdleTime:
-    """Return the idle time of a run. A step that is not proven makes no time idle."""
+    """Return the spans in which the lab's producers were told to send nothing: before the load, and during the plan's
+    steps `idle`.
+
+    A step counts only if the history proves that it took effect. `span` has the beginning and the end of the load.
+    """
     steps = idle_steps(history, span)
     spans = [(step.inject_end, min(step.heal_end, span.load_end)) for step in steps if step.injected.holds]
     first_stop = min((begin for begin, _ in spans), default=0)
+    # If nothing was sent before the first idle step, the time up to that step is idle as well.
     begins_idle = first_stop <= _load_send_times(history).min(initial=NEVER)
     opening = (0, min(max(span.load_begin, first_stop if begins_idle else 0), span.load_end))
     return IdleTime(steps, _merge_spans([opening, *spans]))

@@ -104,7 +104,8 @@ class Facts:
         return split_queue(self.queue_name(queue))[1] if queue >= 0 else ""
 
     def step(self, rule: str, queue: int) -> bool | None:
-        """Tell whether the lab kept a drain rule for a queue; None if the lab reported nothing about it."""
+        """Tell whether the lab met one condition of a complete final read (a `DrainRule`) for a queue; None if it
+        reported nothing about that condition."""
         return self.drain.step(rule, queue_scopes(self.queue_name(queue)))
 
     def is_damaged(self, rows: Int) -> Mask:

@@ -9,7 +9,10 @@ from checkers.facts.fault_windows import Window
 
 
 def requested_queue_counts(windows: Iterable[Window], topic: str, until: int) -> set[int]:
-    """Return the numbers of queues that steps had requested for a topic up to an instant, whatever their outcome."""
+    """Return the numbers of queues that the plan had asked a topic to grow to by the time `until`.
+
+    Failed requests count too, since they may have taken effect.
+    """
     counts = set()
     for window in windows:
         if window.has(Effect.ADDS_PARTITIONS) and window.inject_begin <= until:

@@ -32,8 +32,12 @@ def find_duplicates(
     consumers: Sequence[Consumer],
     once: Collection[str],
 ) -> Duplicates:
-    """Return which of the acknowledged keys are stored, and which were handled, more than once. ``recount`` is the
-    complete read that is needed if ``once`` has the word "stored"."""
+    """Return the findings and counts of messages that the topic has stored, or consumers have handled, more than once.
+
+    `keys` are the message ids that the user's producer printed as acknowledged, each with its count. `once` has the
+    values of ``--once`` ("stored", "handled"), which make such duplicates a violation. `reading` is the lab's read of
+    the topic, and `recount` the complete read that "stored" needs.
+    """
     if StoredKeys(reading.keys).are_shared(keys):
         shared = "several messages share a key, so the lab has only compared their numbers, and counts no duplicates"
         text = f"{shared}: have the programs print something unique, such as the message's id"
@@ -79,8 +83,12 @@ def _duplicates_finding(word: str, keys: Sequence[str], acknowledged: int, once:
 def reused_keys_doubts(
     producer: RecordedProgram, reading: TopicReading, consumers: Sequence[Consumer], *, is_one_program: bool
 ) -> list[ProgramFinding]:
-    """Return a doubt if several processes have acknowledged the same keys, so that one message may stand in for one
-    that is lost or was never handled."""
+    """Return an undecided finding if several producer processes printed the same key (message id), and fewer messages
+    with that key were stored or handled; otherwise an empty list.
+
+    One message could then hide the loss of another with the same key. `is_one_program` says that the processes are
+    restarts of one program, which changes the advice.
+    """
     stored = StoredKeys(reading.keys)
     repeated = {key: count for key, count in producer.acknowledged.processes.items() if count > 1}
     keys = single_keys(Counter(repeated), {*stored, *handled_counts(consumers)})

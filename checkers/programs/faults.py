@@ -33,5 +33,6 @@ def fault_end_ns(fault: FaultTimes) -> int:
 
 
 def last_end_ns(faults: Sequence[FaultTimes]) -> int:
-    """Return when the last of these faults ended, as `fault_end_ns` counts that; 0 without any."""
+    """Return when the last of these faults was healed; 0 without any. One that was not healed counts with its
+    beginning."""
     return max(map(fault_end_ns, faults), default=0)

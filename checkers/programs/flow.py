@@ -35,10 +35,11 @@ from checkers.verdict import Severity
 
 
 class FlowJudgement:
-    """The `findings` and the `figures` of one flow, whose keys are in the first ``lines`` lines of its producers.
+    """The `findings` and the `figures` of one flow: a topic with the user's programs that send to it and read it.
 
-    ``earlier`` are the findings from the time of the faults, and ``hang`` is that about consumers which have ended the
-    faults early. It is among the results unless the keys that are unhandled in the end tell the same.
+    A key is the id that a program prints for a message. Only the keys in the producers' first ``lines`` lines with keys
+    are judged. ``earlier`` are the findings from the time of the faults. ``hang`` reports consumers whose stall made
+    the lab stop injecting faults; it is left out if a finding about unhandled keys reports the same stall.
     """
 
     def __init__(
@@ -79,8 +80,11 @@ class FlowJudgement:
         self._risks = self._fault_risks()
 
     def figures(self, stuck: Sequence[str]) -> FlowFigures:
-        """Return the counts of the flow's keys and the lengths of its stalls. ``stuck`` names the programs that have
-        never gone on, whose stalls have no length."""
+        """Return how many of the topic's messages were acknowledged, lost, unhandled or duplicated, and how long the
+        programs stalled.
+
+        ``stuck`` names the programs that never resumed, whose stalls have no length.
+        """
         all_keys = self._stored.single_keys(self._producer.acknowledged.counts, self._consumers)
         handled_ns = handled_times_ns(self._consumers) if set(stuck).isdisjoint(self._flow.consumers) else []
         acknowledged_ns = self._acknowledged_ns if set(stuck).isdisjoint(self._flow.producers) else []
@@ -110,8 +114,11 @@ class FlowJudgement:
         return bool(self._lost)
 
     def risk_findings(self, needed: float) -> list[ProgramFinding]:
-        """Return the findings about faults that put no message at risk. ``needed`` is as for `lacks_risk`. Of the kills
-        that are repeated until one meets a message, a single one suffices."""
+        """Return the findings about faults that put no message at risk, so that surviving them proves nothing.
+
+        ``needed`` is how many faults of brokers must have put messages at risk. Kills of a working consumer are
+        repeated until one hits while it holds a message, so one such hit suffices for all of them.
+        """
         risks = zip(self._faults, self._risks, strict=True)
         findings = risk_findings([risk for fault, risk in risks if fault.id not in self._holdings], needed)
         if self._holdings and not any(self._holdings.values()):
@@ -126,13 +133,16 @@ class FlowJudgement:
         )
 
     def _last_habits(self, topic: str) -> Habits:
-        """Return what was last seen of how the consumers of a topic use the broker, or with "" of how all programs
-        do."""
+        """Return the latest observation of how the consumers of `topic` use the broker, such as when they acknowledge.
+
+        With "" as the topic it is about all programs. It is empty if none was recorded.
+        """
         newest_first = reversed(self._recording.all(Habits))
         return next((habits for habits in newest_first if habits.topic == topic), Habits(t_ns=0))
 
     def _longest_silence_s(self, times_ns: Sequence[int], *, after_first_fault: bool = False) -> float | None:
-        """Return the longest pause between these times of printed keys; None without faults or keys.
+        """Return the longest pause between the times at which programs printed message keys; None without faults or
+        keys.
 
         It is measured from the beginning of the first fault, or with ``after_first_fault`` from its end, until the
         producer's last key.
@@ -167,9 +177,11 @@ class FlowJudgement:
     # --- keys that are not handled
 
     def _handling_findings(self, hang: ProgramFinding | None) -> list[ProgramFinding]:
-        """Return the findings about stored keys that the consumers have not handled, and doubts about the topic's read.
+        """Return the findings about messages that are not lost but that no consumer has handled.
 
-        ``hang`` is included unless a finding about the unhandled keys tells the same.
+        Undecided findings are added if the lab's read of the topic is unreliable, or if messages share a key and too
+        few were handled. ``hang`` reports a stall of the consumers during the faults. It is included unless a finding
+        about the unhandled messages replaces it.
         """
         reading = self._reading
         findings = []
@@ -185,10 +197,11 @@ class FlowJudgement:
         return [*findings, hang] if hang and len(self._skipped) == len(missing) else findings
 
     def _unhandled_findings(self, missing: Sequence[str]) -> list[ProgramFinding]:
-        """Sort the unhandled keys into three kinds, store them for the figures, and return a finding for each kind.
+        """Return the findings about the ``missing`` keys, which no consumer has handled, and store the keys by kind for
+        `figures`.
 
-        The consumers have skipped a key at their start; or they have skipped it later, or stall before it; or it only
-        looks skipped, because the brokers may still deliver it.
+        There are three kinds: skipped because they were sent before the consumers started; skipped later, or waiting
+        for a stalled consumer; and pending, which the brokers may still deliver.
         """
         keys = [key for key in self._keys if key not in self._lost]
         early = skipped_at_start(missing, printing_times_by_key(self._producer.acknowledged.first_ns), self._consumers)
@@ -207,6 +220,7 @@ class FlowJudgement:
             order = [*early, *later_keys]
             start = unhandled_finding(self._skipped, order, self._consumers, self._faults)
             findings.append(replace(self._add_explanation(start, self._skipped, order), is_about_start=True))
+        # With a later key in front, the advice does not blame the consumers' start again.
         order = [*later_keys[:1], *early, *later_keys[1:]]
         if later and (stall := self._stall_finding(later, order)):
             findings.append(self._add_explanation(stall, later, order))
@@ -223,7 +237,7 @@ class FlowJudgement:
         return findings
 
     def _count_unhandled_after_end(self) -> int:
-        """Return how many keys are unhandled that the producer printed after the end of the flow.
+        """Return how many unhandled messages the producer sent after the last one that is judged.
 
         They are not judged, but they wait in the topic as well, so the brokers count them as pending.
         """
@@ -231,14 +245,17 @@ class FlowJudgement:
         return len(unhandled_keys(later, self._consumers))
 
     def _stall_finding(self, missing: Sequence[str], keys: Sequence[str]) -> ProgramFinding | None:
-        """Return the finding that consumers stall, if the ``missing`` keys may be waiting for them; None if the keys
-        were skipped.
+        """Return a finding that consumers have stalled, if the unhandled (``missing``) messages may still be waiting
+        for them; None if the consumers skipped those messages.
 
         ``keys`` are all keys in the order of their acknowledgement.
         """
         holders = self._idle
+        # Later messages of the same queues were handled, so only a consumer that never printed a key may still hold
+        # these.
         if holders and self._stored.were_passed(missing, handled_counts(self._consumers)):
             holders = [consumer for consumer in holders if not consumer.handled_ns]
+        # The newest message is unhandled too, so nothing shows that any consumer went on.
         if not holders and missing[-1] == keys[-1]:
             holders = self._consumers
         return stall_finding(missing, keys, holders, self._faults) if holders else None
@@ -263,8 +280,11 @@ class FlowJudgement:
     # --- consumers that have paused
 
     def _consumer_findings(self, others: Sequence[ProgramFinding]) -> list[ProgramFinding]:
-        """Return the findings about consumers that went on late, or that have left all keys after the last fault to the
-        rest. Those that one of the ``others`` names as stuck get none."""
+        """Return the findings about consumers that resumed too late after a fault, or that handled nothing after the
+        last fault while another consumer did.
+
+        A consumer that one of the findings in ``others`` already reports as stuck is not reported as idle too.
+        """
         if not self._consumers:
             return []
         name = self._consumers[0].name

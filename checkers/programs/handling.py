@@ -18,7 +18,10 @@ AnyConsumer = TypeVar("AnyConsumer", bound=Consumer)
 
 
 def handled_counts(programs: Sequence[Consumer], known: Container[str] = ()) -> Counter[str]:
-    """Return how often the programs together have handled each key. Batches of `known` keys count as their keys."""
+    """Return how often the user's consumers together have printed each key (message id) as handled.
+
+    A printed batch such as "a,b" counts for "a" and for "b" if these are among the `known` keys.
+    """
     return single_keys(sum((Counter(program.handled.counts) for program in programs), Counter[str]()), known)
 
 
@@ -48,8 +51,13 @@ def consumers_silent_since(since_ns: int, programs: Sequence[AnyConsumer]) -> li
 def idle_consumers(
     programs: Sequence[AnyConsumer], faults: Sequence[FaultTimes], last_acknowledged_ns: int
 ) -> list[AnyConsumer]:
-    """Return the consumers that have handled nothing after the last fault, if another one has."""
+    """Return the consumers that have handled nothing after the last fault; none if that is true of all.
+
+    Such a consumer may hang unnoticed, because the others do its work.
+    """
     since_ns = last_end_ns(faults)
+    # A key right after the healing may be from earlier work. Ignore it if the producer went on for long enough to give
+    # the consumers new work.
     if last_acknowledged_ns > since_ns + LATE_ANSWER_NS:
         since_ns += LATE_ANSWER_NS
     idle = consumers_silent_since(since_ns, programs)
@@ -63,8 +71,8 @@ def was_killed(programs: Sequence[Consumer], faults: Sequence[FaultTimes]) -> bo
 
 
 def shared_keys_text(behind: Sequence[str]) -> str:
-    """Return the doubt that keys were acknowledged more often than handled, which happens if several messages share a
-    key."""
+    """Return the message that the keys in `behind` were acknowledged more often than handled, with the advice to print
+    a unique key for each message."""
     return (
         f"keys were acknowledged more often than handled ({keys_text(behind)}), and several messages share a key: have "
         "the programs print something unique, such as the message's id"
@@ -90,7 +98,11 @@ def unhandled_finding(
 def stall_finding(
     missing: Sequence[str], keys: Sequence[str], programs: Sequence[Consumer], faults: Sequence[FaultTimes]
 ) -> ProgramFinding:
-    """Return the finding that some of the keys wait for these programs, which have not gone on."""
+    """Return an undecided finding that these consumers have stalled, and left the ``missing`` ones of all ``keys``
+    unhandled.
+
+    It names the fault after which they fell silent, if there is one.
+    """
     names = ", ".join(program.name for program in programs)
     silence = f"{len(missing)} of {len(keys)} acknowledged keys are not handled: {keys_text(missing)}"
     last_ns = max((t_ns for program in programs for t_ns in program.handled_ns), default=0)
@@ -115,8 +127,12 @@ def skipped_at_start(missing: Sequence[str], times: Mapping[str, int], programs:
 
 
 def unhandled_advice(missing: Sequence[str], keys: Sequence[str], habits: Habits, *, was_killed: bool) -> list[str]:
-    """Return sentences about why consumers have left some of the keys unhandled, which are in the order of their
-    acknowledgement. ``habits`` are those of the consumers."""
+    """Return sentences with the likely reasons why consumers left the ``missing`` keys unhandled, and the remedies.
+
+    A gap at the beginning of ``keys`` (all keys, in the order of acknowledgement) suggests that a consumer joined late.
+    Other gaps suggest that it acknowledges messages before handling them. ``habits`` is what the consumers' connections
+    showed, and ``was_killed`` whether a fault killed one.
+    """
     unhandled = set(missing)
     leading_unhandled = next((number for number, key in enumerate(keys) if key not in unhandled), 0)
     receives = habits.seen.get("receives", ())

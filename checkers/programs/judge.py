@@ -38,7 +38,8 @@ from checkers.verdict import Severity
 
 
 def judge_programs(recording: Recording, faults_with_risk: float = 1) -> ProgramsResult:
-    """Return the findings and the figures of all programs in a recording.
+    """Judge a user's own producers and consumers by what the lab recorded of them: return the findings, the worst
+    first, and the message counts of each topic.
 
     ``faults_with_risk`` is how many faults of brokers must have put messages at risk for a run without a loss to prove
     anything.
@@ -59,6 +60,7 @@ def judge_programs(recording: Recording, faults_with_risk: float = 1) -> Program
         judged = FlowJudgement(recording, flow, lines=last_key.lines, reading=readings[-1], earlier=findings, hang=hang)
         judgements.append(judged)
         findings += judged.findings
+    # Gaps in the evidence are reported only if the run would otherwise pass.
     if _are_only_notes(findings):
         findings += _unchecked_doubts(recording, unread)
     if _are_only_notes(findings) and not any(judgement.has_loss for judgement in judgements):
@@ -75,7 +77,8 @@ def judge_programs(recording: Recording, faults_with_risk: float = 1) -> Program
 
 
 def fault_findings(recording: Recording) -> list[ProgramFinding]:
-    """Return the findings from the time of the faults: what the lab could not do, and waits that were in vain."""
+    """Return the findings that arose while faults were injected: what the lab could not do, faults that the producer
+    did not outlast, and programs that did not resume in time."""
     findings = [doubt(obstacle.text) for obstacle in recording.all(Obstacle)]
     for end in recording.all(FaultsEnd):
         findings += map(doubt, _early_end_texts(recording, end))
@@ -86,7 +89,11 @@ def fault_findings(recording: Recording) -> list[ProgramFinding]:
 
 
 def consumer_hang(recording: Recording, flow: Flow) -> ProgramFinding | None:
-    """Return the finding about consumers that have ended the faults early, because they did not go on."""
+    """Return the finding that a topic's consumers stalled between two faults, which made the lab skip the remaining
+    faults; None if they did not.
+
+    It is based on what was known when the lab gave up waiting.
+    """
     for wait in recording.all(Wait):
         if wait.awaited is Awaited.NEXT_HANDLING and wait.programs == flow.consumers:
             until_wait = recording.until(wait.t_ns)
@@ -100,7 +107,12 @@ def consumer_hang(recording: Recording, flow: Flow) -> ProgramFinding | None:
 def given_keys_finding(
     keys: Sequence[str], consumers: Sequence[Consumer], faults: Sequence[FaultTimes], answers: Sequence[Pending]
 ) -> ProgramFinding | None:
-    """Return the finding about those of a test's keys that are not handled. ``answers`` are about all of its topics."""
+    """Return the finding about the message keys that a test has waited for and no consumer has handled; None if all are
+    handled.
+
+    ``answers`` say, for each of the test's topics, what the brokers may still deliver. If the keys may be among that,
+    the finding is undecided instead of a violation.
+    """
     if not (missing := unhandled_keys(keys, consumers)):
         return None
     finding = unhandled_finding(missing, keys, consumers, faults)
@@ -116,9 +128,10 @@ def _are_only_notes(findings: Sequence[ProgramFinding]) -> bool:
 
 
 def _wait_finding(recording: Recording, wait: Wait) -> ProgramFinding | None:
-    """Return the finding about a recorded wait for programs that was in vain.
+    """Return the finding for a wait in which the user's programs did not resume, or did not handle a test's keys.
 
-    It is None if the programs went on, and for the waits whose outcome the keys at the end tell.
+    It is None if they did. It is also None for the other waits for consumers, whose outcome shows in the keys that are
+    unhandled at the end.
     """
     if wait.awaited is Awaited.NEXT_ACKNOWLEDGEMENT:
         return producer_standstill(wait, recording.faults, recording.program(*wait.programs).acknowledged.lines_ns)
@@ -132,8 +145,8 @@ def _wait_finding(recording: Recording, wait: Wait) -> ProgramFinding | None:
 
 
 def _early_end_texts(recording: Recording, end: FaultsEnd) -> list[str]:
-    """Return a doubt's text for the faults that were not tested, because the producer had ended by itself before or
-    during them."""
+    """Return sentences that name the faults which were not tested, because the user's producer exited before or during
+    them."""
     if end.missed:
         faults = " and ".join(f"{spec} ({at_ns / 1e9:.1f} s)" for at_ns, spec in end.missed)
         text = f"the program ended {end.lived_s:.1f} s after its first acknowledged message, before {faults}"
@@ -147,7 +160,8 @@ def _early_end_texts(recording: Recording, end: FaultsEnd) -> list[str]:
 
 
 def _failure_doubts(recording: Recording, flow: Flow) -> Iterator[ProgramFinding]:
-    """Yield a doubt for each program of a flow that has failed, and was not started again."""
+    """Yield an undecided finding for each producer or consumer of a topic that exited with an error and was not started
+    again."""
     for program in recording.programs(dict.fromkeys([*flow.producers, *flow.consumers])):
         if not program.was_stopped and program.exits and (code := program.exits[-1].code):
             text = f"{program.name} ended with {code}; if a supervisor would start it again, add --restart"
@@ -155,8 +169,12 @@ def _failure_doubts(recording: Recording, flow: Flow) -> Iterator[ProgramFinding
 
 
 def _unchecked_doubts(recording: Recording, unread: Sequence[Flow]) -> Iterator[ProgramFinding]:
-    """Yield a doubt for the keys that nobody has looked for. In the recording of a test that has not asked for a
-    verdict there is no flow, and the test has chosen its keys itself."""
+    """Yield an undecided finding for producers whose acknowledged messages the lab never looked for in a topic.
+
+    ``unread`` are the flows (a topic with its programs) whose topic was not read. Producers that belong to no flow are
+    reported as well, unless there is no flow at all: such a test has asked for no verdict, and chooses itself which
+    keys to check.
+    """
     for flow in unread:
         yield doubt(f"the keys of {', '.join(flow.producers)} were not looked for in {flow.topic}")
     judged = {name for flow in recording.all(Flow) for name in flow.producers}
@@ -168,8 +186,8 @@ def _unchecked_doubts(recording: Recording, unread: Sequence[Flow]) -> Iterator[
 
 
 def _remarks(recording: Recording) -> Iterator[ProgramFinding]:
-    """Yield the notes that the reader of any result must know: programs that acknowledge weakly, and that were
-    restarted."""
+    """Yield notes that go with any verdict: which unsafe ways of sending or acknowledging the programs use, and which
+    programs exited and were started again."""
     if general_habits := [habits for habits in recording.all(Habits) if not habits.topic]:
         seen = general_habits[-1].seen
         for text in (*seen.get("sends", ()), *seen.get("receives", ())):

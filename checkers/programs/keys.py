@@ -39,10 +39,11 @@ def _split_at_commas(text: str) -> list[str]:
 
 
 def separate(texts: Iterable[str], known: Container[str]) -> dict[str, list[str]]:
-    """Return for each printed text the keys that it names, given the keys that are `known` from elsewhere.
+    """Return for each text that a program printed the message keys in it: "a,b" gives ["a", "b"] if it is a batch, and
+    otherwise ["a,b"].
 
-    A program may print the keys of a batch as one text, with commas between them. If few of the texts with a known part
-    consist of known parts only, the commas are taken for something else, and the whole texts count as keys.
+    The `known` keys, such as those found in the topic, decide that for all texts together. If few of the texts with a
+    known part consist of known parts only, the commas are taken to belong to the keys.
     """
     texts = list(texts)
     batches = {text: _split_at_commas(text) for text in texts if text not in known and "," in text.strip(DELIMITERS)}
@@ -53,7 +54,10 @@ def separate(texts: Iterable[str], known: Container[str]) -> dict[str, list[str]
 
 
 def single_keys(printed: Mapping[str, int], known: Container[str]) -> Counter[str]:
-    """Return how often each key was printed, alone or in a batch; see `separate`."""
+    """Return how often each message key was printed, with batches split: {"a,b": 1, "a": 1} gives {"a": 2, "b": 1}.
+
+    Texts are split at commas only if the `known` keys show that the program prints batches.
+    """
     counts = Counter[str]()
     for text, keys in separate(printed, known).items():
         for key in keys:
@@ -75,7 +79,7 @@ def keys_found_too_seldom(acknowledged: Mapping[str, int], found: Mapping[str, i
 
 
 def split_batch(text: str) -> list[str]:
-    """Return the keys that a printed text names if it is a batch, and otherwise the text."""
+    """Return the non-empty parts of a printed text between its commas: "a, b" gives ["a", "b"], and "a" gives ["a"]."""
     return [key for key in _split_at_commas(text) if key]
 
 
@@ -89,5 +93,5 @@ def printing_times_by_key(printed_ns: Mapping[str, int]) -> dict[str, int]:
 
 
 def possible_keys(texts: Iterable[str]) -> list[str]:
-    """Return every key that these printed texts may stand for."""
+    """Return every message key that these printed texts may stand for: "a,b" gives "a,b", "a" and "b"."""
     return list(dict.fromkeys(key for text in texts for key in (text, *_split_at_commas(text))))

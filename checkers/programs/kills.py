@@ -86,11 +86,12 @@ def _acknowledged_counts(producer: RecordedProgram) -> Counter[str]:
 
 
 def _was_redelivered(kill: FaultTimes, consumers: Sequence[RecordedProgram], messages: Mapping[str, int]) -> bool:
-    """Return whether a message that the killed consumer had handled was delivered again after the kill.
+    """Return whether a message that the killed consumer had handled was handled again after the kill, which proves that
+    it held the message unacknowledged.
 
-    Only keys of a single message count (``messages`` has their numbers). A later process of the same program may handle
-    it again. Another consumer may belong to another group, so it counts only if it has been handling other keys than
-    the killed one.
+    ``messages`` says how many messages have each key; only unique keys count. The second handling may be by the
+    restarted program. Another consumer counts only if it had handled none of the killed one's keys before the kill,
+    since it may otherwise belong to another consumer group.
     """
     before: set[str] = set()
     after: set[str] = set()
@@ -111,10 +112,12 @@ def _keys_in(lines: Sequence[Sequence[str]]) -> set[str]:
 
 
 def _was_held(kill: KillAtWork, earlier: Sequence[GroupState], *, is_alone: bool) -> bool:
-    """Return whether the brokers' state shows a message with the killed consumer. ``earlier`` is the state that the
-    previous kill has left, whose held messages may still await their redelivery.
+    """Return whether the brokers reported a delivered but unacknowledged message that the killed consumer must have
+    held.
 
-    Beside other consumers, a held message may be theirs. It counts only if it is still held at the restart.
+    ``earlier`` is the state of the consumer groups after the previous kill. Messages held since then do not count, as
+    they may just await their redelivery. Unless the consumer is the only one (``is_alone``), a message may be another
+    consumer's, so it counts only if it is still held at the restart.
     """
     left_by_previous_kill = {group.group: group for group in earlier}
     at_restart = {group.group: group for group in kill.at_restart}
@@ -137,13 +140,15 @@ def _holds_nothing_new(earlier: GroupState, later: GroupState) -> bool:
 
 
 def _share_oldest_pending(earlier: GroupState, later: GroupState) -> bool:
-    """Return whether both states have held messages, and some partition's oldest pending one is the same."""
+    """Return whether a consumer group is waiting at the same message in two states: both have delivered but
+    unacknowledged messages, and the oldest pending message of some queue is the same."""
     return bool(earlier.held and later.held) and not _oldest_pending(earlier).isdisjoint(_oldest_pending(later))
 
 
 def _oldest_pending(group: GroupState) -> set[tuple[str, int | None, int]]:
     """Return the oldest pending message of each queue as (partition, queue id, position). Ranges without an end do not
     count."""
+    # In falling order, so that the lowest position of each queue is written last.
     closed = sorted((span for span in group.ranges or () if span.end is not None), key=lambda span: -span.first)
     oldest = {(span.partition, span.queue_id): span.first for span in closed}
     return {(*queue, first) for queue, first in oldest.items()}

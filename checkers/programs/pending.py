@@ -15,10 +15,12 @@ from checkers.text.formatting import listed
 
 
 def pending_keys(missing: Sequence[str], pending: Pending | None, stored: StoredKeys, others: int = 0) -> list[str]:
-    """Return those of the unhandled keys that may be pending; all of them if the brokers have not answered.
+    """Return the unhandled (``missing``) keys whose messages the brokers may still deliver, so that they do not count
+    as skipped.
 
-    Where the brokers only count, the keys are pending unless they are more than that count allows. ``others`` is the
-    number of further messages that are known to be in the count.
+    ``pending`` is the brokers' answer. Without one no key is returned, and if it is an error, all are. None is returned
+    either if the candidates outnumber the brokers' count of unacknowledged messages, less the ``others`` that are known
+    to be in that count.
     """
     if pending is None:
         return []
@@ -29,7 +31,12 @@ def pending_keys(missing: Sequence[str], pending: Pending | None, stored: Stored
 
 
 def partly_pending_text(skipped: Sequence[str], pending: Pending | None, stored: StoredKeys, others: int = 0) -> str:
-    """Return a sentence if some of the keys that `pending_keys` has left out may be pending, and nobody knows which."""
+    """Return the caveat that the brokers may still deliver some of the ``skipped`` keys; empty if they can deliver
+    none.
+
+    This happens if the brokers count fewer unacknowledged messages than there are such keys, so that nobody knows which
+    ones they are. ``others`` is how many further messages are known to be in that count.
+    """
     count = (
         0
         if pending is None
@@ -39,7 +46,8 @@ def partly_pending_text(skipped: Sequence[str], pending: Pending | None, stored:
 
 
 def pending_finding(keys: Sequence[str], acknowledged: int, pending: Pending) -> ProgramFinding:
-    """Return the doubt that these unhandled keys, of ``acknowledged`` in all, may still be delivered by the brokers."""
+    """Return an undecided finding that these unhandled keys, of ``acknowledged`` in all, may still be delivered by the
+    brokers."""
     counted = f"{len(keys)} of {acknowledged} acknowledged keys are not handled"
     if pending.error:
         unasked = f"the brokers did not say whether they are still pending: {pending.error}"

@@ -30,14 +30,21 @@ LONGER: Final = "if it needs longer, set --resume-within"
 
 
 def last_fault_before_silence(faults: Sequence[FaultTimes], last_ns: int) -> FaultTimes:
-    """Return the first fault that was healed after a program's last key, or else the last fault. ``faults`` are in the
-    order of their injection."""
+    """Return the fault to blame for a program's silence since ``last_ns``: the first that ended at or after that time,
+    or else the last fault.
+
+    ``faults`` are in the order of their injection.
+    """
     return next((fault for fault in faults if fault_end_ns(fault) >= last_ns), faults[-1])
 
 
 def late_resumption(faults: Sequence[FaultTimes], times_ns: Sequence[int], within_s: float) -> FaultTimes | None:
-    """Return the first fault after whose healing the cluster was left alone for ``within_s``, while the program printed
-    no key. ``times_ns`` are the rising times of its keys; a silence after the last one is not judged."""
+    """Return the first fault after whose healing a program took longer than ``within_s`` to print its next message key;
+    None if there is none.
+
+    A fault is skipped if another one was in effect during that time. ``times_ns`` are the rising times of the keys; a
+    silence after the last one is not judged.
+    """
     for fault in faults:
         healed_ns, due_ns = fault_end_ns(fault), fault_end_ns(fault) + round(within_s * 1e9)
         following = bisect_right(times_ns, healed_ns)
@@ -48,8 +55,11 @@ def late_resumption(faults: Sequence[FaultTimes], times_ns: Sequence[int], withi
 
 
 def fault_at_end(faults: Sequence[FaultTimes], last_ns: int) -> FaultTimes | None:
-    """Return the first fault that a program which has ended by itself did not outlast. One that hit the program itself
-    must have been healed before its last key."""
+    """Return the first fault after which an exited program printed no further message key; None if it outlasted all.
+
+    ``last_ns`` is the time of its last key. A key shortly after a fault's beginning does not count, since it may have
+    been acknowledged before. If the fault hit a program, only a key after the healing counts.
+    """
     for fault in faults:
         if last_ns < (
             fault_end_ns(fault) if fault.programs else min(fault_end_ns(fault), fault.at_ns + LATE_OUTPUT_NS)
@@ -85,7 +95,11 @@ def longest_silence_s(times_ns: Sequence[int], since_ns: int, until_ns: int) -> 
 
 
 def is_served_during(fault: FaultTimes, times_ns: Sequence[int]) -> bool:
-    """Return whether a key came in the first half of a fault, and too late to be an answer from before it."""
+    """Return whether the cluster served a program during a fault: one of the times at which it printed a message key
+    lies in the fault's first half.
+
+    The first `LATE_OUTPUT_NS` do not count, since such a key may have been acknowledged before the fault.
+    """
     return any(fault.at_ns + LATE_OUTPUT_NS < t_ns < (fault.at_ns + fault_end_ns(fault)) / 2 for t_ns in times_ns)
 
 
@@ -97,8 +111,11 @@ def standstill_text(program: str, fault: FaultTimes, silence: str) -> str:
 def producer_standstill(
     wait: Wait, faults: Sequence[FaultTimes], acknowledged_ns: Sequence[int]
 ) -> ProgramFinding | None:
-    """Return the standstill that a wait for the producer's next key has shown, if any. ``acknowledged_ns`` are the
-    rising times of its keys."""
+    """Return a finding if the user's producer did not resume sending in time after a fault; otherwise None.
+
+    ``wait`` is the lab's wait for its next acknowledgement, which ended because the producer exited, the time ran out,
+    or one came. ``acknowledged_ns`` are the rising times of its acknowledgements.
+    """
     faults = [fault for fault in faults if fault.at_ns <= wait.t_ns]
     times_ns = acknowledged_ns[: bisect_right(acknowledged_ns, wait.t_ns)]
     if not (faults and times_ns):
@@ -122,7 +139,8 @@ def producer_standstill(
 
 
 def interrupted_send(wait: Wait, faults: Sequence[FaultTimes]) -> ProgramFinding:
-    """Return the standstill of a producer that a fault has interrupted, and for which a test has waited in vain."""
+    """Return the finding that a producer was sending when a fault began, and acknowledged nothing more while the test
+    waited after the healing."""
     name = ", ".join(wait.programs)
     silence = f"it still runs, and nothing was acknowledged for {wait.limit_s:g} s after the healing"
     texts = (standstill_text(name, fault, silence) for fault in faults if fault.id == wait.fault)
@@ -132,7 +150,10 @@ def interrupted_send(wait: Wait, faults: Sequence[FaultTimes]) -> ProgramFinding
 def late_consumers(
     name: str, faults: Sequence[FaultTimes], acknowledged_ns: Sequence[int], handled_ns: Sequence[int], within_s: float
 ) -> ProgramFinding | None:
-    """Return the stall of consumers that had work, and went on only later than ``within_s`` after a healing."""
+    """Return a finding if consumers resumed later than ``within_s`` after a fault was healed; otherwise None.
+
+    It requires that they had work: the producer got an acknowledgement in the first half of that time.
+    """
     if fault := late_resumption(faults, handled_ns, within_s):
         early_ns = range(fault_end_ns(fault), fault_end_ns(fault) + round(within_s * 1e9 / 2))
         if any(t_ns in early_ns for t_ns in acknowledged_ns):

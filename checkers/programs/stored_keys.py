@@ -25,7 +25,8 @@ class StoredKeys:
         return {key: self.keys[key] for key in wanted if key in self.keys}
 
     def separate(self, acknowledged: Iterable[str]) -> dict[str, list[str]]:
-        """Return for each acknowledged text the keys that it names; see the function `separate`."""
+        """Return for each text that a producer printed the message keys in it. A batch such as "a,b" is split if the
+        topic's keys show that the producer prints batches."""
         return separate(acknowledged, self.keys)
 
     def single_keys(self, printed: Mapping[str, int], consumers: Sequence[Consumer]) -> Counter[str]:
@@ -69,14 +70,19 @@ class StoredKeys:
         return shared > 0 and shared >= len(acknowledged) * SHARE_MIN
 
     def repeated(self, acknowledged: Mapping[str, int], *, removes: bool) -> dict[str, int]:
-        """Return the keys that may stand for several messages, each with the number that consumers can have got. With
-        ``removes`` the read lacks the messages that they have taken."""
+        """Return the keys that were acknowledged several times, each with how many messages consumers can have received
+        with it.
+
+        That number is limited to the copies in the topic, unless consuming deletes messages (``removes``), so that the
+        read lacks some. Keys that are left with one message are omitted.
+        """
         copies = {} if removes else self.copies(acknowledged)
         counts = {key: min(count, copies.get(key, count)) for key, count in acknowledged.items()}
         return {key: count for key, count in counts.items() if count > 1}
 
     def were_passed(self, keys: Collection[str], handled: Iterable[str]) -> bool:
-        """Return whether the consumers have passed all these keys: each is stored before a handled one of its queue."""
+        """Return whether each of these keys is stored before a handled message of the same queue, which shows that the
+        consumers went past it."""
 
         def places_per_key(texts: Iterable[str]) -> list[list[tuple[str, int]]]:
             """Return for each key in these texts the queues and positions of its messages."""

@@ -26,7 +26,8 @@ LOG_ENDS_KEPT: Final = 1000
 
 
 def cluster_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Start | None) -> dict[str, Any]:
-    """Return the states of the nodes and links over time, and the `moment` at which the page opens.
+    """Return the JSON from which the HTML report draws the cluster: the states of nodes and links over time, and the
+    `moment` that it shows first.
 
     Nodes are referred to by their position in `nodes`. `folder` is that of the run, for the nodes' logs.
     """

@@ -130,7 +130,11 @@ def _quoted_span(opening: re.Match[str]) -> Span:
 
 
 def _is_other_text(named: re.Match[str], before: str) -> bool:
-    """Return whether what follows a name without quotes is a sentence, a port, or the next field of a Go struct."""
+    """Return whether the unquoted text after a name such as "token:" is not its value, but a sentence, a port, or the
+    next field of a Go struct.
+
+    `named` is the match of the name, and `before` the line up to it.
+    """
     text = named.string
     name = named["name"]
     begin = named.end()

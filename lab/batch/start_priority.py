@@ -46,6 +46,7 @@ class StartPriority:
         self._lowered.clear()
 
     def _processes(self) -> set[int]:
+        """Return the ids of the run's process and all its descendants; none if it has ended."""
         try:
             return {self._pid, *(child.pid for child in psutil.Process(self._pid).children(recursive=True))}
         except psutil.Error:

@@ -79,8 +79,10 @@ async def describe_nodes(cluster: TestCluster) -> Answer:
 
 
 async def find_node(cluster: TestCluster, word: str) -> Answer:
-    """Return the row of `describe_nodes` for the one node that a target of faults means now, such as "leader". It waits
-    for an election as a fault does. Raises ValueError if the word means no node, or several."""
+    """Return the name, role, state and address of the one node that a word such as "leader" means now.
+
+    It waits for an election as a fault does. Raises ValueError if the word means no node, or several.
+    """
     try:
         reports = await roles_for(word, cluster.world(cluster.clock.monotonic_ns))
         names = resolve(word, reports, random.Random(0))  # not the faults' own stream, which a replay must repeat

@@ -88,7 +88,11 @@ class DrivenFaults:
         self._cluster.folder.faults.unlink(missing_ok=True)
 
     def join_load(self, load: LoadPhase, attempts_per_fault: float) -> None:
-        """Let later faults act on the lab's clients too, and last until these have tried so many sends."""
+        """Connect the faults to the lab's producers and consumers, which are about to start.
+
+        Faults can then hit these clients too. Each lasts at least until they have tried `attempts_per_fault` sends,
+        which a verdict requires.
+        """
         self._load = load
         self._world = self._attach_commands(load.world())
         self._world.ledger.skips_missed = False  # the plan allows that only for its own faults
@@ -96,7 +100,8 @@ class DrivenFaults:
         self.scheduler.use_world(self._world)
 
     def note_load_begin(self) -> None:
-        """Let the time of the repeating plan begin, now that the first messages are being sent or the stores have aged.
+        """Start the clock of the plan that will repeat this experiment, now that the load begins or has finished
+        filling the stores.
 
         Faults that were injected earlier become steps that come while the load is still idle.
         """
@@ -113,8 +118,10 @@ class DrivenFaults:
         return await self._begin_injection(await self._checked_fault(_refuse_command_step(spec)))
 
     async def arm(self, spec: str) -> Answer:
-        """Begin to inject a fault, and return its id as soon as it waits for its moment. If it has struck or failed
-        before that, the answer is that of `inject`."""
+        """Start a fault that waits for a trigger, such as a log line, and return its id as soon as it is waiting.
+
+        If it has struck or failed before that, the result of the injection is returned.
+        """
         fault = await self._checked_fault(_refuse_command_step(spec))
         waiting: asyncio.Future[Any] = self._world.ledger.next_wait()
         injection = self._begin_injection(fault)
@@ -148,14 +155,15 @@ class DrivenFaults:
             draining.cancel()
 
     async def await_injection(self, fault_id: str) -> Answer:
-        """Return what `inject` would have returned for a step that has begun, and whether it ``is_open`` still. Raises
-        ValueError for another id."""
+        """Wait until the fault with this id has struck or failed, and return the result, with ``is_open`` set if it is
+        not healed yet. Raises ValueError for an unknown id."""
         if fault_id not in self._injections:
             raise ValueError(f"no armed fault is called {fault_id}")
         return {**await self._injections[fault_id], "is_open": fault_id in self.scheduler.open}
 
     async def inject_made(self, fault: Fault) -> Answer:
-        """Inject a fault of users' programs, which the catalogue cannot make."""
+        """Inject a ready-made fault object, and return the answer for the user. It is for faults of users' programs,
+        which cannot be built from a fault's text."""
         planned = FaultPlan(self._next_id(), f"{fault.kind}:{fault.asked}", 0, None)
         self._made_faults[planned.id] = fault
         return self._injection_answer(planned.spec, await self._record_injection(planned))
@@ -196,7 +204,7 @@ class DrivenFaults:
     # --- the end
 
     async def end_waiting(self) -> None:
-        """Let the armed faults miss their moments, and wait for those that are striking."""
+        """Give up the faults that still wait for their trigger, and wait for the injections that are under way."""
         self._world.ledger.end_waiting()
         await asyncio.gather(*self._injections.values(), return_exceptions=True)
 
@@ -209,7 +217,8 @@ class DrivenFaults:
     # --- inside
 
     def _count_attempts_anew(self) -> None:
-        """Let the shortest time of the open faults begin now, when the clients begin to send."""
+        """Restart the minimum duration of each open fault, since the clients begin to send only now and a verdict needs
+        sends during each fault."""
         self._injected_ns = dict.fromkeys(self._injected_ns, self._journal.now())
 
     async def _checked_fault(self, spec: str) -> FaultPlan:
@@ -227,8 +236,8 @@ class DrivenFaults:
         return FaultPlan(self._next_id(), spec, 0, None)
 
     def _attach_commands(self, world: World) -> World:
-        """Return a copy of the world in which the step `command` runs the functions that `begin_command` has
-        registered."""
+        """Return a copy of `world` (all that faults act on) in which the step `command` runs the functions that
+        `begin_command` has registered."""
         return dataclasses.replace(world, commands=self._commands)
 
     def _next_id(self) -> str:

@@ -140,8 +140,10 @@ class DrivenRun:
         return {}
 
     async def await_recovery(self, command: Mapping[str, Any]) -> Answer:
-        """Wait until all clients are served and all replicas are level, and return whether that came in time. The next
-        step of the plan waits for the same."""
+        """Wait until all clients are served and all replicas have caught up, and return whether that came in time.
+
+        The wait is also recorded for the plan that will repeat the experiment.
+        """
         self.refuse_after_drain()
         load = self._required_load()
         service = ServiceWatch(self._cluster, self._pool.progress.values, load.report_operator, self._pool.is_idle)
@@ -194,7 +196,8 @@ class DrivenRun:
 
     @contextlib.contextmanager
     def _noting_failed_start(self) -> Iterator[None]:
-        """Let all later commands about the load fail if the block does, since clients may be missing."""
+        """Remember an error in the block that starts the load, so that all later commands about the load fail: some
+        clients may be missing."""
         try:
             yield
         except Exception as error:
@@ -202,8 +205,11 @@ class DrivenRun:
             raise
 
     def _load_meta(self, typed_command: str) -> dict[str, Any]:
-        """Return the meta event of the recording's beginning, completed by what is known only now. The faults of the
-        cluster's plan are not played, so none is expected, and none may be skipped."""
+        """Return the value of the history's first event, which describes the run, with the details of the load added.
+
+        The user chooses the faults here, and those of the cluster's plan are not injected. So the event expects none,
+        and allows none to be skipped.
+        """
         cluster = self._cluster
         return {key: value for key, value in self._meta.items() if key != "skip_missed"} | {
             "run": self.recording.run_id,

@@ -57,7 +57,8 @@ class Experiment:
 
     @property
     def has_used_up_cluster(self) -> bool:
-        """Whether it has done anything that healing and emptying the topics may not undo."""
+        """Whether the cluster cannot be reused by another test, because healing and emptying its topics may not undo
+        what this one did."""
         return self.has_load or self.verdict is not None or bool(self.armed) or self._has_commands
 
     def load(self, rate: int | None, *, idle: bool) -> Load:
@@ -117,7 +118,7 @@ class Experiment:
             )
 
     def note_unplanned(self, reason: str) -> None:
-        """Take note of something that the experiment has done and that no plan can say."""
+        """Record a reason why no plan file can repeat this experiment."""
         self._unplanned.append(reason)
 
     def drain(self) -> None:
@@ -133,8 +134,13 @@ class Experiment:
     def finish_programs(
         self, cluster: ProgramCluster, topics: Sequence[str], keys: Mapping[str, str | None], resume_s: float | None
     ) -> None:
-        """Heal the faults, end the programs that have a pattern, and write the journals about all programs. See
-        `finish_programs_of_test` for the arguments. Raises PlanError if there is nothing to judge."""
+        """Prepare the user's programs for the verdict: heal the faults, stop the producers and consumers, and record
+        what the topics contain.
+
+        ``topics`` are those to which they may have sent. ``keys`` has, by topic or under "" for all, the pattern that
+        finds the key in a message's body. ``resume_s`` is how long they may take to resume after a fault. Raises
+        PlanError if there is nothing to judge.
+        """
         recording = cluster.recording
         if not (self.has_load or any(program.is_producer for program in recording.programs)):
             raise PlanError("nothing was sent that could be judged: call load(), or spawn() with acknowledged=PATTERN")

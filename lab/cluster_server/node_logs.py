@@ -109,7 +109,7 @@ class Node:
 def node_roles(
     topology: Topology, status: Mapping[str, Any], role: str | None, partition: int | None, *, own_words: bool
 ) -> dict[str, str]:
-    """Return the role of each running node, and the state of each other one, as `Cluster.nodes` does.
+    """Return by name the role of each running node, such as "master", and the state of each other one.
 
     ``status`` is the cluster's answer to the command of that name. ``role`` selects a kind of node, and ``partition``
     the group whose roles count. With ``own_words`` the roles are in the system's words. Raises PlanError.

@@ -23,12 +23,15 @@ REMARKS: Final = {
 
 
 def secret_slots(tables: Mapping[str, Any]) -> list[Slot]:
-    """Return the settings whose values are or contain a secret."""
+    """Return the (table, key) of each setting in a plan's TOML tables whose value is or contains a secret."""
     return [(table, key) for table, key in slots_in(tables) if secrets_in({key: tables[table][key]})]
 
 
 def commented_plan(configuration: Configuration, file: Path) -> str:
-    """Return the text of a plan that is stored as ``file``. A setting with a secret is left out, and named."""
+    """Return the TOML text of a plan for the user's cluster, with comments on where its values come from.
+
+    A setting with a secret is left out, and named in a comment. ``file`` is where the plan will be stored.
+    """
     omitted = secret_slots(configuration.tables)
     tables = _tables_to_write(configuration.tables, file, omitted)
     head = "\n".join(_head_lines(configuration, omitted))

@@ -84,9 +84,10 @@ def _parse_plan(tables: Mapping[str, Any], configuration: Configuration) -> Plan
 
 
 def _claims(plan: Plan, settings: Resolved) -> Claims:
-    """Return what a plan's cluster promises, including the bounds of loss that its settings give. Raises PlanError.
+    """Return the guarantees that a plan's cluster gives with these settings, including how much it may lose.
 
-    Without its server or client library, a system's timers are unknown, so a time for the election is assumed.
+    Without its server or client library, a system's timers are unknown, so a time for the election is assumed. Raises
+    PlanError.
     """
     product = product_of(plan)
     try:
@@ -100,7 +101,8 @@ def _claims(plan: Plan, settings: Resolved) -> Claims:
 
 
 def _add_consumers(tables: dict[str, Any], configuration: Configuration) -> dict[str, Any]:
-    """Return the tables with a consumer group, if the lab has consumers for this cluster."""
+    """Return the plan's TOML tables with a consumer group added to the load; unchanged if the plan is refused with
+    one."""
     consumed = tables | {"load": _add_defaults(tables["load"], CONSUMERS)}
     try:
         _parse_plan(consumed, configuration)
@@ -110,7 +112,11 @@ def _add_consumers(tables: dict[str, Any], configuration: Configuration) -> dict
 
 
 def _slow_down_consumers(tables: dict[str, Any], plan: Plan, claims: Claims) -> dict[str, Any]:
-    """Return the tables with consumers that leave a backlog, and with the time to consume it after the load."""
+    """Return the plan's TOML tables with consumers that stay behind the producers, and with more time to catch up after
+    the load.
+
+    Where consuming removes messages, an empty queue would have nothing to lose.
+    """
     load = plan.load
     pace = backlog_load(claims, load.consumers, load.rate, load.message_bytes)
     drain = {"consume_within": f"{plan.drain.consume_within.s + BACKLOG_S:.0f}s", **tables.get("drain", {})}

@@ -9,9 +9,11 @@ _LINE_CHARS: Final = 80
 
 
 def known_defects_of(subjects: Iterable[Configured]) -> tuple[Exposure, ...]:
-    """Return the defects that any of these topics of one cluster may have, and against which it has no remedy.
+    """Return the known defects of the broker that can affect any of these topics of one cluster, and that its settings
+    do not avoid.
 
-    Those that break a promise of the settings come first, then those with a fix, then other losses.
+    Each is listed once. Those that break a guarantee of the settings come first, then those with a fix, then others
+    that lose messages.
     """
     exposures = [each for subject in subjects for each in all_exposures_of(subject, {}) if each.is_open_defect]
     by_id: dict[str, Exposure] = {}
@@ -51,11 +53,14 @@ def defects_json(defects: Sequence[Exposure]) -> list[dict[str, Any]]:
 
 
 def _rank(exposure: Exposure) -> tuple[bool, ...]:
+    """Return the sort key that puts first the defects that break a guarantee, then those with a fix, then those that
+    lose messages."""
     loss = exposure.loss
     return not exposure.breaks_promise, not loss.first_fixed, not loss.loses_messages, bool(loss.same_as)
 
 
 def _sentence(named: Sequence[Exposure], total: int) -> str:
+    """Return "Known defects: …" with the `named` defects, and with how many more of `total` there are."""
     losses = [exposure.loss for exposure in named]
     names = [f"{loss.id} (fixed in {loss.first_fixed})" if loss.first_fixed else loss.id for loss in losses]
     more = f" and {total - len(named)} more" if total > len(named) else ""

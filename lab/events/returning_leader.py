@@ -31,11 +31,11 @@ ROUTE_POLL_S: Final = 1.0
 
 
 def _failover_and_failback(target: Target, *, is_prepared: bool) -> list[Step]:
-    """Return the steps of two failovers: the leader dies with an unreplicated tail, returns as a follower, and takes
-    over again.
+    """Return the plan's faults for two failovers: the leader dies with messages that no follower has, returns as a
+    follower, and takes over again when its successor is killed.
 
-    An operator who `is_prepared` follows the system's procedure, and waits until all replicas are level before the
-    second failover. Otherwise that comes as soon as sends are acknowledged.
+    With `is_prepared`, the operator follows the vendor's procedure for the return, and the second failover waits until
+    all replicas have caught up. Otherwise it comes as soon as sends are acknowledged.
     """
     if not target.needs_operator:
         raise NotApplicableError("No operator promotes a follower in this cluster.")
@@ -57,9 +57,10 @@ def _failover_and_failback(target: Target, *, is_prepared: bool) -> list[Step]:
 
 
 def _second_promotion(target: Target) -> Step:
-    """Return the step that promotes a follower after the second kill.
+    """Return the plan's step that promotes a follower after the second leader is killed.
 
-    The former leader takes over, unless the promise rests on the choice of the longest log.
+    The former leader is chosen, unless the cluster avoids a loss only if the operator picks the follower with the
+    longest log.
     """
     claims = target.claims
     if claims.replicas == 2:
@@ -70,8 +71,11 @@ def _second_promotion(target: Target) -> Step:
 
 
 def _load_keys(target: Target) -> dict[str, Any]:
-    """Return the keys of [load] that let clients ask for routes often, since the run would otherwise wait for them
-    twice."""
+    """Return the entries of the plan's table [load] that make clients refresh their routes every `ROUTE_POLL_S`; empty
+    if they need none.
+
+    Otherwise the run would wait for a slow refresh after each of its two failovers.
+    """
     return {"route_poll": faults.duration(ROUTE_POLL_S)} if _has_slow_routes(target) else {}
 
 
@@ -81,15 +85,17 @@ def _has_slow_routes(target: Target) -> bool:
 
 
 def _return_procedure_keys(target: Target) -> dict[str, str]:
-    """Return the key of [cluster] with which the former leader returns as the system's manual says, or else with its
-    own store."""
+    """Return the entry of the plan's table [cluster] that says with which data the former leader restarts: as the
+    vendor's documented procedure prescribes, or with its own store if there is no procedure."""
     procedure = target.claims.return_procedure
     return {"returns": WITH_OWN_STORE if procedure is None else procedure.returns}
 
 
 def _operator_actions(claims: Claims) -> Mapping[str, str]:
-    """Return what the lab did in place of an operator, by kind of fault, with how the former leader returned after a
-    promotion."""
+    """Return, by kind of fault, a sentence for the report about what the lab did in place of a human operator.
+
+    The sentence for "promote" says how the former leader returned.
+    """
     procedure = claims.return_procedure
     done = "The former leader returned with its store." if procedure is None else procedure.done
     return {**claims.operated_faults, "promote": done}
@@ -103,8 +109,11 @@ def _setup_notes(target: Target) -> Iterator[str]:
 
 
 def _forecast(event: Event, claims: Claims) -> Forecast:
-    """Return the event's forecast. If the manual has a procedure for the return, the forecast is for that, and says
-    so."""
+    """Return the outcome that the cluster's guarantees (`claims`) predict for this failure scenario, without a run.
+
+    If the vendor documents a procedure for a former leader's return, the prediction assumes that it is followed, and
+    its text names the procedure's risk.
+    """
     forecast = forecast_of(replace(event, forecast=None), claims)
     if (procedure := claims.return_procedure) is None:
         return forecast
@@ -113,10 +122,10 @@ def _forecast(event: Event, claims: Claims) -> Forecast:
 
 
 def _fit_to_subject(event: Event, subject: Subject) -> Event:
-    """Return the event, marked as accepted together with lag-then-lose-leader if the cluster would lose the same
-    messages in both.
+    """Return this failure scenario adapted to the assessed cluster (`subject`): ``--accept lag-then-lose-leader`` also
+    accepts its loss, if the cluster loses the same messages in both scenarios.
 
-    A cluster that acknowledges the unreplicated tail loses it at the first promotion already.
+    That is so if the cluster acknowledges messages that no follower has, since the first promotion already loses them.
     """
     is_same_loss = not promises.with_lagging_followers(promises.with_promotion(subject.claims)).holds
     return replace(event, accepted_with="lag-then-lose-leader") if is_same_loss else event

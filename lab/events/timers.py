@@ -16,8 +16,11 @@ LONGEST_PERIOD_S: Final = 30
 
 
 def timer_spread_s(target: Target) -> float:
-    """Return by how much two downtimes of producers may differ with equal settings. A fault may hit just before a
-    timer runs out, or just after it has begun again."""
+    """Return by how many seconds the producers' downtime may differ between two runs with equal settings: the cluster's
+    election or recovery time, plus the clients' interval for refreshing routes.
+
+    A fault may hit just before a timer runs out, or just after it has begun again.
+    """
     return max(target.claims.election_s, target.claims.recovery_s) + _route_poll_s(target)
 
 
@@ -40,8 +43,11 @@ def delayed_steps(steps: Sequence[Step], delay_s: float) -> list[Step]:
 
 
 def time_limit_for(steps: Sequence[Step]) -> str:
-    """Return the time limit of a plan with these faults. It is the shortest possible, unless the faults are delayed:
-    each of them must be due within it."""
+    """Return the `time_limit` for a plan with these faults, as text.
+
+    It is `MIN_TIME_LIMIT`, unless the first fault is delayed or a later one has a long delay. Then the delays and the
+    fixed durations are added, since each fault must begin within the limit.
+    """
     delays = [step.get("at", "0s") for step in steps]
     are_due_in_time = all(Duration.parse(delay) < MIN_TIME_LIMIT for delay in delays)
     if not steps or (are_due_in_time and not Duration.parse(delays[0]).ns):

@@ -12,7 +12,8 @@ from lab.recording.rundir import RunDir
 
 
 def write_unplanned(folder: RunDir, reasons: Sequence[str]) -> None:
-    """Store what a run did that no plan can say, each as a clause, in place of the reasons so far."""
+    """Store in a run's folder the reasons why its plan cannot repeat it, such as a command typed by hand. They replace
+    earlier ones; without any, the file is removed."""
     if reasons:
         replace_file(folder.unplanned, msgspec.json.encode(list(dict.fromkeys(map(masked_text, reasons)))))
     else:

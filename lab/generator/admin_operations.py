@@ -47,21 +47,24 @@ class Operation:
 
     @property
     def kinds(self) -> frozenset[str]:
-        """The kinds of its words."""
+        """The kinds of faults that it consists of, such as "add" and "remove"."""
         return frozenset(map(kind_of, self.words))
 
     @property
     def has_own_runs(self) -> bool:
-        """Whether its runs have no other faults than those that test it, since these take long enough."""
+        """Whether a run with this operation gets no other random faults. That holds for promotions, whose own failovers
+        take long enough."""
         return PROMOTE in self.kinds
 
     @property
     def needs_old_store(self) -> bool:
-        """Whether a node has to copy a whole store, which shows little while that has a single file."""
+        """Whether the log should be filled to several files first. The former leader copies a whole store in this
+        operation, which tests little while the store has a single file."""
         return self.returns in (EMPTY, COPIED)
 
     def within(self, claims: Claims) -> "Operation":
-        """Return the operation without the words that a system refuses. Its rule then says which ones are left."""
+        """Return the operation reduced to the steps (`words`) that this system supports. If any are dropped, its
+        description (`rule`) gets a sentence that lists the remaining ones."""
         words = tuple(word for word in self.words if word not in claims.untried_faults)
         if words == self.words:
             return self
@@ -69,7 +72,8 @@ class Operation:
 
 
 def _why_refused(claims: Claims, *kinds: str) -> str:
-    """Return why the system refuses the first of these kinds of faults that it does refuse; empty if it takes all."""
+    """Return the reason why the system does not support one of these kinds of faults (the first such); empty if it
+    supports all."""
     return next((claims.untried_faults[kind] for kind in kinds if kind in claims.untried_faults), "")
 
 
@@ -218,8 +222,11 @@ def is_operation(fault: str) -> bool:
 
 
 def drawn_operations(allowed: Sequence[Operation], seed: int, named: Collection[str] = ()) -> list[Operation]:
-    """Return the operations of a seed. If a plan has ``named`` faults, every seed has the operations among them, and
-    the ways in which a former leader returns alternate."""
+    """Return those of the ``allowed`` operator actions that the search run with this seed carries out.
+
+    Normally they take turns by seed, and a promotion excludes the others. If the plan lists its faults (``named``),
+    every seed gets the operations among them, and only the way in which a former leader returns alternates.
+    """
     if not named:
         due = [operation for operation in allowed if seed % ROUND in operation.turns]
         return [operation for operation in due if operation.has_own_runs][:1] or due
@@ -255,8 +262,12 @@ def needs_pauses(plan: Plan) -> bool:
 
 
 def keeps_operations_whole(plan: Plan, smaller: Plan) -> bool:
-    """Return whether a plan with fewer faults has no half of an operation, which no system promises to survive: the
-    loss of a leader without its promotion or the reverse, or the removal of a member without the addition before it."""
+    """Return whether `smaller`, which is `plan` with some faults removed, has each operator action either completely or
+    not at all.
+
+    No system promises to survive half of one: the loss of a leader without the promotion or the reverse, or the removal
+    of a member without the addition before it.
+    """
     kept = {step.id for step in smaller.fault}
     for step in plan.fault:
         if step.during and effects_of(step.kind).has(Effect.PROMOTES) and (step.id in kept) != (step.during in kept):

@@ -37,13 +37,18 @@ SECOND_CRASH_SHARE: Final = 0.5
 
 
 def has_only_crashes(plan: Plan) -> bool:
-    """Return whether all faults of an adaptive plan wait for a file operation. It may have operations, too."""
+    """Return whether every fault that the plan lets the lab draw is a crash timed by a file operation, such as a
+    rename.
+
+    Operator actions in the list, such as changes of topics, are ignored. It is False if there is no fault.
+    """
     faults = [word for word in plan.nemesis.faults if not is_operation(word)]
     return bool(faults) and all(effects_of(word).has(Need.WATCHED_FILES) for word in faults)
 
 
 def topic_changes(words: Sequence[str]) -> list[str]:
-    """Return those of the words of operations that change a topic, and may be repeated while nodes crash."""
+    """Return those of these fault names that change a topic and can be repeated while nodes crash. Adding replicas is
+    left out, since it works only once in a run."""
     return [word for word in words if effects_of(word).has(Effect.ALTERS_TOPIC) and word != TopicChange.REPLICAS.step]
 
 
@@ -59,8 +64,10 @@ class CrashEpisodes:
         self._recovery_s: float | None = None  # None: no crash is to be aimed at a recovery
 
     def next(self) -> Episode:
-        """Return a crash, at times a second one during the recovery from it, and the changes that may provoke it."""
+        """Return the next group of steps: a node's crash at a file operation, sometimes a second crash during its
+        recovery, and changes of the topic that cause such file operations."""
         word = self._rng.choice(self._words)
+        # The system tolerates some faults only if nothing else happens at the same time.
         is_alone = word.family in self._envelope.alone
         crash = self._crash_step(word)
         steps = [crash]
@@ -73,12 +80,13 @@ class CrashEpisodes:
         return Episode(tuple(steps), needs_level=is_alone)
 
     def note(self, recovery_s: float | None) -> None:
-        """Adapt the next episode to the last one: if its crash never came (None), wait for a wider set of calls.
+        """Record how the last crash went, to adapt the next one.
 
-        ``recovery_s`` is how long the first crash of that episode took until its node answered. A second crash is aimed
-        at that time.
+        ``recovery_s`` is how long the crashed node took to answer again; a second crash is aimed at that period. None
+        means that the awaited file operation never came, so the next crash waits for a wider set of system calls.
         """
         self._recovery_s = recovery_s
+        # After one crash at a kind that was hit before, look for new kinds again.
         if self._rank == len(PREFERRED_CALLS):
             self._rank -= 1
         elif recovery_s is None:

@@ -44,9 +44,12 @@ def crashing_kind(envelope: Envelope, earlier_runs: int) -> str:
 def crash_plan(
     base: Plan, envelope: Envelope, seed: int, signs: AgingSigns, kind: str, crashed_at: Iterable[str]
 ) -> Plan:
-    """Return the adaptive plan whose faults of this kind wait for the kinds of file operations not in ``crashed_at``.
+    """Return the plan of a search run that crashes nodes (``kind`` is "kill" or "power") at file operations of kinds
+    that are not yet in ``crashed_at``.
 
-    Its files roll often and its topic is changed, since these operations would otherwise never come.
+    The plan makes the log roll to new files often and changes the topic, since those file operations would otherwise
+    never occur. ``envelope`` has the faults that the system claims to tolerate, and ``signs`` the settings that make
+    its files roll.
     """
     state = ",state=journaled" if kind == POWER and seed % 2 else ""
     changes = topic_changes([word for operation in envelope.operations for word in operation.words])

@@ -46,13 +46,14 @@ class DrivenSchedule:
         self._added_ns = 0  # by which healings were made later
 
     def note_zero(self, at_ns: int) -> None:
-        """Let the plan's time begin now, unless it has begun."""
+        """Set the time from which the plan's first step is counted to ``at_ns``. Only the first call has an effect."""
         if self._anchor is None:
             self._anchor = _Anchor(at_ns=at_ns)
             self._zero_ns = at_ns
 
     def note_request(self, step: FaultStep, at_ns: int) -> None:
-        """Add a step that was asked for now. It needs an id, and gets its time here."""
+        """Add a fault that the user asked for at ``at_ns``, timed relative to the last injection or healing. The step
+        must have an id."""
         self.note_zero(at_ns)
         self._asked_ns[step.id] = at_ns
         anchor = self._anchor
@@ -79,8 +80,10 @@ class DrivenSchedule:
         self._anchor = _Anchor(after=step_id, at_ns=at_ns)
 
     def note_exit_code(self, step_id: str, exit_code: int) -> None:
-        """Let the plan expect this exit code of a command. If it accepted any, a run in which the command fails would
-        pass for a repetition."""
+        """Record the exit code of an operator's command as the one that the plan expects.
+
+        If the plan accepted any code, a run in which the command fails would pass for a repetition.
+        """
         self._steps[step_id] = replace(self._steps[step_id], exit_code=exit_code or None)
 
     def note_healing(self, step_id: str, asked_ns: int, healed_ns: int) -> None:
@@ -114,7 +117,11 @@ class DrivenSchedule:
         return drain_begin_ns if last is None else self._begun_ns[last.id]
 
     def repeating_plan(self, plan: Plan, first_leader: str, drain_begin_ns: int) -> Plan:
-        """Return the plan of the cluster with these steps in place of its own, and with a load that is as long."""
+        """Return a plan that repeats this experiment: the cluster's `plan` with the recorded faults, the same first
+        leader, and a load that lasts as long.
+
+        A last step that only stopped the load is left out, since the load ends there.
+        """
         steps = tuple(step for step in self._steps.values() if step is not self._final_idle_step())
         length_s = (self.load_end_ns(drain_begin_ns) + self._added_ns - self._zero_ns) / 1e9
         return replace(
@@ -127,7 +134,7 @@ class DrivenSchedule:
         )
 
     def _final_idle_step(self) -> FaultStep | None:
-        """Return the step that has stopped the load, if nothing has happened since."""
+        """Return the last step if it paused the producers and nothing has happened since; otherwise None."""
         last = None if self._anchor is None else self._steps.get(self._anchor.during)
         is_final = last is not None and last is self.steps()[-1] and effects_of(last.kind).has(Effect.STOPS_LOAD)
         return last if is_final else None

@@ -51,8 +51,11 @@ class OperationEpisodes:
         self._topic_changes = TopicChangeEpisodes(plan, envelope, seed)
 
     def accompanied(self, episode: Episode) -> Episode:
-        """Return an episode of faults, at times with an operation that begins before them and lasts until they are
-        over. The operations that the run has not had come first."""
+        """Return this group of faults, sometimes with an operator action added: a change of a topic, or a pause of the
+        producers that begins before the faults and outlasts them.
+
+        Actions that the run has not had yet come first. No pause is added to faults that need sends.
+        """
         episode = self._topic_changes.accompanied(episode)
         needs_sends = any(step.moment or step.word.needs_sends for step in episode.steps)
         if needs_sends or not self._accompanying:
@@ -65,8 +68,12 @@ class OperationEpisodes:
         return episode.preceded_by(operation, lead_s)
 
     def closing(self) -> list[Episode]:
-        """Return the episodes that follow all faults of the run. Each may begin only if the cluster has acknowledged
-        sends since the one before, and all its replicas are level: an operator then takes it for safe."""
+        """Return the groups of steps that end a run: the operator actions that it has not had yet, then promotions and
+        changes of members.
+
+        Each may begin only when the cluster has acknowledged sends since the one before and all replicas have caught
+        up, since an operator would then consider it safe.
+        """
         episodes = [Episode((Step(word, Aim.AS_WRITTEN, log_uniform(self._rng, *LEAD_S)),)) for word in self._untried]
         episodes += self._topic_changes.closing()
         if PROMOTE in self._kinds:
@@ -76,9 +83,9 @@ class OperationEpisodes:
         return episodes
 
     def _failover_and_failback(self) -> list[Episode]:
-        """Return two episodes in which the leader fails and a follower is promoted.
+        """Return two groups of steps, in each of which the leader fails and a follower is promoted.
 
-        The second failover leaves only what the former leader has got since its return.
+        The second failover tests the former leader's return: only what it has copied since then survives.
         """
         has_tail = self._returns == WITH_STORE and _CUT.family in self._envelope.reach
         first = self._failover_with_tail() if has_tail else self._failover(_KILL_AFTER_WINDOW)

@@ -39,7 +39,7 @@ class TopicChangeEpisodes:
         self._repeatable = [word for word in words if not _adds_replicas(word)]
 
     def accompanied(self, episode: Episode) -> Episode:
-        """Return an episode of faults, at times with a change of a topic before or during its first fault.
+        """Return this group of faults, sometimes with a change of a topic added before or during its first fault.
 
         The changes that the run has not had come first.
         """

@@ -25,7 +25,8 @@ _EXAMPLE: Final = 'run = ["valkey-cli", "PING"]'
 
 
 def wrong_commands(plan: Plan) -> Iterator[Mistake]:
-    """Yield the mistakes in the plan's commands, and each key of a command that another kind of fault has."""
+    """Yield the mistakes in a plan's steps that run an operator's command. A key such as `run` on another kind of fault
+    is a mistake, too."""
     for number, word in enumerate(plan.nemesis.faults):
         if effects_of(word).has(Effect.RUNS_COMMAND):
             text = f"{word} cannot be drawn: write it as [[fault]], with a key such as {_EXAMPLE}"

@@ -16,8 +16,12 @@ from lab.systems.registry import product_of
 
 
 def refuse_weakening_rolls(plan: Plan, steps: Sequence[FaultStep]) -> None:
-    """Raise PlanError if a roll of the cluster's plan, or one among the steps of its experiment, lets an
-    acknowledgement promise less than at the start."""
+    """Raise PlanError if a rolling restart would change settings so that an acknowledgement guarantees less than at the
+    cluster's start.
+
+    Both the restarts in `plan` and those among the user's `steps` count. An interactive experiment is judged by
+    guarantees that are fixed at the start, and these would not match the nodes.
+    """
     calm = replace(plan, fault=(), nemesis=Nemesis())
     if _is_weakened(calm, plan):
         raise PlanError(
@@ -32,8 +36,8 @@ def refuse_weakening_rolls(plan: Plan, steps: Sequence[FaultStep]) -> None:
 
 
 def _is_weakened(calm: Plan, rolled: Plan) -> bool:
-    """Return whether the rolling changes of the plan `rolled` give it another promise than `calm`, the same plan
-    without faults."""
+    """Return whether the rolling restarts in the plan `rolled` change what an acknowledgement guarantees. `calm` is the
+    same plan without faults."""
     return any(changes_of(rolled)) and _promise_strength(rolled) != _promise_strength(calm)
 
 

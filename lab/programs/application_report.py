@@ -83,7 +83,8 @@ class ApplicationRecording:
         return Pending(t_ns=time.monotonic_ns(), topic=topic, groups=groups, error=answer.get("unanswered", ""))
 
     def habits_observation(self, habits: Mapping[str, list[str]], topic: str = "") -> Habits:
-        """Return an event for the history with what the programs' connections have shown, and this system's remedies.
+        """Return a history event with how the programs were seen to use the broker (``habits``), and this system's
+        advice against skipped messages.
 
         With a ``topic`` it is about the consumers of that topic, and otherwise about all programs.
         """
@@ -108,24 +109,33 @@ class ApplicationRecording:
         return times
 
     def programs_with_lost_keys(self) -> list[Program]:
-        """Return the programs that have acknowledged keys which a reading has not found."""
+        """Return the producers that printed a message as acknowledged which the lab then did not find in the topic."""
         lost = {text for reading in self.readings for text, keys in reading.found.items() if not all(keys.values())}
         return [program for program in self.programs if not lost.isdisjoint(dict(program.times))]
 
     def write_beside_load(self, folder: RunDir) -> None:
-        """Write the journals of a run whose meta event and sends are those of the lab's own load."""
+        """Write the event files for a run in which the lab's own clients ran beside the user's programs.
+
+        Only the observations of the programs are written. The file for their sends stays empty, since the history's
+        sends and its meta event come from the lab's clients.
+        """
         self._write_observations(folder)
         _write_journal(folder, SENDS, ())
 
     def write_without_load(self, folder: RunDir, topic: str, habits: Sequence[str]) -> None:
-        """Write the journals of a run that has only programs. ``topic`` is that of keys that were looked for nowhere.
-        ``habits`` say how the programs were seen to send."""
+        """Write the event files for a run that had only the user's programs, and none of the lab's own clients.
+
+        Each acknowledged key becomes a send, and each read of a topic a final read, so that the usual checkers can
+        judge them. Keys that were never looked for are assigned to ``topic``. ``habits`` describe how the programs were
+        seen to send.
+        """
         acknowledgements = [
             Acknowledgement(key, program.name, t_ns)
             for program in self.programs
             for key, t_ns in dict(program.times).items()
         ]
         looked_for = {text for reading in self.readings for text in reading.found}
+        # Messages of the test's own producer count only if the test has looked for them.
         sent_by_test = [
             Acknowledgement(text, THE_TEST, t_ns) for text, t_ns in self.sent_ns.items() if text in looked_for
         ]

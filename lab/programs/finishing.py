@@ -46,7 +46,11 @@ def usual_return_s(redelivery_s: float) -> float:
 
 
 def finish_programs(cluster: ProgramCluster, flows: Sequence[RunningFlow], show: Show) -> None:
-    """End the programs of these flows, and record what the verdict needs. Raises ProgramError if one does not end."""
+    """Stop the user's producers, wait for the consumers to catch up, stop these too, and record what each topic
+    contains.
+
+    Each of ``flows`` is a topic with its programs. Raises ProgramError if a program does not end.
+    """
     consumers = list(dict.fromkeys(consumer for flow in flows for consumer in flow.consumers))
     _stop_programs([producer for flow in flows for producer in flow.producers if producer not in consumers])
     endings = []
@@ -59,7 +63,8 @@ def finish_programs(cluster: ProgramCluster, flows: Sequence[RunningFlow], show:
 
 
 def record_stores(cluster: ProgramCluster) -> None:
-    """Record the faults of stores that may have missed the messages. This may end all nodes."""
+    """Record each disk fault that may have missed the messages because the system keeps them elsewhere. Such a run
+    proves nothing about that fault. The inspection may stop all nodes."""
     for text in cluster.store_doubts():
         cluster.note(UnprovenStore(t_ns=time.monotonic_ns(), text=text))
 
@@ -77,7 +82,7 @@ class _Ending:
     """The end of one flow, whose keys are those that its producers have printed by now."""
 
     def __init__(self, cluster: ProgramCluster, running: RunningFlow, show: Show) -> None:
-        """Fix the flow's keys as those that its producers have printed until now, and record that."""
+        """Record how many lines with keys the topic's producers have printed by now. Only these keys are judged."""
         self._cluster = cluster
         self._running = running
         self._flow = running.flow
@@ -121,7 +126,11 @@ class _Ending:
         await_handling(skipped, consumers, self._until_first_redelivery_s())
 
     def record_topic(self) -> None:
-        """Record what the topic has of the keys, and which are still pending, after all programs have ended."""
+        """Read the topic after all programs have ended, and record which of the printed message keys it contains.
+
+        If there are consumers, also record how they used the broker and, if keys are unhandled, what the brokers may
+        still deliver.
+        """
         cluster = self._cluster
         messages = self._messages
         doubt = ""
@@ -162,7 +171,11 @@ class _Ending:
             self._cluster.note(pending)
 
     def _await_remaining_keys(self, keys: Sequence[str]) -> list[str]:
-        """Wait for these keys as long as the consumers may need, and return those that they have not handled."""
+        """Wait for these keys as long as the consumers may need, and return those that they have not handled.
+
+        They get `return_s` first. The longer `handle_s` applies only if they have not gone past the missing messages,
+        and so may be stalled.
+        """
         consumers = self._consumers
         handle_s = self._flow.handle_s
         return_s = min(self._running.return_s, handle_s)
@@ -174,8 +187,11 @@ class _Ending:
         return await_handling(keys, consumers, handle_s, renews=True)
 
     def _until_first_redelivery_s(self) -> float:
-        """Return how much longer the cluster may take to deliver the first keys again. Until then they look as if the
-        consumers had skipped them."""
+        """Return how many more seconds to wait for the brokers to redeliver the earliest messages; 0 or less if no wait
+        is needed.
+
+        Until the redelivery timer has run out, those messages look as if the consumers had skipped them.
+        """
         redelivery_s = self._cluster.recording.redelivery_s
         times_ns = self._lines.lines_ns
         if not (redelivery_s and times_ns):

@@ -22,10 +22,12 @@ def finish_programs_of_test(
     resume_s: float,
     handle_s: float | None,
 ) -> None:
-    """End all programs that have a pattern, and record what the verdict needs.
+    """Group a test's producers and consumers by topic, wait for them to resume after the faults, stop them, and record
+    what the verdict needs.
 
-    ``topics`` are those to which they may have sent, and ``keys`` has the pattern for the bodies of each, or under ""
-    of all. A producer has ``resume_s`` to go on after a fault, and consumers have ``handle_s`` if that is set.
+    Only programs with a pattern for message keys in their output take part. ``topics`` are those to which they may have
+    sent. ``keys`` has, by topic or under "" for all, the pattern that finds the key in a message's body. After a fault
+    a producer has ``resume_s`` to resume, and consumers have ``handle_s`` if that is set.
     """
     recording = cluster.recording
     return_s = handle_s or usual_return_s(recording.redelivery_s)
@@ -49,8 +51,8 @@ def finish_programs_of_test(
 
 
 def _await_resumption(cluster: ProgramCluster, running: RunningFlow, resume_s: float) -> None:
-    """Wait until the producers of a flow, and then its consumers, have gone on after the faults. Record each wait in
-    vain."""
+    """Wait until a topic's producers, and then its consumers, work again after the faults. Record each wait that fails,
+    for the verdict."""
     faults = cluster.recording.faults
     for producer in running.producers:
         if wait := await_interrupted_producer(producer, faults, resume_s):
@@ -71,7 +73,8 @@ def _await_resumption(cluster: ProgramCluster, running: RunningFlow, resume_s: f
 def _producers_by_topic(
     cluster: ProgramCluster, topics: Sequence[str], keys: Mapping[str, str | None]
 ) -> dict[str, list[Program]]:
-    """Return the test's producers by their topic, and record an obstacle for each whose topic is unclear.
+    """Return the test's producers by their topic. A producer whose topic is unclear is recorded as a reason for an
+    undecided verdict.
 
     A program sends to the topic that the test has named for it, or else to the only one that can have its keys.
     """
@@ -97,10 +100,12 @@ def _producers_by_topic(
 def _consumers_by_topic(
     cluster: ProgramCluster, producers_by_topic: Mapping[str, Sequence[Program]]
 ) -> dict[str, list[Program]]:
-    """Return the test's consumers by the topics that they read, and record an obstacle for each whose topic is unclear.
+    """Return the test's consumers by the topics that they read. A consumer whose topic is unclear is recorded as a
+    reason for an undecided verdict.
 
-    A program reads the topic that the test has named for it, or else those of which it has handled keys. If two of
-    these share keys, the handling of one message could hide that another was skipped.
+    A program reads the topic that the test has named for it, or else those of which it has handled messages. It is
+    unclear if two such topics have the same message keys, since handling one message could then hide that another was
+    skipped.
     """
     keys = {
         topic: {key for producer in producers for key in producer.acknowledged}

@@ -77,7 +77,8 @@ def await_interrupted_producer(program: Program, faults: Sequence[FaultTimes], r
 def ended_wait(
     awaited: Awaited, programs: Sequence[Program], limit_s: float, *, fault: str = "", keys: Sequence[str] = ()
 ) -> Wait:
-    """Return the observation of a wait for these programs that has just ended in vain."""
+    """Return the history event for a wait for these programs that has just failed: they have all exited, or ``limit_s``
+    has passed."""
     return Wait(
         t_ns=time.monotonic_ns(),
         awaited=awaited,

@@ -60,7 +60,11 @@ class KillAtWorkFault(ProgramFault):
         return replace(await super().heal(world), evidence={AT_RESTART: groups})
 
     async def _await_work(self, world: World) -> None:
-        """Let the consumer go on, and wait until it is between its second and its third line."""
+        """Resume the frozen consumer, and return at a moment when it is probably working on a message.
+
+        The time between its next two lines of output shows how long one message takes. A share of that time (`PHASES`)
+        is then waited.
+        """
         size = output_size(self._supervisor.spec(self._name))
         if self._supervisor.state(self._name) is NodeState.PAUSED:
             await self._supervisor.resume(self._name)

@@ -61,7 +61,10 @@ class Reporter:
         self.verdict_text = visible("\n".join(lines))
 
     def explain_loss(self, topic: str, lost: Sequence[str], checked: int) -> str:
-        """Return the explanation of keys that a topic lacks, of so many that were checked, with the checkers' cause."""
+        """Return the text that tells the user which messages (``lost``, of ``checked`` in all) a topic lacks, and why.
+
+        The report is written first, since the cause comes from its verdict.
+        """
         self._write_report(has_loss=True)
         recording = self._recording
         times_ns = recording.key_times_ns()
@@ -102,6 +105,8 @@ class Reporter:
     def _write_report(self, *, has_loss: bool) -> None:
         """Judge what was recorded so far, and write the page about it into the cluster's folder."""
         recording = self._recording
+        # A final verdict must not be replaced, a run with the lab's own load gets its report from that load's verdict,
+        # and without keys there is nothing to judge.
         if self._is_judged or self.has_load or not (recording.readings or recording.acknowledged_ns()):
             return
         self._reported_notes = len(recording.notes)
@@ -116,8 +121,8 @@ class Reporter:
             self._take_summary(result, has_loss=has_loss)
 
     def _write_journals(self) -> None:
-        """Write the recording into the cluster's journals, with how the programs that have lost keys were seen to
-        send."""
+        """Write the recorded events into the cluster's folder for the checkers. They include how the producers that
+        lost messages were seen to send, which may explain the loss."""
         habits = self._habits(programs=self._recording.programs_with_lost_keys())["sends"]
         self._recording.write_without_load(self._folder, self.topic, habits)
 

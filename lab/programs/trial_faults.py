@@ -50,7 +50,8 @@ class FaultedPrograms:
     have_consumers_hung: bool = False  # and so have ended the faults early
 
     def play(self, plan: Plan) -> None:
-        """Let the background process play the faults, until the producer ends or they and the time limit are over.
+        """Have the cluster's background process inject the plan's faults, until the producer exits or the faults and
+        the time limit are over.
 
         A fault waits until the programs have gone on after the earlier ones, since a new connection or a new process
         would hide their hang. All later times move with it.
@@ -84,9 +85,12 @@ class FaultedPrograms:
             self.await_each_consumer()
 
     def await_each_consumer(self) -> None:
-        """Let the producer go on until each of several consumers has handled a key after the last fault. Otherwise one
-        would hide that another hangs. One that has handled none since its start may be a standby, and gets less
-        time."""
+        """Wait, while the producer keeps sending, until every consumer has handled a message after the last fault;
+        record it if one does not.
+
+        Otherwise a working consumer would hide that another hangs. A single consumer is not waited for. One that has
+        handled nothing since its start may be a standby, and gets less time.
+        """
         since_ns = last_end_ns(self.faults) + LATE_ANSWER_NS
         deadline = since_ns / 1e9 + self.handle_s
 
@@ -114,8 +118,8 @@ class FaultedPrograms:
             self.cluster.note(ended_wait(Awaited.EACH_CONSUMER, silent(), self.handle_s))
 
     def _poll_faults(self, play: FaultPlay, released: str = "", *, stops: bool = False) -> PlayState:
-        """Poll the background process for the state of the faults, show what they have done, and record what is not
-        proven.
+        """Return the state of the faults from the background process. Show the user each new injection and healing, and
+        record those that failed or are not proven.
 
         ``released`` is the id of a waiting fault that may begin now. With ``stops``, no further fault begins.
         """
@@ -141,13 +145,18 @@ class FaultedPrograms:
         )
 
     def _time_limit_deadline(self, plan: Plan, schedule: Sequence[FaultPlan], began: float) -> float:
-        """Return when the time limit is over. It moves with the last fault that has a fixed time."""
+        """Return the monotonic time, in seconds, at which the plan's time limit is over.
+
+        If faults with a fixed time began late, the limit is extended by their largest delay, unless the plan is
+        open-ended.
+        """
         fixed_ns = {fault.id: fault.at_ns for fault in schedule if not (fault.after or fault.during)}
         delayed = ((fault.asked_ns - fixed_ns[fault.id]) / 1e9 for fault in self.faults if fault.id in fixed_ns)
         return max([began, *(() if plan.is_open_ended else delayed)]) + plan.time_limit.s
 
     def _have_kills_shown_enough(self) -> bool:
-        """Return whether the consumer has provably held a message at a kill, or has lost one."""
+        """Return whether the repeated kills of a consumer can stop: it has provably held a message at a kill, or has
+        lost one."""
         so_far = self.cluster.recording.so_far()
         consumers = so_far.programs(consumer.name for consumer in self.consumers)
         found = holding_evidence(
@@ -174,7 +183,8 @@ class FaultedPrograms:
         return not pending_keys(older, pending, StoredKeys({}), newer)
 
     def _have_gone_on(self) -> bool:
-        """Return whether a key was acknowledged, and one handled, well after the last healing."""
+        """Return whether the programs work again: the producer got an acknowledgement, and a consumer (if there is any)
+        handled a message, more than `LATE_ANSWER_NS` after the last healing."""
         since_ns = last_end_ns(self.faults) + LATE_ANSWER_NS
         handled_ns = [t_ns for consumer in self.consumers for t_ns in consumer.handled_ns[-1:]]
         return min(self.producer.acknowledged_ns[-1], max(handled_ns, default=math.inf)) > since_ns
@@ -195,7 +205,8 @@ class FaultedPrograms:
         return self.have_consumers_hung
 
     def _have_consumers_stalled(self) -> bool:
-        """Wait until the consumers handle a further key, or have nothing to do. Returns True if they do not."""
+        """Return True, and record the stall, if the consumers handle nothing within `handle_s` although the newest
+        message is waiting for them."""
         since_ns = time.monotonic_ns()
         newest = self.producer.acknowledged[-1:]
         deadline = time.monotonic() + self.handle_s

@@ -17,7 +17,10 @@ class OperationCount(msgspec.Struct, frozen=True):
 
 
 def write_file_operations(folder: RunDir, seen: Mapping[str, int], crashes: Mapping[str, int]) -> None:
-    """Write the file; both tables are by the text of a kind. No verdict depends on it, so a full disk is no error."""
+    """Store in the run's folder how often each kind of file operation was `seen`, and how often a node crashed at it.
+
+    No verdict depends on this file, so a full disk is no error.
+    """
     counts = {kind: OperationCount(seen.get(kind, 0), crashes.get(kind, 0)) for kind in sorted({*seen, *crashes})}
     with contextlib.suppress(OSError):
         folder.file_operations.write_bytes(msgspec.json.format(msgspec.json.encode(counts)))

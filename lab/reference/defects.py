@@ -57,6 +57,7 @@ def tables() -> Iterator[Table]:
 
 
 def _row(defect: KnownLoss) -> tuple[str, ...]:
+    """Return the cells of a known defect's row, in the order of `_COLUMNS`."""
     return (
         _description(defect),
         f"**found**; {defect.source}" if defect.is_found_by_lab else defect.source,
@@ -70,17 +71,20 @@ def _row(defect: KnownLoss) -> tuple[str, ...]:
 
 
 def _description(defect: KnownLoss) -> str:
+    """Return the first cell of a defect's row: its id, its effect and its mechanism."""
     same = f"This is another plan for {code(defect.same_as)}." if defect.same_as else ""
     return " ".join(filter(None, (f"{code(defect.id)}: {defect.what.rstrip('.')}.", defect.mechanism, same)))
 
 
 def _frequency_text(defect: KnownLoss) -> str:
+    """Return how often runs have shown a defect, and how many tries it gets, such as "4 of 5; limit 4"."""
     frequency = defect.frequency
     counted = "not counted" if frequency is None else f"{frequency.shown} of {frequency.runs}"
     return f"{counted}; limit {defect.tries}"
 
 
 def _control_text(defect: KnownLoss) -> str:
+    """Return the arguments of the run that must not show a defect (its control), or why there is no such run."""
     control = defect.effective_control
     if control.kind is ControlKind.NONE:
         return f"none. {control.reason}"

@@ -16,10 +16,10 @@ from lab.workers.messages import JournalSize, ReportJournalSize
 
 
 async def drain_run(load: LoadPhase, *, has_hit_stores: bool, before_end: Callable[[], None] = lambda: None) -> None:
-    """End the load, and complete the recording. Raises SetupError if a worker hangs or has died.
+    """End the load, heal all faults, read all messages back, and record the evidence that is left on the nodes.
 
     ``has_hit_stores`` says whether a fault has acted on a store; the proof that the messages lay there may stop all
-    nodes. ``before_end`` may write further events.
+    nodes. ``before_end`` may write further events. Raises SetupError if a worker hangs or has died.
     """
     cluster = load.cluster
     recording = load.recording

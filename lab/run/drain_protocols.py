@@ -37,7 +37,7 @@ class DrainedCluster(Protocol):
         ...
 
     async def views(self) -> Mapping[str, Views]:
-        """Return for each group the view of every broker that answers."""
+        """Return for each replica group what each of its brokers that answers reports about its own role and log."""
         ...
 
     async def routed_leaders(self) -> RoutedLeaders:

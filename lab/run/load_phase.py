@@ -148,7 +148,8 @@ class LoadPhase:
         return [thread.number for thread in self.threads.on(host)]
 
     def world(self) -> World:
-        """Return what faults act on under load: the cluster and the lab's clients."""
+        """Return the object through which faults act on the cluster, extended so that they can also hit and pause the
+        lab's clients."""
         cluster = self.cluster
         plan = self.cluster.plan
         world = cluster.world(self.recording.journal.now)
@@ -180,7 +181,8 @@ class LoadPhase:
         self.observers.start_polling()
 
     async def age_stores(self) -> None:
-        """Wait until the load has aged the stores, if the plan asks for that."""
+        """Wait until the load has filled the brokers' stores as far as the plan's table [aging] asks; return at once if
+        it asks for nothing."""
         if self.cluster.plan.aging.is_wanted:
             self._line.is_aging = True
             await age_stores(self.cluster, self.clock, self.acknowledged, self.waits, self.recording.record, self.show)

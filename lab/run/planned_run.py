@@ -169,7 +169,8 @@ class Run:
         await load.observers.start_monitoring()
 
     def _record_meta(self) -> None:
-        """Record the history's first event, which describes the run, and give its gates to the load."""
+        """Record the history's first event, which describes the run, and tell the load the minimum activity (gates)
+        that a verdict needs."""
         meta = meta_value(self.cluster, self.recording.run_id, self.cluster.seed, len(self._load.threads))
         self._load.gates = meta["gates"]
         self.recording.record.meta(meta)
@@ -211,7 +212,8 @@ class Run:
         )
 
     async def _run_faults(self, scheduler: FaultScheduler) -> None:
-        """Carry out the plan's faults. Adaptive ones are stored as a plan that repeats them."""
+        """Inject and heal the plan's faults. Those that are chosen during the run (adaptive) are then stored as a plan
+        that repeats them."""
         load = self._load
         if not self.plan.nemesis.adaptive:
             await scheduler.run(load.clock)

@@ -73,11 +73,13 @@ class RecoveryLimits:
         return max(by_timers_s, by_start_s)
 
     def has_outlasted_timers(self, group: str) -> bool:
-        """Return whether no timer of the system can explain any more that the group does not serve."""
+        """Return whether a replica group has been waited for longer than the system's longest timer, plus a margin, so
+        that no timeout explains its silence."""
         return self.waited_s(group) >= self._timers_s
 
     def is_any_overdue(self) -> bool:
-        """Return whether a group that has the topic has acknowledged nothing in its time."""
+        """Return whether some replica group of the topic has used up its time to recover without acknowledging a
+        send."""
         return any(self.remaining_s(group.name) <= 0 for group in self._cluster.roles.used_groups())
 
     def is_beyond_recovery(self) -> bool:

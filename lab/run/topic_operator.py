@@ -74,7 +74,8 @@ class TopicOperator:
             raise
 
     async def reported(self, request: TopicRequest, node: str) -> int | None:
-        """Return what one broker reports in place of the request's value; None if that broker need not know it."""
+        """Return a broker's current value of what the request changes, such as the number of partitions; None if that
+        broker need not know it."""
         return await self._calls.reported(request, node)
 
     @property
@@ -132,7 +133,8 @@ class TopicOperator:
         return TopicRequest(TopicChange.CREATE_TOPIC, topic, 1, f"create the {self._topic_word} {topic}")
 
     async def _has_other_topic(self) -> bool:
-        """Return whether a broker has the newest other topic. Only then does its absence prove a deletion."""
+        """Return whether some broker has the extra topic that the lab last asked to create. Only then does its later
+        absence prove a deletion."""
         if not self._other_topics:
             return False
         creation = self._creation_request(self._other_topics[-1])

@@ -15,7 +15,8 @@ from checkers.summary import RecoveryState
 
 
 def drop_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list[Recovery]:
-    """Return the recovery rows, without those that blame a fault for the outage of a group that it did not hit.
+    """Return the measured recovery times, without those that blame a fault for the outage of a replica group that it
+    did not hit.
 
     The fault that did hit that group keeps a figure that is at least as long, so no outage escapes a bound.
     """
@@ -60,16 +61,18 @@ def _scope_group(scope: str) -> str:
 
 
 def _covers_outage(outer: Recovery, row: Recovery) -> bool:
-    """Tell whether `outer` has an outage that overlaps the figure of `row`, and is no shorter at either end."""
+    """Tell whether the outage in `outer` can explain the one in `row`: they overlap, and neither the lower nor the
+    upper bound of its length is smaller."""
     overlaps = outer.possible[0] < row.possible[1] and row.possible[0] < outer.possible[1]
     return outer.has_outage and overlaps and outer.lower >= row.lower and outer.upper >= row.upper
 
 
 def _limit_to_own_groups(whole: Recovery, own_group_rows: Sequence[Recovery]) -> Recovery:
-    """Return a fault's row for all groups, cut down to the part that this fault can have caused.
+    """Return a fault's cluster-wide recovery time (`whole`), reduced to the part that this fault can have caused.
 
-    It is for an outage that a fault in another group has as well. Sends were unserved for no longer than those to the
-    fault's own groups. Consumers get no figure if they had stalled before the fault.
+    It is used when a fault in another replica group shares the outage. The time for sends is limited to the longest in
+    `own_group_rows`, those of the groups that this fault hit. Consumers get no figure if they had stalled before the
+    fault.
     """
     begin = whole.window.inject_begin
     if whole.scope != DELIVERY:

@@ -33,7 +33,8 @@ class Obligation:
 
 
 def participants(facts: Facts, group: str, at: int) -> Participants:
-    """Return the nodes and clients that take part in serving a group at an instant, and how many voters it needs.
+    """Return which nodes and clients a replica group needs to serve at the time `at`, and how many of its voters must
+    be up.
 
     The voters are the configured nodes, or those of the last committed change of members.
     """
@@ -64,7 +65,8 @@ def participants(facts: Facts, group: str, at: int) -> Participants:
 
 
 def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list[Obligation]:
-    """Return the spans in which a group must acknowledge sends, or with `every_client` deliver messages.
+    """Return the time spans in which a replica group must acknowledge sends, because enough of its nodes are reachable.
+    With `every_client`, return those in which it must deliver messages.
 
     Where faults take clients away, each host that sends is judged by itself, so that the absence of another one starts
     no grace period. Deliveries may wait until the group has given the messages of an absent consumer to another one.
@@ -129,7 +131,7 @@ def _obligations_to_hosts(
 def _spans_with_healthy_leader(
     facts: Facts, group: str, state: FaultState, roles: Participants
 ) -> list[tuple[int, int]]:
-    """Return the parts of a fault state in which the group's leader can have served.
+    """Return the parts of a period with unchanged faults (`state`) in which the replica group's leader can have served.
 
     That is the whole state, unless a voter is stuck: it cannot serve, and would not be replaced if it led. Then only
     the times count in which another voter is known to have led.

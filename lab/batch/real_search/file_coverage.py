@@ -51,15 +51,16 @@ def file_coverage(runs: Sequence[SearchRun]) -> FileCoverage:
 def next_plan(
     base: Plan, envelope: Envelope, signs: AgingSigns, seeds: CrashSeeds, seed: int, runs: Sequence[SearchRun]
 ) -> Plan:
-    """Return the plan of a seed of a search, given the earlier `runs`.
+    """Return the plan for the search run with this seed, given the earlier `runs`.
 
-    If it is the seed's turn, the plan crashes nodes at file operations, and leaves out the kinds that need no further
-    crash. Otherwise it is an ordinary plan of the search.
+    On the seeds that `seeds` selects, the plan crashes nodes at those kinds of file operations that still need a crash.
+    On the others it has the usual random faults.
     """
     watched = [run for run in runs if run.outcome.file_operations and not run.is_repetition]
     is_due = seeds is CrashSeeds.ALL or (seeds is CrashSeeds.SOME and has_crash_turn(seed))
     if not is_due or not (kind := crashing_kind(envelope, len(watched))):
         return search_plan(base, envelope, seed, signs)
+    # Once most kinds have had some crash, cover them separately for kills and for power cuts.
     if len(_settled_kinds(watched)) >= MOSTLY_COVERED * len(_seen_kinds(watched)):
         watched = [run for run in watched if kind in run.outcome.proven]
     return crash_plan(base, envelope, seed, signs, kind, _settled_kinds(watched))

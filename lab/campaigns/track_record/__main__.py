@@ -46,6 +46,8 @@ def main(only: tuple[str, ...], is_listed: bool, jobs: int | None, fresh: bool, 
 
 
 def _commands_text(defect: KnownLoss) -> str:
+    """Return the lines of ``--list`` for a defect: the command that reproduces it, and that of its control run, which
+    must not show it."""
     control = defect.effective_control
     command = f"lab run {defect.control_run}" if defect.control_run else control.reason
     tries = many(defect.tries, "try", "tries")

@@ -28,9 +28,11 @@ _CONTROL: Final = "control"
 def results_of(
     defects: Sequence[KnownLoss], out: Path, execution: Execution, show: Show, *, is_whole_table: bool = False
 ) -> list[DefectResult]:
-    """Carry out the runs that earlier calls have left, and return the result of each defect, also after Ctrl-C.
+    """Try to reproduce each known defect, and return the results, also after Ctrl-C. Runs stored in `out` by earlier
+    calls are reused.
 
-    The next call starts over only if this one `is_whole_table`, and all of it holds. Raises PlanError and SetupError.
+    The stored runs are marked as finished, so that the next call starts over, only if `defects` are all known ones
+    (`is_whole_table`) and each was confirmed. Raises PlanError and SetupError.
     """
     runs = TableRuns(out / FILE, "track record", out / "runs", execution, show)
     agenda = _DefectRuns(defects, runs)
@@ -42,8 +44,11 @@ def results_of(
 
 
 class _DefectRuns:
-    """All its state follows from the stored `runs`. They belong to a plan and not to a defect, so that defects share a
-    control, and a corrected symptom needs no new run."""
+    """Decides which runs are still needed to confirm each defect, from the stored `runs` alone.
+
+    Runs are stored by plan and not by defect, so that defects can share a control run, and a corrected symptom needs no
+    new run.
+    """
 
     def __init__(self, defects: Sequence[KnownLoss], runs: TableRuns) -> None:
         self._defects = defects
@@ -63,7 +68,10 @@ class _DefectRuns:
         return [self._result(defect) for defect in self._defects]
 
     def cells(self) -> Sequence[Cell]:
-        """See `Agenda`. Each plan has at most one. Rare defects come first, since their runs follow each other."""
+        """Return the runs that are in progress or due next, at most one for each plan.
+
+        Defects that need many tries come first, since their runs cannot be parallel.
+        """
         by_plan = {cell.fingerprint: cell for cell in self._running if not self._runs.of(cell)}
         due = [result for result in self.results() if result.needs_run]
         for result in sorted(due, key=lambda result: -result.defect.tries):
@@ -73,10 +81,11 @@ class _DefectRuns:
         return [*by_plan.values()]
 
     def note_running(self, running: Sequence[Cell]) -> None:
-        """See `Agenda`."""
+        """Remember which runs are in progress, so that `cells` starts no second run of their plans."""
         self._running = running
 
     def _result(self, defect: KnownLoss) -> DefectResult:
+        """Return a defect with its stored runs: its tries and, once one has shown it, the runs of its control."""
         plans = [prepared_run(defect.run, saves_cpu=saves_cpu) for saves_cpu in (True, False)]
         result = DefectResult(defect, self._judged(defect, plans, ending_of_try), ())
         if result.showing_try is None or not defect.control_run:
@@ -86,7 +95,8 @@ class _DefectRuns:
     def _judged(
         self, defect: KnownLoss, plans: Sequence[PreparedRun], ending_of: Callable[[KnownLoss, Outcome], Ending]
     ) -> list[JudgedRun]:
-        """Return the stored runs of these plans, in their order."""
+        """Return the stored runs of these plans in the order of their storage, each classified by `ending_of` as
+        showing the defect or not."""
         by_fingerprint = {prepared.fingerprint: prepared for prepared in plans}
         return [
             JudgedRun(
@@ -100,7 +110,10 @@ class _DefectRuns:
         ]
 
     def _new_cell(self, result: DefectResult, prepared: PreparedRun) -> Cell:
-        """The seed and the rate of a cell are not used; every run has those of its plan."""
+        """Return the entry that schedules a defect's next run, under an unused name such as "try 2" or "control 1".
+
+        Its seed and rate are placeholders, since every run has those of its plan.
+        """
         name, kind = result.defect.id, _TRY if result.showing_try is None else _CONTROL
         taken = {run.key for run in self._runs.ended if run.fingerprint == prepared.fingerprint}
         keys = ((name, f"{kind} {number}") for number in itertools.count(len(result.open_series) + 1))
@@ -119,18 +132,22 @@ class _DefectRuns:
         )
 
     def _plan_of(self, cell: Cell, _seed: int, _rate: int) -> Plan:
+        """Return the plan of a scheduled run. The plan has its own seed and rate."""
         _, prepared = self._purposes[cell.key]
         return prepared.plan
 
     def _described(self, cell: Cell, outcome: Outcome) -> str:
+        """Return the progress line for a finished run, such as "DEFECT try 1: shows the defect"."""
         defect, _ = self._purposes[cell.key]
         ending_of = ending_of_try if cell.configuration.startswith(_TRY) else ending_of_control
         return f"{defect.id} {cell.configuration}: {JudgedRun(outcome, ending_of(defect, outcome)).text}"
 
 
 def _next_run(result: DefectResult) -> PreparedRun:
-    """Return the next try, or the control once the defect has shown."""
+    """Return the next run for a defect: its own plan until a run has shown it, and then the control, which must not
+    show it."""
     defect = result.defect
     if (showing := result.showing_try) is not None:
         return prepared_run(defect.control_run, saves_cpu=showing.has_timer_slack)
+    # Timer slack saves CPU time but may hide a race, so only the first of several tries has it.
     return prepared_run(defect.run, saves_cpu=not result.tries and defect.tries > 1)

@@ -21,8 +21,12 @@ _PROOFS: Final = (CheckCode.HISTORY_SOUND, CheckCode.FAULTS_PROVEN)
 
 
 def ending_of_try(defect: KnownLoss, outcome: Outcome) -> Ending:
-    """Classify a run of the defect's own plan. It FAILS if it has the symptom, and its verdict names the defect; an
-    entry may ask for only one of the two."""
+    """Return whether a run of a defect's plan showed the defect (FAILS), is provably free of it (PASSES), or proves
+    nothing (OTHERWISE).
+
+    To show it, the run must have the defect's symptom, and its verdict must name the defect. A defect that defines only
+    a symptom, or only the evidence for being named, needs only that.
+    """
     if not _is_decided(outcome):
         return Ending.OTHERWISE
     is_named = defect.id in outcome.known_losses
@@ -36,10 +40,11 @@ def ending_of_try(defect: KnownLoss, outcome: Outcome) -> Ending:
 
 
 def ending_of_control(defect: KnownLoss, outcome: Outcome) -> Ending:
-    """Classify a run of the defect's control.
+    """Return whether a control run, which must not show the defect, showed it (FAILS), is provably free of it (PASSES),
+    or proves nothing (OTHERWISE).
 
-    No verdict names a defect in a release that is known to lack it. So a missing name never lets a control pass, and
-    on another release the symptom alone makes it fail.
+    No verdict names a defect in a release that is known to lack it. So a missing name never lets a control pass, and on
+    another release the symptom alone makes it fail.
     """
     if not _is_decided(outcome):
         return Ending.OTHERWISE
@@ -55,10 +60,13 @@ def ending_of_control(defect: KnownLoss, outcome: Outcome) -> Ending:
 
 
 def _is_decided(outcome: Outcome) -> bool:
+    """Return whether a run was not interrupted, and its verdict is valid or invalid."""
     return outcome.verdict in (VALID, INVALID) and not outcome.interrupted
 
 
 def _has_symptom(outcome: Outcome, symptom: Symptom) -> bool:
+    """Return whether a run has every part that a defect's symptom specifies: the invalid check, the figure above its
+    limit, the cause, the finding after a crash, and the log line."""
     if symptom.fails_check and outcome.check(symptom.check).word != INVALID:
         return False
     if symptom.figure and _bounds_of_figure(outcome, symptom)[0] <= symptom.above:
@@ -87,7 +95,8 @@ def _is_free_of(symptom: Symptom | None, outcome: Outcome, tolerated: Collection
 
 
 def _are_losses_tolerated(outcome: Outcome, tolerated: Collection[str]) -> bool:
-    """Return whether the run lacks messages, and only for these causes and known defects."""
+    """Return whether a run has lost messages, and each of its causes and known defects is among the `tolerated` ones.
+    It is False if any message is undecided."""
     causes = {cause.name for cause in outcome.causes}
     reasons = (causes - {KNOWN_DEFECT}) | set(outcome.known_losses)
     return bool(causes and reasons) and reasons <= set(tolerated) and not outcome.undecided

@@ -63,8 +63,11 @@ class PreparedRun:
 
 @functools.cache
 def prepared_run(arguments: str, *, saves_cpu: bool) -> PreparedRun:
-    """Return the run for these arguments of `lab run`. With `saves_cpu`, it has the timer slack of its system's
-    assessments, if they have one. It needs no server."""
+    """Return the run that these arguments of `lab run` describe, without starting or downloading anything.
+
+    With `saves_cpu` the servers' timers may fire late (timer slack), if the system defines such a slack and the plan
+    sets none.
+    """
     try:
         plan = plan_of_tables(*_tables_of(arguments))
     except PlanError:  # `PreparedRun.plan` raises it again, so that the other defects still get their runs
@@ -77,6 +80,7 @@ def prepared_run(arguments: str, *, saves_cpu: bool) -> PreparedRun:
 
 
 def _tables_of(arguments: str) -> tuple[dict[str, Any], Source]:
+    """Parse the arguments of `lab run`, and return the TOML tables of the resulting plan and where they come from."""
     given = run.make_context("run", shlex.split(arguments)).params
     options = {field.name: given[field.name] for field in fields(RunOptions) if field.name in given}
     return tables_to_run(given["plan"], RunOptions(**options))

@@ -60,7 +60,10 @@ class DefectResult:
 
     @property
     def standing(self) -> Standing:
-        """A control must pass as many runs as the defect has needed, since a rare defect misses most single runs."""
+        """Whether the runs so far confirm the defect: one has shown it, and its control, if it has one, has not.
+
+        The control must pass as many runs as the defect has needed, since a rare defect misses most single runs.
+        """
         if self.showing_try is None:
             return Standing.NOT_SHOWN if self.decided_tries >= self.defect.tries else Standing.UNDECIDED
         if _count(self.controls, Ending.FAILS):
@@ -70,13 +73,17 @@ class DefectResult:
 
     @property
     def open_series(self) -> Sequence[JudgedRun]:
-        """The tries until the defect has shown, and then the runs of the control."""
+        """The runs of the current stage: those of the defect's plan until one has shown it, and then those of its
+        control."""
         return self.tries if self.showing_try is None else self.controls
 
     @property
     def needs_run(self) -> bool:
-        """Whether this call carries out another run. After several that prove nothing, it leaves the defect to the
-        next call, which may find a quieter machine."""
+        """Whether the defect is undecided and should get another run now.
+
+        After several runs that prove nothing, it is left to the next `make track-record`, which may find a quieter
+        machine.
+        """
         in_vain = _count([run for run in self.open_series if not run.is_earlier], Ending.OTHERWISE)
         return self.standing is Standing.UNDECIDED and in_vain < max(2, self.defect.tries - 1)
 
@@ -103,6 +110,7 @@ def report_lines(results: Sequence[DefectResult]) -> Iterator[str]:
 
 
 def _runs_text(result: DefectResult) -> str:
+    """Return the counts of a defect's runs, such as "shown in 1 of 2 runs; by the control in 0 of 2"."""
     text = f"shown in {_count(result.tries, Ending.FAILS)} of {many(result.decided_tries, 'run')}"
     if not result.defect.control_run:
         text += "; no control"

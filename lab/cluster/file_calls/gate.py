@@ -59,8 +59,12 @@ def launcher_command(
 
 
 class FileGate:
-    """The gate of one cluster. ``roles`` has the role of each node to watch, and ``crashed_at`` the texts of the kinds
-    of operations that are not new from the beginning. Raises LeverError for an unknown processor."""
+    """Controls the helper process (the gate) that intercepts the file operations of a cluster's nodes, and can hold a
+    node at one.
+
+    ``roles`` has the role of each node to watch. ``crashed_at`` names the kinds of operations at which earlier runs
+    have crashed a node, so that they do not count as new. Raises LeverError for an unknown processor.
+    """
 
     def __init__(self, roles: Mapping[str, str], *, with_writes: bool, crashed_at: Iterable[str] = ()) -> None:
         this_architecture()
@@ -146,7 +150,7 @@ class FileGate:
         return trap
 
     def release(self, number: int) -> None:
-        """End the trap with this number, if it is armed."""
+        """Stop waiting for the file operation of the trap with this number, and let a node that it holds go on."""
         if self._traps.pop(number, None) is not None and not self.has_failed:
             self._send(next(self._numbers), {"do": "release", "trap": number})
 
@@ -188,7 +192,8 @@ class FileGate:
             trap.is_decided.set()
 
     def _handle_message(self, message: Mapping[str, Any]) -> None:
-        """Handle one message of the gate's process: either a trap holds a node, or an order is answered."""
+        """Handle one message of the process that intercepts file operations: it reports that a node is held at an
+        awaited operation, or answers a request."""
         if "trap" in message:
             if (trap := self._traps.get(message["trap"])) is not None:
                 trap.held = msgspec.convert(message["operation"], FileOperation)

@@ -130,9 +130,11 @@ class Gate:
         os.close(listener)
 
     def _sprung_trap(self, node: dict[str, Any], change: Change) -> Trap | None:
-        """Count an operation. If a trap has waited for it, tell the lab and return the trap."""
+        """Count a node's file operation. If a fault is waiting for it, tell the lab and return that wait (the trap);
+        otherwise None."""
         kind = OperationKind(node["role"], change.call, pattern_for(change.path))
         with self._lock:
+            # The limit bounds the memory if a node keeps producing new patterns of paths.
             if kind in self._counts or len(self._counts) < KINDS_MOST:
                 self._counts[kind] += 1
             for trap in self._traps.values():

@@ -18,7 +18,8 @@ def refused_steps(reasons: Mapping[TopicChange, str]) -> dict[str, str]:
 
 
 def step_refusal(fault: str, refused: Mapping[str, str]) -> str:
-    """Return a sentence if a fault, as a plan writes it, is among the `refused_steps`; else nothing."""
+    """Return the error message if a fault such as "alter:limit" is a change of a topic that cannot work; otherwise "".
+    `refused` has the reason for each such change."""
     if kind_of(fault) != ALTER:
         return ""
     step = f"{ALTER}:{target_of(fault) or declared_kind(ALTER).target}"

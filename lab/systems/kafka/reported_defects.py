@@ -16,7 +16,10 @@ _NO_TOPIC_ID: Final = re.compile(r"does not have a topic ID, which is not allowe
 
 
 def _log_without_topic_id(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A broker has not started after a crash, and has logged that one of its logs lacks the id of its topic."""
+    """Return the log line that shows KAFKA-16814; None if the run does not show it.
+
+    The sign is a broker that failed to start after a crash, and logged that one of its logs lacks the id of its topic.
+    """
     if trace.crash is None or trace.cause != FAILED_START:
         return None
     return [entry for entry in trace.logs[trace.crash.node] if _NO_TOPIC_ID.search(entry.text)][:1] or None

@@ -26,8 +26,12 @@ _TEMPORARY_SNAPSHOT: Final = re.compile(r"/_meta_/snapshots/snap\.\d+\.\d+\.tmp$
 
 
 def _key_replaced_after_crash(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A node has restored the stream after a crash, has then stopped in order, and could not decrypt the stream at its
-    next start."""
+    """Return the log lines that show that a server replaced the key of an encrypted stream; None if the run does not
+    show that.
+
+    The sign is a node that restored the stream after a crash, then shut down cleanly, and could not decrypt the stream
+    at its next start.
+    """
     if not _may_lack_stream(trace) or any(Effect.CORRUPTS_STORE in fault.effects for fault in trace.faults):
         return None
     for node in trace.logs:
@@ -41,8 +45,12 @@ def _key_replaced_after_crash(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def _purge_reset_numbers(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Consumers have skipped messages that were sent after a server had crashed without a folder for the stream's
-    messages, and had started with none."""
+    """Return the log line that shows that a crash during a purge reset the stream's sequence numbers; None if the run
+    does not show that.
+
+    The sign is a server that crashed before creating the stream's folder for messages and restarted with 0 messages,
+    and consumers that skipped later messages.
+    """
     if trace.outcome != NEVER_HANDLED:
         return None
     for crash in trace.crashes:
@@ -55,8 +63,12 @@ def _purge_reset_numbers(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def _temporary_snapshot_chosen(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A node has started with the empty temporary file of a snapshot, has failed to load it, and has then deleted the
-    stream as an orphan."""
+    """Return the log lines that show that a server took an unfinished snapshot for its newest; None if the run does not
+    show that.
+
+    The sign is a node that started with an empty temporary snapshot file, failed to load it, and then deleted the
+    stream as an orphan.
+    """
     if not _may_lack_stream(trace):
         return None
     for crash in trace.crashes:
@@ -69,10 +81,14 @@ def _temporary_snapshot_chosen(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def _may_lack_stream(trace: LossTrace) -> bool:
+    """Return whether the run's failure fits a missing stream: it is gone, has vanished from a node, or cannot be
+    read."""
     return trace.is_topic_gone or trace.cause == Missing.TOPIC or trace.outcome == UNREACHABLE
 
 
 def _logged_since(trace: LossTrace, node: str, pattern: re.Pattern[str], since: int) -> list[LogEntry]:
+    """Return the lines of a node's log that match a pattern from the time `since` on, allowing for the coarse times of
+    logs."""
     return [entry for time, _, entry in trace.logged(node, pattern) if time >= since - RESOLUTION_NS]
 
 

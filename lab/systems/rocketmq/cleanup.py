@@ -12,8 +12,8 @@ HIGHEST_FORCING_PERCENT: Final = 85  # the default; a broker lowers higher value
 
 
 def earliest_cleanup(plan: Plan) -> Cleanup:
-    """Return from which age and disk usage on any broker of a plan may delete files of its commit log, also after the
-    plan's rolls.
+    """Return the lowest message age and the lowest disk usage at which some broker of a plan may delete commit log
+    files. Settings that the plan's rolling restarts introduce count too.
 
     Only Apache's brokers delete files that have not expired.
     """

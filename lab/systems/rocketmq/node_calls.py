@@ -177,7 +177,11 @@ class RocketMQNodes(ABC):
             return None
 
     def _admin(self, limit_s: float | None = None, *, asker: str | None = None) -> NodeAdmin:
-        """Return an admin client that uses the side channel, and node names of the lab instead of addresses."""
+        """Return an admin client that takes node names instead of addresses.
+
+        Its requests are sent from inside the node's own host, where no network fault disturbs them, unless `asker`
+        names another host. `limit_s` is their default timeout.
+        """
 
         async def call(
             address: str, command: Command, timeout_s: float | None = None, *, broker_name: str = ""
@@ -406,9 +410,12 @@ class RocketMQNodes(ABC):
     # --- comparison with the plan
 
     async def unlike(self, node: str) -> list[str]:
-        """Return a sentence for each setting that a broker or name server does not confirm. With the first broker of a
-        group, its replicas are counted, too. Simulated nodes are not asked, since each request changes what a seed
-        draws, and they run the loader from which the defaults come."""
+        """Return a sentence for each setting that a running broker or name server reports differently from its plan.
+
+        For the first broker of a group, the number of replicas is compared too. The reported settings are saved as
+        effective.properties. Simulated nodes are not asked, since each request changes what a seed draws, and they run
+        the loader from which the defaults come.
+        """
         if self._plan.simulated:
             return []
         try:

@@ -120,7 +120,8 @@ async def _count_timer_messages(client: Client, address: str) -> int:
 
 
 async def _unread_checkpoints(admin: NodeAdmin, address: str, offsets: Offsets) -> int:
-    """Return how many records of POPs have left their timer, and are not compared with the acknowledgements yet."""
+    """Return how many checkpoints of POP deliveries a master has yet to compare with the acknowledgements. Their
+    messages may still be redelivered."""
     count = 0
     for name in await admin.broker_topics(address):
         if name.startswith(REVIVE_TOPICS):
@@ -135,7 +136,7 @@ def _retry_topics(topic: str, group: str) -> tuple[str, ...]:
 
 
 def _lag(rows: Sequence[TopicRow], committed: Mapping[int, int]) -> int:
-    """Return how many messages of these queues lie behind a consumer group's committed offsets."""
+    """Return how many messages of these queues a consumer group has yet to consume, by its committed offsets."""
     return sum(row.max_offset - _first_pending(row, committed) for row in rows)
 
 

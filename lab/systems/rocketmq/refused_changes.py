@@ -11,7 +11,8 @@ RETENTION: Final = "fileReservedTime"
 
 
 def refused_changes(plan: Plan) -> dict[str, str]:
-    """Return the steps alter that cannot work with a plan, each with the reason."""
+    """Return the changes of a topic that cannot work on RocketMQ with this plan, such as "alter:replicas", each with
+    the reason."""
     reasons = {TopicChange.REPLICAS: "RocketMQ replicates whole brokers and not topics; add gives a group a member"}
     if any(RETENTION in settings_of(plan, master=master) for master in (True, False)):
         reasons[TopicChange.LIMIT] = f"it changes {RETENTION}, which the plan sets itself"

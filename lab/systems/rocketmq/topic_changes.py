@@ -39,8 +39,11 @@ class RocketMQTopicChanges:
             await _await_all(nodes.update_topic(node, topic, request.value) for node in leaders)
 
     async def reported(self, request: TopicRequest, node: str) -> int | None:
-        """Return what one broker reports in place of the request's value; None for a slave, unless the change is of the
-        limit."""
+        """Return a broker's current value of what the request changes: the retention in hours, the number of queues, or
+        1 if the topic exists and 0 if not.
+
+        It is None for a slave, unless the retention is asked for, since slaves copy topics late.
+        """
         if request.change is TopicChange.LIMIT:
             hours = (await self._nodes.reported_settings(node)).get(RETENTION, "")
             return int(hours) if hours.isdecimal() else 0

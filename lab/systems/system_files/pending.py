@@ -14,8 +14,11 @@ EXPECTED: Final = "a list of Pending, with whole numbers as counts and (partitio
 
 
 class FilePending:
-    """Asks a system file for the unacknowledged messages of a topic. ``connection`` and ``group_name`` are as for
-    `FileSending`."""
+    """Asks a system file (the Python adapter for one broker product) for the unacknowledged messages of a topic.
+
+    ``connection`` returns a client that begins with the broker of a given number, and ``group_name`` the name of the
+    partition of a given number.
+    """
 
     def __init__(
         self,

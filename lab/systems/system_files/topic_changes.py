@@ -34,8 +34,11 @@ class FileTopicChanges:
         await self._ask(leaders[0], "alter_topic", SEND_S, request.topic, request.change.value, request.value)
 
     async def reported(self, request: TopicRequest, node: str) -> int | None:
-        """Return what a node reports in place of the request's value, through the system file's method `topic_value`.
-        Raises LeverError."""
+        """Return a node's current value of what the request changes, such as the number of partitions; None if it need
+        not know it.
+
+        The value comes from the method `topic_value` of the broker's adapter (its system file). Raises LeverError.
+        """
         value = await self._ask(node, "topic_value", READ_S, request.topic, request.change.value)
         if value is not None and not isinstance(value, int):
             method = getattr(self._file.system, "topic_value")  # noqa: B009 - it is optional
@@ -51,7 +54,8 @@ class FileTopicChanges:
 
 
 def refused_changes(file: SystemFile, plan: Plan) -> dict[str, str]:
-    """Return the steps alter that cannot work with a plan, each with the reason. Raises PlanError."""
+    """Return the changes of a topic that cannot work with this plan and this broker adapter (`file`), such as
+    "alter:replicas", each with the reason. Raises PlanError."""
     if missing := [method for method in METHODS if not file.has(method)]:
         reason = f"{file.name} has no method {missing[0]}()"
         if plan.cluster.names_compose_file:
@@ -82,10 +86,10 @@ def _offered_changes(file: SystemFile, plan: Plan) -> Mapping[str, object]:
 
 
 def _why_no_more_replicas(file: SystemFile, plan: Plan) -> str:
-    """Return why the step alter:replicas cannot work with a plan; empty if it can.
+    """Return why a plan cannot add replicas to its topic during the run; empty if it can.
 
-    A run is judged by the claims of its start, so further replicas must not weaken them. They do if they give a topic
-    its first failover, and the next leader may lack messages.
+    A run is judged by the guarantees at its start, so further replicas must not weaken them. They do if they give a
+    topic its first failover, and the next leader may lack messages.
     """
     promise = file.promise(plan)
     replicas = promise.replicas or plan.cluster.replicas

@@ -16,8 +16,12 @@ _REVERTED: Final = re.compile(r"Revert incomplete MULTI/EXEC transaction")
 
 
 def _transaction_left_open(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A start before the sends has truncated a file. One after them has reverted a transaction in that file which had
-    begun before the first truncation's offset."""
+    """Return the log lines that show that a torn transaction in the append-only file cost the later writes; None if the
+    run does not show that.
+
+    The sign is two starts that truncated the same file: one before the lost sends, and one after them that reverted a
+    transaction and cut at a lower offset.
+    """
     if trace.outcome != LOST:
         return None
     for node in trace.logs:

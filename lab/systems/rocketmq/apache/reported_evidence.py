@@ -30,8 +30,12 @@ _ROUTE_SEEN_NS: Final = 5_000_000_000
 
 
 def reconfigured_slave(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A running broker was made a master. Before it started again, it acknowledged a missing message, and its queues
-    refused an offset that they had already."""
+    """Return the log lines that show that a slave, made master without a restart, acknowledged messages that its queues
+    dropped; otherwise None.
+
+    Before its next start, the broker must have acknowledged a missing message, and logged that a queue already had the
+    offset.
+    """
     for node in sorted(trace.acknowledgers):
         for time, _, update in trace.logged(node, _MADE_MASTER):
             if refusal := _refused_entry(trace, node, time):
@@ -40,8 +44,11 @@ def reconfigured_slave(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def slave_behind_retention(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """The group never served again, and since the last fault began, its master has looked in vain for the end of a
-    slave's log, which precedes its own first file."""
+    """Return the log lines that show that a slave needs a file which its master has deleted; otherwise None.
+
+    The group must never have served again, and since the last fault began, the master must have looked for a slave's
+    position that precedes its own first file.
+    """
     if trace.outcome != UNREACHABLE:
         return None
     for master in trace.logs:
@@ -54,8 +61,12 @@ def slave_behind_retention(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def master_with_old_offsets(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Consumers committed to another broker while one was down. That one then told them less, and messages came again.
-    Nobody was promoted before, so it was the master."""
+    """Return an empty tuple if a returning master caused redeliveries with its old consumer offsets; otherwise None. No
+    log line shows this defect.
+
+    The sign is that consumers committed to another broker while one was down, and that one later gave them a lower
+    offset. Nobody was promoted before, so it was the master.
+    """
     if trace.outcome != REDELIVERED:
         return None
     promoted = min((fault.begin for fault in trace.faults if Effect.PROMOTES in fault.effects), default=trace.last_ack)
@@ -74,7 +85,11 @@ def master_with_old_offsets(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def offset_beyond_end(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Before the last redelivery, a broker sent a consumer from beyond the end of a queue with messages to 0."""
+    """Return the log lines that show that a broker reset a consumer to offset 0, because it asked for an offset beyond
+    the end of a queue with messages; otherwise None.
+
+    The reset must precede the last redelivery.
+    """
     if trace.outcome != REDELIVERED:
         return None
     for node in trace.logs:
@@ -86,8 +101,11 @@ def offset_beyond_end(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def read_only_route(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A name server's last change of the topic before the stall made it read-only, and it listed a member without a
-    role then."""
+    """Return the log line in which a name server made the topic read-only, if that explains a stall; otherwise None.
+
+    It must be the topic's last change before the stall, and the name server must have listed a member without a role
+    (id -1) at that time.
+    """
     if trace.outcome != STALLED:
         return None
     without_role = [route for route in trace.routes if _ID_WITHOUT_ROLE in route.brokers]
@@ -101,7 +119,8 @@ def read_only_route(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def empty_log_file(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A broker did not start, and has refused an empty file of its commit log or of a queue since its crash."""
+    """Return the log lines in which a broker that failed to start after a crash refused an empty file of its commit log
+    or of a queue; otherwise None."""
     if trace.crash is None or trace.cause != FAILED_START:
         return None
     refusals = trace.logged(trace.crash.node, _EMPTY_FILE)
