@@ -9,10 +9,10 @@ from lab.plans.synonyms import nearest
 
 
 def is_excused(finding: Finding, topic: str, accepted: Collection[str]) -> bool:
-    """Return whether a value of --accept (ID or ID:PATTERN) covers a finding in one of its topics.
+    """Return whether one of the ``accepted`` values of --accept (ID or ID:PATTERN) covers a finding for ``topic``.
 
-    If ``topic`` is empty, the pattern is matched with the finding's file. The pattern of a stream also covers each of
-    its consumers.
+    For example, single-copy:tmp-* covers the finding single-copy for the topic tmp-1. If ``topic`` is empty, the
+    pattern is matched with the finding's file. The pattern of a stream also covers each of its consumers.
     """
     names = (topic, topic.stream) if isinstance(topic, ConsumerName) else (topic or finding.file_name,)
     for value in accepted:

@@ -44,10 +44,12 @@ class _TopicResults:
 
 
 def audit_cluster(configuration: Configuration, *, arguments: Sequence[str] = (), plan: Plan | None = None) -> Audit:
-    """Judge all topics of one cluster, and return the findings and forecasts. Raises PlanError if none can be judged.
+    """Audit one cluster without running it: return its findings, and for its topics the forecasts of what each failure
+    may lose. Raises PlanError if no topic can be judged.
 
-    ``arguments`` are those with which `lab assess` reads the same cluster; with them, findings get a command that shows
-    the problem. ``plan`` is given for a compose file whose containers were started.
+    ``arguments`` are the command-line arguments with which `lab assess` reads the same cluster. If they are given,
+    findings get a command that reproduces the problem. ``plan`` is given for a compose file whose containers were
+    started.
     """
     plan = plan or _build_cluster_plan(configuration)
     inventory = configuration.inventory
@@ -59,6 +61,7 @@ def audit_cluster(configuration: Configuration, *, arguments: Sequence[str] = ()
     omissions = [*dict.fromkeys((*inventory.omissions, *judge.client_omissions, *results.unjudged_topics))]
     findings = [fix_check.check_fix(finding) for finding in mark_compose_findings(results.findings, configuration)]
     findings += omission_findings(omissions)
+    # Servers that the lab has only made up have no version whose defects could be reported.
     has_servers = not inventory.has_stand_in and not inventory.has_only_clients
     if has_servers:
         findings += version_findings(subjects)
@@ -90,8 +93,11 @@ def audit_cluster(configuration: Configuration, *, arguments: Sequence[str] = ()
 def _judge_all_topics(
     inventory: Inventory, judge: Judge, fix_check: FixCheck, arguments: Sequence[str]
 ) -> _TopicResults:
-    """Judge each topic, register it with ``fix_check``, and group the topics that have the same guarantees. Raises
-    PlanError if no topic can be judged."""
+    """Return the findings of all topics, the topics grouped by equal guarantees, and what could not be judged. Raises
+    PlanError if no topic can be judged.
+
+    Each topic is also registered with ``fix_check``, which later tests whether the fix for one topic harms another.
+    """
     results = _TopicResults()
     by_guarantees: dict[Hashable, tuple[JudgedTopic, list[TopicId]]] = {}
     for topics in _batch_topics(inventory.topics):
@@ -133,8 +139,8 @@ def _overview_line(system: str, version: str, plan: Plan, inventory: Inventory) 
 
 
 def audit_refused_cluster(system: str, inventory: Inventory, place: Place, error: PlanError) -> Audit:
-    """Return the audit of a cluster whose settings were refused with ``error``. It has no forecast: only the reason,
-    and the findings that can be made about single nodes."""
+    """Return the audit of a cluster whose settings were rejected with ``error``. It predicts no losses, and has only
+    the reason for the rejection and the findings that can be made about single nodes."""
     reason = "; ".join(error.mistakes) if isinstance(error, UnappliedFiles) else " ".join(str(error).split())
     refusal = Omission(Omitted.TOPIC_OR_CLUSTER, place, reason, Weight.DECIDING)
     omissions = tuple(dict.fromkeys((*inventory.omissions, refusal)))
@@ -144,8 +150,8 @@ def audit_refused_cluster(system: str, inventory: Inventory, place: Place, error
 
 
 def _build_cluster_plan(configuration: Configuration) -> Plan:
-    """Return the cluster as a plan without faults. Raises PlanError for a compose file whose brokers are known only
-    after its containers have started."""
+    """Return a run plan that has the cluster and no faults; the audit derives the guarantees from it. Raises PlanError
+    for a compose file whose brokers are known only after its containers have started."""
     plan, _ = plan_from_tables(configuration.tables)
     product = product_of(plan)
     if product.survey is not None:
@@ -154,10 +160,11 @@ def _build_cluster_plan(configuration: Configuration) -> Plan:
 
 
 def _batch_topics(topics: Mapping[TopicId, Hashable]) -> list[list[TopicId]]:
-    """Return the topics in batches, of which only the first topic needs to be judged.
+    """Split the topics into batches, so that only the first topic of each batch needs to be judged.
 
-    ``topics`` maps each topic to a signature of its settings. Up to `READ_SINGLY` topics, each is its own batch; beyond
-    that, topics with equal settings share one. Without topics, an empty batch stands for the defaults.
+    ``topics`` maps each topic to a value that is equal for equal settings. Up to `READ_SINGLY` topics, each is its own
+    batch; beyond that, topics with equal settings share one. Without topics, there is one empty batch, which stands for
+    a topic with the default settings.
     """
     if len(topics) <= READ_SINGLY:
         return [[topic] for topic in topics] or [[]]
@@ -165,15 +172,16 @@ def _batch_topics(topics: Mapping[TopicId, Hashable]) -> list[list[TopicId]]:
 
 
 def unjudged_topics_omission(reason: str, names: tuple[str, ...], settings: Hashable) -> Omission:
-    """Return the omission which says that the topics ``names`` cannot be judged. Its checksum covers their
-    ``settings``, so that --baseline notices when they change."""
+    """Return the record that the topics ``names`` could not be judged for this ``reason``. It has a checksum of their
+    ``settings``, so that a comparison with an earlier version (--baseline) notices when these change."""
     place = replace(NOWHERE, name="".join(names[:1]))
     digest = digest_of(*names, _canonical_text(settings))
     return Omission(Omitted.TOPIC_OR_CLUSTER, place, reason, Weight.DECIDING, digest=digest, topics=names)
 
 
 def _canonical_text(settings: object) -> str:
-    """Return a signature of settings as text, with its sets sorted, so that equal signatures give equal texts."""
+    """Return nested tuples and frozensets of settings as text for a checksum. Sets are sorted, so that equal settings
+    always give the same text."""
     if isinstance(settings, frozenset):
         return repr(sorted(map(repr, settings)))
     return repr([*map(_canonical_text, settings)]) if isinstance(settings, tuple) else repr(settings)
@@ -182,13 +190,14 @@ def _canonical_text(settings: object) -> str:
 def _reproduction_command(
     finding: Finding, judged: JudgedTopic, topic: TopicId | None, arguments: Sequence[str]
 ) -> str:
-    """Return the `lab assess` command that shows a finding on real servers. If an assessment cannot build this cluster
-    or this topic, return the command that the finding already has."""
+    """Return the `lab assess` command that reproduces a finding on real servers. If `lab assess` cannot build this
+    cluster or this topic, return the command that the finding already has."""
     unbuilt = judged.subject.unbuilt
     inventory = judged.subject.configuration.inventory
     nodes_disagree = unbuilt.disagreements or inventory.unbuilt.disagreements
     if not (finding.event and arguments and unbuilt.is_buildable) or nodes_disagree:
         return finding.command
+    # --topic selects only a topic, so no consumer can be tried but the one that the lab builds anyway.
     if topic and (inventory.tried is None or (topic.consumer and topic != inventory.tried)):
         return finding.command
     topic_option = ["--topic", topic.name] if topic else []

@@ -11,7 +11,7 @@ from lab.systems.registry import product_named, readers
 
 
 def catalogue() -> Mapping[str, Sequence[Rule[Any]]]:
-    """Return all rules of the audit, grouped by the titles of their sections in the manual."""
+    """Return all rules of the audit, grouped by the headings under which the reference documentation lists them."""
     system_rules = {reader.signs.title: product_named(system).audit_rules() for system, reader in readers().items()}
     return {
         "All brokers": (*common_rules(), *version_rules.RULES),

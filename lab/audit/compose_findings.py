@@ -16,8 +16,8 @@ _FRAGILE_FAILOVER: Final = QUORUM_RULES[Purpose.FAILOVER].id
 
 
 def mark_compose_findings(findings: Iterable[Finding], configuration: Configuration) -> list[Finding]:
-    """Return the findings. If Compose runs the cluster on one machine, those that only more machines would cure are
-    marked as general, so that the screen folds them into one line."""
+    """Return the findings, with `is_general` set on those that only follow from Docker Compose running all nodes on one
+    machine. The output then sums them up in one line. For any other deployment, nothing is marked."""
     if not _is_on_one_machine(configuration):
         return [*findings]
     broker_counts = [nodes.count and nodes.count.value for nodes in configuration.deployment.with_role()]
@@ -26,7 +26,8 @@ def mark_compose_findings(findings: Iterable[Finding], configuration: Configurat
 
 
 def _mark_if_due_to_footprint(finding: Finding, footprint: Footprint) -> Finding:
-    """Return a finding, marked as general if it follows from having only one node or one host."""
+    """Return the finding with `is_general` and ``footprint`` set if it follows from having only one node or one host;
+    otherwise return it unchanged."""
     if _FRAGILE_FAILOVER in finding.ids and not finding.fixes:  # no setting cures it
         return replace(finding, is_general=True, footprint=footprint, cause=ONE_HOST_CAUSE, brief="a fragile failover")
     if finding.cause == ONE_HOST_CAUSE or (footprint is Footprint.ONE_NODE and single_copy.id in finding.ids):

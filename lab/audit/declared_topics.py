@@ -26,9 +26,10 @@ def apply_declared_value(subject: Subject, value: ClientValue) -> Subject:
 
 
 def keep_declaration_findings(judged: JudgedTopic, value: ClientValue) -> JudgedTopic:
-    """Drop all findings but those at the line of code that declares an unsafe topic with ``value``.
+    """Return a topic's result with only the findings at the line of source code that declares the topic with the unsafe
+    ``value``, such as one replica.
 
-    The remaining ones lose their fixes and commands, since no patch edits code, and no run of the lab has that topic.
+    These findings lose their fixes and commands, since no patch edits code, and no run of the lab has that topic.
     """
     findings = (
         replace(finding, condition="", change=_TO_DECLARE, fixes=(), event="", command="")
@@ -39,8 +40,12 @@ def keep_declaration_findings(judged: JudgedTopic, value: ClientValue) -> Judged
 
 
 def topic_declared_in_code(subject: Subject) -> Subject | None:
-    """Return an assumed topic with one copy as source code declares it, with replicas. None if the code declares no
-    such topic, a file or an option states the setting, or the cluster cannot have that topic."""
+    """Return the topic with the replicas that the application's source code declares, to be judged in place of
+    ``subject``, which has one copy only by default.
+
+    Return None if the code declares no such topic, if a file or an option states the setting, or if the cluster cannot
+    have that topic.
+    """
     inventory = subject.configuration.inventory
     value = inventory.declared_topic
     if value is None or inventory.has_only_clients or not subject.is_assumed(value.setting):
@@ -54,8 +59,9 @@ def topic_declared_in_code(subject: Subject) -> Subject | None:
 
 
 def note_other_topics_unjudged(judged: JudgedTopic) -> JudgedTopic:
-    """Add to the result for a topic that source code declares with replicas an omission, which says that it holds only
-    for such topics. The code may declare others that the lab does not see."""
+    """Return a topic's result with the caveat that it holds only for topics as the source code declares them, with
+    replicas. The code may declare other topics that the lab does not see, so the caveat keeps the audit from
+    passing."""
     inventory = judged.subject.configuration.inventory
     value = inventory.declared_topic
     assert value is not None

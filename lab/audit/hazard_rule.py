@@ -31,14 +31,16 @@ class HazardRule(Rule[RuleInput]):
         object.__setattr__(self, "check", self.matches)
 
     def matches(self, rule_input: RuleInput) -> Iterator[Match]:
-        """Yield a match for each hazard of this rule's kind that the topic has."""
+        """Yield a match for each risky setting (`Hazard`) of the topic that is of this rule's kind, such as an age
+        limit."""
         kind = HazardKind(self.id)
         for hazard in rule_input.subject.claims.outlook.hazards:
             if hazard.kind is kind:
                 yield self._hazard_match(rule_input.subject, hazard)
 
     def _hazard_match(self, subject: Subject, hazard: Hazard) -> Match:
-        """Return the match for one hazard, at the line of its setting, with its fix and the event that shows it."""
+        """Return the match that reports one risky setting: its line, its severity, its fix, and the command or the
+        failure event that demonstrates the harm."""
         claims = subject.claims
         severity = self._hazard_severity(hazard, claims)
         remedy = {} if severity is Severity.FACT else hazard.remedy.settings
@@ -57,7 +59,8 @@ class HazardRule(Rule[RuleInput]):
         )
 
     def _hazard_severity(self, hazard: Hazard, claims: Claims) -> Severity:
-        """Return the severity of a hazard. One with a dead-letter queue or with a condition is only a note."""
+        """Return the severity of a risky setting. It is only a note if the affected messages go to a dead-letter queue,
+        or if the harm needs a further condition."""
         if hazard.is_diverted or hazard.condition:
             return Severity.FACT
         return self.match_severity(hazard, claims) if self.match_severity else self.severity

@@ -21,8 +21,9 @@ _DOUBT: Final = re.compile(r"(?i)\b(?:not|never|no longer|instead of|rather than
 
 
 def mark_intended_risks(findings: Iterable[Finding]) -> list[Finding]:
-    """Return the findings. A warning about missing or early acknowledgements gets `is_chosen` if the comments at all
-    its places say that the loss is intended; the screen then folds it."""
+    """Return the findings, with `is_chosen` set on each warning about missing or early acknowledgements whose code has
+    a comment such as "fire and forget" at all its places. The output only names such a warning, since the loss is
+    intended."""
     sources = SourceLines()
     marked = []
     for finding in findings:

@@ -66,7 +66,8 @@ def common_rules() -> tuple[Rule[RuleInput], ...]:
 
 
 def node_findings(product: Product, inventory: Inventory) -> list[Finding]:
-    """Return the findings of the system's own rules, which check single nodes; none if the files do not describe these.
+    """Return the findings of the rules that only this broker product has, which check each node's settings. The list is
+    empty if the files do not describe single nodes.
 
     A finding that something is missing gets a caveat if an unread file or node might have it.
     """
@@ -96,7 +97,8 @@ class _Forecasts:
     advice: dict[str, Mapping[str, str]] = field(default_factory=dict)
 
     def advise(self, subject: Subject, event_name: str) -> Mapping[str, str]:
-        """Return the fewest changes with which the topic is promised to survive an event. The answer is cached."""
+        """Return the fewest changes of settings or topology with which the topic is guaranteed to survive a failure
+        event. The answer is cached."""
         if event_name not in self.advice:
             self.advice[event_name] = promising_advice(subject, self.events[event_name])
         return self.advice[event_name]
@@ -120,8 +122,8 @@ class Judge:
         self._has_several_clients = len({client.side for client in self._clients}) < len(stated)
 
     def judge_topic(self, topic: TopicId | None) -> JudgedTopic:
-        """Judge a topic (None for one with the defaults) with each of its clients. The result has the findings of all
-        clients, and the forecast of the weakest producer and consumer."""
+        """Judge a topic (None for one with the default settings) with each of its clients. The result has the findings
+        of all clients, and the losses predicted for the least safe producer and consumer."""
         if not self._has_several_clients:
             return self.judge_with_clients(topic, self._clients or None)
         settings = self._configuration.inventory.topics.get(topic) if topic else None
@@ -138,7 +140,8 @@ class Judge:
         return replace(judged, findings=tuple(findings.values()), omissions=tuple(omissions))
 
     def _judge_each_client(self, topic: TopicId | None) -> tuple[list[Client], list[JudgedTopic]]:
-        """Judge a topic once with each client. Return the weakest producer and consumer, and all the results."""
+        """Judge a topic once with each client. Return the least safe producer and consumer, and the results for all
+        clients."""
         topic_kinds = len({*self._configuration.inventory.topics.values()})
         is_large = len(self._clients) * topic_kinds > CLIENTS_JUDGED_SINGLY
         # Reversed, so that the first of the clients with one key replaces the later ones.
@@ -155,11 +158,11 @@ class Judge:
         return [*weakest.values()], all_results
 
     def judge_with_clients(self, topic: TopicId | None, clients: Sequence[Client] | None) -> JudgedTopic:
-        """Judge a topic with the given clients: first as the files describe them, then with the values from their
-        libraries and source code.
+        """Return the findings and predicted losses of a topic with these clients. It is judged first with the values in
+        the configuration files, and then with those from the clients' libraries and source code.
 
-        An empty ``clients`` means the assumed ones, and None all clients together. Where the nodes' files differ in a
-        setting, the value that promises the least counts.
+        An empty ``clients`` means the lab's default clients, and None all clients together. Where the nodes' files
+        differ in a setting, the least safe value counts.
         """
         inventory = self._configuration.inventory
         file_clients = None if clients is None else [client for client in clients if not client.is_in_code]
@@ -197,8 +200,8 @@ class Judge:
         return judged
 
     def judge(self, subject: Subject) -> JudgedTopic:
-        """Return the forecasts, findings and measures of one topic of this cluster, exactly with the settings of
-        ``subject``. These may differ from the files, as when a fix is tried."""
+        """Return the predicted losses, the findings and the guarantees of one topic of this cluster, with exactly the
+        settings of ``subject``. These may differ from the files, as when a fix is tried."""
         shared = self._shared_forecasts(subject)
         counting = [forecast for forecast in shared.forecasts if not forecast.gates_only_loss]
         rule_input = RuleInput(subject, counting, functools.partial(shared.advise, subject))
@@ -217,8 +220,12 @@ class Judge:
         )
 
     def _shared_forecasts(self, subject: Subject) -> _Forecasts:
-        """Return the forecast of each possible event, from a cache that similar topics share. There is none if the lab
-        cannot build the cluster's topology. The absence of consumers is left out, since it depends on limits."""
+        """Return the predicted outcome of each possible failure event for a topic, from a cache that similar topics
+        share. The result is empty if the lab cannot build the cluster's topology.
+
+        The event in which consumers stay away is left out: it depends on limits such as retention, in which similar
+        topics may differ.
+        """
         if self._configuration.inventory.has_stand_in:
             return _Forecasts({}, ())
         key = _forecast_cache_key(subject)
@@ -230,8 +237,8 @@ class Judge:
 
 
 def _forecast_cache_key(subject: Subject) -> bytes:
-    """Return a key that is equal for topics with the same forecasts: it has their claims without limits, their nodes,
-    and the zones of their replicas."""
+    """Return a key that is equal for topics whose failures have the same predicted outcomes. It covers their guarantees
+    (without limits such as retention), their nodes, and the zones of their replicas."""
     outlook = msgspec.structs.replace(subject.claims.outlook, hazards=(), capacity=Capacity())
     claims = msgspec.structs.replace(subject.claims, limits=[], outlook=outlook)
     cluster = subject.shape.cluster
@@ -240,13 +247,13 @@ def _forecast_cache_key(subject: Subject) -> bytes:
 
 
 def _weakest_first(judged: JudgedTopic) -> tuple[object, ...]:
-    """Return the sort key by which the result that promises the least comes first."""
+    """Return the sort key that puts the result with the weakest guarantees first."""
     return judged.rank, [measure.value for measure in judged.measures.values()]
 
 
 def _refused_clients(configuration: Configuration, plan: Plan, clients: Sequence[Client]) -> dict[Client, Omission]:
-    """Return an omission for each client whose settings cannot work. The clients are tried with the first topic that
-    works without them, so that a faulty topic is not blamed on them."""
+    """Return each client whose settings cannot work, with the record that it was not judged and why. The clients are
+    tried with the first topic that works without them, so that a faulty topic is not blamed on them."""
 
     def refusal_reason(topic: TopicId | None, tried_clients: Sequence[Client]) -> str:
         """Return why a topic cannot work with these clients; empty if it can."""
@@ -283,8 +290,8 @@ def _downgrade_to_warnings(findings: Sequence[Finding], rules: Collection[str]) 
 
 
 def _attribute_to_missing_nodes(findings: Sequence[Finding]) -> list[Finding]:
-    """Return the findings. If one says that the cluster has too few nodes, those about copies and quorums get a common
-    cause and its fix, so that the screen shows them as one entry."""
+    """Return the findings, with those about copies and quorums attributed to a lack of nodes if one finding reports
+    that lack. They then share its fix and one cause, so that the output shows them as one entry."""
     too_few = next((finding for finding in findings if finding.rule == MistakeKind.TOO_FEW_NODES), None)
     if too_few is None:
         return [*findings]
@@ -299,9 +306,11 @@ def _attribute_to_missing_nodes(findings: Sequence[Finding]) -> list[Finding]:
 
 
 def _combine_findings(specific: Sequence[Finding], common: Sequence[Finding]) -> list[Finding]:
-    """Return the findings of the system's own rules (``specific``), and the ``common`` ones that none of them replaces.
+    """Return the findings of the broker product's own rules (``specific``), and those of the rules for all products
+    (``common``) that no specific finding replaces.
 
-    A specific finding takes over the fixes and the event of the one that it replaces, since only the claims know these.
+    A specific finding takes over the fixes and the failure event of the finding that it replaces, since only the common
+    rules derive these from the topic's guarantees.
     """
     by_rule_and_role = {(finding.rule, finding.role): finding for finding in reversed(common)}
     completed = []
@@ -313,7 +322,8 @@ def _combine_findings(specific: Sequence[Finding], common: Sequence[Finding]) ->
 
 
 def _unjudged_setting_omissions(subject: Subject) -> Iterator[Omission]:
-    """Yield an omission for each setting that may decide a loss, and whose effect the lab does not know."""
+    """Yield a "not judged" record for each of the user's settings that may affect message loss, and whose effect the
+    lab does not know. Such a record keeps the audit from passing."""
     for value in subject.unbuilt.unjudged:
         path = subject.configuration.inventory.paths.get(value.origin.file, NOWHERE.path)
         is_client_setting = subject.values.declared.scope_of(value.key) is Scope.CLIENT
@@ -328,7 +338,8 @@ def _unjudged_setting_omissions(subject: Subject) -> Iterator[Omission]:
 
 
 def _dropped_setting_omissions(subject: Subject) -> Iterator[Omission]:
-    """Yield minor omissions for the settings that the lab leaves out, one for all settings with the same reason."""
+    """Yield "not judged" notes for the user's settings that the lab does not apply, one for all settings with the same
+    reason. They do not affect the exit code."""
     for reason, settings in grouped(subject.unbuilt.dropped, lambda setting: setting.reason).items():
         what = f"the lab leaves out {places_text(setting.key for setting in settings)} ({reason})"
         digest = digest_of(*sorted({f"{setting.key} {setting.digest}" for setting in settings}))
@@ -336,8 +347,8 @@ def _dropped_setting_omissions(subject: Subject) -> Iterator[Omission]:
 
 
 def _possible_events(subject: Subject) -> Iterator[Event]:
-    """Yield the events that apply to a cluster. One that the lab cannot carry out on it (PlanError) is included, since
-    it can still happen to the owner."""
+    """Yield the failure events, such as kill-leader, that can happen to a cluster. An event that the lab cannot carry
+    out (PlanError) is included, since it can still happen in production."""
     target = Target(subject.claims, topology_of(subject.plan), subject.plan.load.route_poll.s)
     for event in events_of(target, subject=subject):
         with contextlib.suppress(NotApplicableError):
@@ -349,8 +360,12 @@ def _possible_events(subject: Subject) -> Iterator[Event]:
 def _complete_forecasts(
     shared: Sequence[Forecast], subject: Subject, harming: Sequence[Finding]
 ) -> tuple[Forecast, ...]:
-    """Return the forecasts of one topic: the ``shared`` ones, and that for absent consumers if it has limits. Each gets
-    the assumptions, the ``harming`` findings and the known defects that concern its event."""
+    """Return the predicted outcome of each failure event for one topic; empty without ``shared`` ones.
+
+    ``shared`` are the predictions that it shares with similar topics. One for absent consumers is added if the topic
+    has limits such as retention. Each prediction gets the assumed values, the ``harming`` findings and the known
+    defects that concern its event.
+    """
     if not shared:
         return ()
     forecasts = [*shared]
@@ -363,8 +378,8 @@ def _complete_forecasts(
 
 
 def _add_conditions(forecasts: Sequence[Forecast], subject: Subject) -> Iterator[Forecast]:
-    """Yield each forecast with the uncertain values that it depends on: those of the consumers if one of these fails in
-    the event, and else those of the brokers."""
+    """Yield each predicted outcome with the assumed values that it depends on, such as acks=1, as its `conditions`.
+    These are the consumers' settings if a consumer fails in the event, and else the brokers' settings."""
     outlook = subject.claims.outlook
     broker_values = tuple(subject.shown(key) for key in outlook.rests_on if subject.is_uncertain(key))
     consumer_values = tuple(subject.shown(key) for key in outlook.consumers_rest_on if subject.is_uncertain(key))

@@ -29,8 +29,8 @@ class LibrarySubject(Subject):
     unknown: frozenset[str] = frozenset()  # the settings whose values in the code the lab cannot resolve
 
     def library_value(self, setting: str) -> ClientValue | None:
-        """Return the value that a client library or its calling code gives a setting; None if there is none, or if
-        advice has replaced it."""
+        """Return the value that a client library or its calling code gives a setting; None if there is none, or if a
+        fix that is being tried has replaced it."""
         value = self.library_values.get(self.name_of(setting)) if setting else None
         return value if value is not None and self.values.has(setting, value.text) else None
 
@@ -83,8 +83,9 @@ def _merge_places(clients: Sequence[Client]) -> Client:
 
 
 def attach_libraries(subject: Subject, clients: Sequence[Client]) -> LibrarySubject:
-    """Return the topic as a `LibrarySubject`, which spells fixes as the libraries of its clients do. Its values are
-    still those of the files; `apply_library_values` adds the libraries' own."""
+    """Return the topic as a `LibrarySubject`, which words its fixes as the libraries of its ``clients`` spell the
+    options. The topic keeps the values of the configuration files; `apply_library_values` adds those of the
+    libraries."""
     shape = subject.shape
     libraries = (client.library for client in clients if client.is_in_code and client.library)
     if load_client := next((library.load_client for library in libraries if library.load_client), ""):
@@ -97,8 +98,11 @@ def attach_libraries(subject: Subject, clients: Sequence[Client]) -> LibrarySubj
 
 
 def _library_fixes(subject: Subject, clients: Sequence[Client]) -> dict[str, Fix]:
-    """Return, by setting, how the clients' libraries spell its safe value. The fix of a value that was found replaces
-    the library's general one, and has that value's lines if the code must change."""
+    """Return, by setting, the fix that sets the safe value as the clients' libraries spell it.
+
+    Each option of a library has a general fix. If a client's actual value has a fix of its own, that one is used
+    instead, with the value's lines if the code must change.
+    """
     fixes = {}
     for client in clients:
         options = client.library.options_at() if client.library else {}
@@ -130,10 +134,11 @@ def apply_library_values(subject: LibrarySubject, clients: Sequence[Client]) -> 
 
 
 def _takes_effect(value: ClientValue, client: Client, subject: Subject) -> bool:
-    """Return whether a value from a client's library or code replaces the one in force.
+    """Return whether a ``value`` from a client's library or code overrides the value that the topic has for that
+    setting so far.
 
-    It never replaces --set. A call or an entry of a file replaces all else; a default or a guess from the code replaces
-    only what no line of a file states.
+    It never overrides --set. A value from a parsed call or from a file overrides anything else. A library's default, or
+    a value that a text search has found, applies only if no line of a file states the setting.
     """
     in_force = subject.values.in_force(value.setting)
     if not value.text or (in_force is not None and in_force.origin.layer is Layer.OPTION):
@@ -146,17 +151,18 @@ def _takes_effect(value: ClientValue, client: Client, subject: Subject) -> bool:
 
 
 def merge_library_result(file_result: JudgedTopic, library_result: JudgedTopic) -> JudgedTopic:
-    """Merge a topic's result without its libraries' values and its result with them.
+    """Merge two results for one topic: ``file_result`` with only the values of the configuration files, and
+    ``library_result`` with those of the client libraries added.
 
-    The forecast is that with the libraries' values. Findings about the cluster come from the files alone, so that a
-    weak client hides none of them, and makes none milder.
+    The predicted losses and the clients' findings come from ``library_result``. Findings about the cluster come from
+    the files alone, so that an unsafe client hides none of them, and makes none milder.
     """
     subject = library_result.subject
     assert isinstance(subject, LibrarySubject)
 
     def still_holds(finding: Finding) -> bool:
-        """Return whether a finding from the files stays: no library sets its setting, or only a call sets that of an
-        error."""
+        """Return whether a finding from the files is kept. It is if no library gives its setting a value, or if it is
+        an error and only a call in the code gives that value."""
         value = subject.library_value(finding.setting)
         return value is None or (finding.is_error and value.evidence is Evidence.CALL)
 
@@ -175,9 +181,10 @@ def merge_library_result(file_result: JudgedTopic, library_result: JudgedTopic) 
 
 
 def _point_at_library(finding: Finding, subject: LibrarySubject) -> Finding:
-    """Return a client's finding at the lines of code or of the build file that it comes from.
+    """Return a client's finding, moved to the lines of code or of the build file from which its value comes.
 
-    It is a warning unless a file of settings states the value. It has no event, since an assessment runs other clients.
+    It is a warning unless a configuration file states the value. It gets no command that reproduces it, since `lab
+    assess` runs the lab's clients and not the user's.
     """
     value = subject.library_value(finding.setting)
     is_in_file = value is not None and value.evidence is Evidence.FILE
@@ -204,8 +211,8 @@ def _is_about_client(finding: Finding, subject: Subject) -> bool:
 
 
 def keep_client_findings(judged: JudgedTopic) -> JudgedTopic:
-    """Drop broker findings and forecasts, for a repository without broker files. The findings about real clients stay,
-    and so do those about what was not judged."""
+    """Return a topic's result without the findings about brokers and without predicted losses, for a repository that
+    has no broker files. The findings about the user's clients stay, and so do those about what was not judged."""
     findings = [
         replace(finding, event="", command="")
         for finding in judged.findings

@@ -28,8 +28,11 @@ SENDS_SURVIVE: Final = f"{Purpose.SENDS} after one failure"
 
 
 def compute_measures(subject: Subject, forecasts: Sequence[Forecast]) -> Measures:
-    """Return a topic's guarantees as comparable values: the possible loss of each event, and safety margins such as the
-    number of replicas. The margins also cover the events with `gates_only_loss`, which get no measure."""
+    """Return a topic's guarantees by title, as values that can be compared with those of another version: the possible
+    loss in each failure event, and safety margins such as the number of replicas.
+
+    An event with `gates_only_loss` gets no entry, since the margins cover it.
+    """
     measures = {
         forecast.event: Measure(forecast.event, _safety_score(forecast), forecast.loss_text)
         for forecast in forecasts
@@ -41,13 +44,14 @@ def compute_measures(subject: Subject, forecasts: Sequence[Forecast]) -> Measure
 
 
 def _safety_score(forecast: Forecast) -> tuple[float, ...]:
-    """Return a value that is greater the less an event can lose. A loss that only the replication lag bounds is taken
-    to be shorter than any timer."""
+    """Return a sort key that is greater the fewer messages a failure can lose. A loss that only the replication lag
+    bounds counts as smaller than any loss that a timer bounds."""
     return (-forecast.loss, -(forecast.bound_s or 0) if forecast.loss is Loss.BOUNDED else 0)
 
 
 def _replication_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
-    """Yield the title and the measure of each guarantee about copies, failover, duplicates and the fsync."""
+    """Yield the title and the comparable value of each guarantee about copies, failover, duplicates and the fsync, such
+    as "replicas" and 3."""
     claims = subject.claims
     needed = claims.needed_replicas
     groups = claims.outlook.independent_groups
@@ -65,8 +69,8 @@ def _replication_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
 
 
 def _quorum_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
-    """Yield titles and measures for each purpose of a quorum, such as sends or failover: whether it survives one
-    failure, and how many members it has."""
+    """Yield the title and the comparable value of each guarantee about quorums. For each purpose of a quorum, such as
+    sends or failover, they say whether it survives one failure, and how many members it has."""
     claims = subject.claims
     for purpose, rule in QUORUM_RULES.items():
         kind = rule.id
@@ -85,8 +89,8 @@ def _quorum_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
 
 
 def _hazard_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
-    """Yield the title and the measure for dead letters, and for the tightest limit of each kind, such as retention. A
-    limit with a dead-letter queue deletes nothing, and counts as no limit."""
+    """Yield the title and the comparable value for the handling of dead letters, and for the tightest limit of each
+    kind, such as retention. A limit with a dead-letter queue deletes nothing, and counts as no limit."""
     outlook = subject.claims.outlook
     if outlook.dead_letters is not None:
         safety = [*DeadLetters].index(outlook.dead_letters)
@@ -103,8 +107,8 @@ def _hazard_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
 
 
 def _placement_measures(subject: Subject) -> Iterator[tuple[str, Measure]]:
-    """Yield the title and the measure of each guarantee about where brokers run: the number of zones (more than three
-    are no better), disruption budgets, and how strictly hosts and zones are kept apart."""
+    """Yield the title and the comparable value of each guarantee about where brokers run: the number of zones (more
+    than three are no better), disruption budgets, and how strictly hosts and zones are kept apart."""
     zones = len({zone.value for zone in known_zones(subject) or subject.configuration.inventory.zones[:1]})
     yield "named zones", Measure("shared-zone", (min(zones, 3),), str(zones))
     if dumped := replica_zones(subject):

@@ -9,8 +9,9 @@ from lab.findings.rule import Match, Rule
 
 
 def _omission_rule(kind: Omitted, finds: str, cost: str, change: str) -> Rule[Omission]:
-    """Return the rule that reports the omissions of one ``kind``: as undecided if they may decide a loss, and else as
-    notes. The texts become the fields of the `Rule`."""
+    """Return the rule that reports one ``kind`` of thing that the audit has not judged, such as an unread file. The
+    finding keeps the audit from passing if that thing may affect message loss, and is a note otherwise. The texts
+    become the fields of the `Rule`."""
 
     def check(omission: Omission) -> Iterator[Match]:
         """Yield a match for an omission if it is of this rule's kind."""

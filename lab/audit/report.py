@@ -47,8 +47,8 @@ def audits_text(
 
 
 def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = False) -> str:
-    """Return the audit of one cluster for a terminal: what was judged, the findings, the forecast, the assumptions and
-    the verdict. With ``shows_all``, no finding is folded."""
+    """Return the audit of one cluster for a terminal: what was judged, the findings, the predicted losses, the
+    assumptions and the verdict. Minor findings are only counted or named, unless ``shows_all``."""
     selection = select_findings(audit, shows_all=shows_all)
     folded = [entry for entry in selection.entries if entry.fold is not Fold.NONE]
     in_full = [entry for entry in selection.entries if entry.fold is Fold.NONE]
@@ -75,8 +75,8 @@ def entry_paragraphs(entries: Sequence[Entry], style: Style) -> list[list[str]]:
 
 
 def audit_markdown(audit: Audit, *, shows_all: bool = False) -> str:
-    """Return the audit of one cluster as Markdown, for a document or a pull request. It folds the same findings as the
-    terminal."""
+    """Return the audit of one cluster as Markdown, for a document or a pull request. As in the terminal, minor findings
+    are only counted or named, unless ``shows_all``."""
     selection = select_findings(audit, shows_all=shows_all)
     assumed = summary.assumed_sentences(audit, shows_all=shows_all)
     blocks = []
@@ -142,8 +142,8 @@ def _opening_finding_lines(audit: Audit, width: int) -> Iterator[str]:
 
 
 def topic_choice(audit: Audit, tried: TopicId | None) -> str:
-    """Return the sentences that say which topic an assessment tries, and which groups of topics have a worse forecast.
-    Empty if the cluster has only one topic."""
+    """Return the sentences that say which topic `lab assess` tests (``tried``), and which groups of topics are
+    predicted to fare worse. Empty if the cluster has only one topic."""
     tried_group = audit.find_group(tried)
     if tried_group is None or tried is None:
         return ""
@@ -229,8 +229,8 @@ def _short_result(audit: Audit) -> str:
 
 
 def _client_warning_ids(audit: Audit) -> str:
-    """Return the ids of the warnings of a cluster that is known only from its clients, separated by commas. They are
-    all that can be said about it. Empty for any other cluster."""
+    """Return the ids of a cluster's warnings, separated by commas, if only its clients are known and not its servers.
+    Nothing else can be said about such a cluster. Empty for any other cluster."""
     if not audit.has_only_clients:
         return ""
     warnings = [entry for entry in select_findings(audit).entries if entry.level == "warning" and not entry.is_omission]
@@ -238,8 +238,8 @@ def _client_warning_ids(audit: Audit) -> str:
 
 
 def _short_forecast(audit: Audit) -> Iterator[list[str]]:
-    """Yield one paragraph with the harmful events of the worst group of topics. Yield nothing for a cache, which has no
-    messages to forecast, or for a cluster that is known only from its clients."""
+    """Yield one paragraph that lists the failures which would lose messages or stop the service, for the worst group of
+    topics. Yield nothing for a cache, which has no messages to lose, or if only the cluster's clients are known."""
     if not audit.groups or cache_evidence(audit) or audit.has_only_clients:
         return
     worst, *others = audit.groups

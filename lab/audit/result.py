@@ -33,8 +33,8 @@ class JudgedTopic:
 
     @property
     def rank(self) -> tuple[int, ...]:
-        """The sort key that puts the worst topic first: by the harm of single failures, then by the loss in all events,
-        and then by the number of findings of each severity."""
+        """The sort key that puts the worst topic first: by the predicted harm of single failures, then by the predicted
+        loss in all failure events, and then by the number of findings of each severity."""
         single = [forecast for forecast in self.forecasts if forecast.is_single_failure]
         worst_single_loss = max((forecast.loss for forecast in single), default=0)
         single_harm = sum(forecast.loss + forecast.service for forecast in single)
@@ -58,8 +58,8 @@ class Group:
 
     @property
     def settings(self) -> list[str]:
-        """The settings on which the group's forecast depends, each as KEY=VALUE. Those of consumers and limits are
-        listed only if the user has given them."""
+        """The settings on which the group's predicted losses depend, each as KEY=VALUE. Settings of consumers, and
+        limits such as retention, are listed only if the user has given them."""
         subject = self.judged.subject
         outlook = subject.claims.outlook
         further = (*outlook.consumers_rest_on, *(hazard.setting for hazard in outlook.hazards))
@@ -127,7 +127,7 @@ class Audit:
 
     @property
     def assumed_values(self) -> list[str]:
-        """The settings that no file gives and on which a forecast rests, each as KEY=VALUE."""
+        """The settings that no file gives and on which a predicted loss depends, each as KEY=VALUE."""
         forecasts = (forecast for group in self.groups for forecast in group.judged.forecasts)
         return [*dict.fromkeys(value for forecast in forecasts for value in forecast.conditions)]
 
@@ -138,7 +138,8 @@ class Audit:
 
     @property
     def guesses(self) -> Mapping[Guess, str]:
-        """What the lab has chosen where neither a file nor an option states it."""
+        """The values, such as the version or the number of nodes, that the lab has guessed because neither a file nor
+        an option states them."""
         return self.configuration.inventory.guesses if self.configuration else {}
 
     def to_json(self) -> dict[str, Any]:
@@ -203,8 +204,8 @@ def merge_findings(findings: Iterable[Finding]) -> tuple[Finding, ...]:
 
 
 def _merge_equal_findings(findings: Sequence[Finding]) -> Finding:
-    """Return one finding for several that say the same. It has the topics, places and affected nodes of all, and so
-    have its fixes."""
+    """Return one finding for several that say the same. It has the topics, places and affected nodes of all of them,
+    and each of its fixes has the places of all."""
     first = findings[0]
     if len(findings) == 1:
         return first

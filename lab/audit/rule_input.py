@@ -53,7 +53,8 @@ def match_at_setting(
 
 
 def _advice_text(subject: Subject, change: Remedy, fixes: Sequence[Fix]) -> str:
-    """Return a remedy as a clause: its topology, its ``fixes``, their known defects, and what clients need for it."""
+    """Return the advice for a ``change`` as one clause: the changed topology, the changed settings (``fixes``), a
+    caveat about known defects that the change brings, and what clients need for it."""
     phrases = [*Remedy(topology=change.topology).phrases(), *map(str, fixes)]
     verb = "run " if change.needs_other_members and MODE not in change.topology else ""
     advice = with_caveat(verb + listed(phrases), subject.plan, change)
@@ -61,8 +62,11 @@ def _advice_text(subject: Subject, change: Remedy, fixes: Sequence[Fix]) -> str:
 
 
 def _setting_places(subject: Subject, setting: str, location: Location | None) -> tuple[Place, ...]:
-    """Return the place that the screen quotes for a setting: the line at ``location`` that gives it, or else the file
-    that lacks it. An empty ``setting`` means the number of nodes. Empty if an option gives the value."""
+    """Return the place that the output quotes for a setting, as a tuple of one: the line at ``location`` that gives the
+    setting, or else the file that lacks it. The tuple is empty if a command-line option gives the value.
+
+    An empty ``setting`` means the number of nodes.
+    """
     inventory = subject.configuration.inventory
     value = subject.values.in_force(setting) if setting else None
     if setting and (value is None or not value.is_given):
@@ -105,8 +109,8 @@ def match_at_places(problem: str, places: Iterable[Place], key: str = "") -> Mat
 
 
 def match_at_fact(problem: str, fact: Fact[Any]) -> Match:
-    """Return a rule's match that points at the line that states a fact of the deployment, or at the resource that
-    leaves it to a default."""
+    """Return a rule's match that points at where a ``fact`` of the deployment, such as its kind of storage, comes from:
+    the line that states it, or the resource that leaves it to a default."""
     match = match_at_places(problem, [fact.place])
     if not fact.default_of:
         return match

@@ -51,16 +51,20 @@ class FixCheck:
         self._changes: dict[tuple[Hashable, str], tuple[str, str]] = {}
 
     def add(self, names: Sequence[str], judged: JudgedTopic) -> None:
-        """Register topics with equal settings, of which ``judged`` is the first. Topics with the same replicas,
-        deciding values and rank form one class, on which a fix is tried only once."""
+        """Register the topics ``names``, which have equal settings; ``judged`` is the result for the first. Topics with
+        the same replicas, safety settings and rank are put into one class, so that a fix is tried only once for all of
+        them."""
         subject = judged.subject
         key = (subject.claims.replicas, *map(subject.shown, subject.claims.outlook.rests_on), judged.rank)
         self._classes.setdefault(key, _TopicClass(judged, [])).names.extend(names)
         self._class_keys |= dict.fromkeys(names, key)
 
     def check_fix(self, finding: Finding) -> Finding:
-        """Return a finding whose fix is reworded if it would harm other topics: it then changes only the finding's own
-        topics, or else names the harm. All topics of the finding must have been added together."""
+        """Return the finding, with its fix reworded if that changes a server setting which would harm other topics. The
+        new fix changes only the finding's own topics, or else names the harm.
+
+        All topics of the finding must have been registered by one call of `add`.
+        """
         if len(self._class_keys) < 2 or not finding.fixes or not finding.topics:
             return finding
         key = (self._class_keys[finding.topics[0]], finding.change)
@@ -70,10 +74,11 @@ class FixCheck:
         return replace(finding, change=f"{change}; {caution}" if caution else change, caution=caution)
 
     def _reword_fix(self, finding: Finding, class_key: Hashable) -> tuple[str, str]:
-        """Return the text of a finding's fix, and a caution, which may be empty. ``class_key`` is that of its topics.
+        """Return a fix for a finding that considers the other topics, and a caution, which may be empty. ``class_key``
+        identifies the class of the finding's own topics.
 
-        If the fix's settings of the servers harm other topics, the text has the corresponding settings of a topic, and
-        the caution says why. Without such settings, the text itself names the harm.
+        If the fix's server settings would harm other topics, the text has the equivalent topic settings instead, and
+        the caution says why. If there are no such settings, the text keeps the fix and names the harm.
         """
         subject = self._classes[class_key].judged.subject
         server_fixes = [fix for fix in finding.fixes if _setting_scope(subject, fix.setting) is Scope.SERVER]
@@ -90,8 +95,8 @@ class FixCheck:
         return f"{finding.change}; but {harm}, so change those first", ""
 
     def _harms_by_class(self, fixes: Iterable[Fix]) -> Mapping[Hashable, str]:
-        """Return a clause about the harm of these fixes for each class of topics that they harm. The answer is
-        cached."""
+        """Return, for each class of similar topics that these fixes would harm, a clause such as "fail with
+        fragile-quorum". The answer is cached."""
         settings = tuple((fix.setting, fix.value) for fix in fixes)
         if settings not in self._harms:
             harms = {

@@ -90,11 +90,12 @@ def _audit_or_report_refusal(
     *,
     is_alone: bool = True,
 ) -> Audit:
-    """Return the audit of one cluster. If its settings are refused, return an audit that has the refusal as a finding,
-    beside those of its single nodes.
+    """Return the audit of one cluster. If its settings are rejected, return an audit whose findings are the reason and
+    the problems of its single nodes.
 
-    Raises PlanError instead if the refusal would be all that is said, since the cluster ``is_alone`` in its source and
-    its nodes are unknown. ``arguments`` are those of `audit_cluster`.
+    Raises PlanError instead if there would be nothing to report but the reason: the cluster ``is_alone`` in the user's
+    files, and its nodes are unknown. ``arguments`` let `lab assess` read the same cluster, for the commands in
+    findings.
     """
     error = cluster.error
     inventory = cluster.inventory or Inventory()

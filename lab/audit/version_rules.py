@@ -106,11 +106,11 @@ RULES: Final = (known_defect, unsafe_operation, deprecated_mode)
 
 
 def version_findings(subjects: Sequence[Subject]) -> list[Finding]:
-    """Return the findings about a cluster's version and mode. ``subjects`` has one topic of each group, the worst
-    first.
+    """Return the findings about a cluster's version and mode. ``subjects`` has one topic of each group with equal
+    guarantees, the weakest first.
 
-    A defect is reported once, for the topic that it harms most. That is often not the worst topic, which is promised
-    the least.
+    A known defect is reported once, for the topic for which it is most severe. That is often not the weakest topic,
+    since a defect matters most where it breaks a strong guarantee.
     """
     defects: dict[str, Finding] = {}
     for finding in (finding for subject in subjects for finding in known_defect.findings(subject)):
@@ -120,7 +120,8 @@ def version_findings(subjects: Sequence[Subject]) -> list[Finding]:
 
 
 def is_broken_promise(finding: Finding) -> bool:
-    """Return whether a finding is about a known defect that breaks what the settings promise."""
+    """Return whether a finding is about a known defect that loses messages although the settings guarantee to keep
+    them."""
     return finding.rule == known_defect.id and finding.severity is BREAKS_PROMISE
 
 
@@ -146,8 +147,8 @@ def _was_seen_only_later(subject: Subject, name: str) -> bool:
 
 
 def _defect_severity(exposure: Exposure) -> Severity:
-    """Return the severity of a known defect: `BREAKS_PROMISE` if it breaks what the settings promise, a warning if only
-    some versions have it, and else a note."""
+    """Return the severity of a known defect: `BREAKS_PROMISE` if it loses messages that the settings guarantee to keep,
+    else a warning if only some versions have it, and else a note."""
     if exposure.breaks_promise:
         return BREAKS_PROMISE
     return Severity.RISK if exposure.loss.affects.first or exposure.loss.affects.last else Severity.FACT

@@ -42,8 +42,9 @@ def containers_configuration(compose: Path, options: RunOptions, topic: str | No
 
 
 def check_against_server(configuration: Configuration) -> Configuration:
-    """Check what only the server or its system file can refuse, and return the configuration. Raises PlanError for a
-    refusal. If the server is not installed, that is only noted in `missing`."""
+    """Return the configuration after the checks that need the installed server, or the Python file that defines a
+    custom system. Raises PlanError if a check fails. If the server is not installed, that is only noted in
+    `missing`."""
     try:
         check_tables(configuration.tables, mistake_source(configuration), may_start=False)
     except SetupError as error:
@@ -58,7 +59,8 @@ def mistake_source(configuration: Configuration) -> Source:
 
 
 def default_configuration(empty: Configuration, options: RunOptions, topic: str | None) -> Configuration:
-    """Return the system's default cluster with the options applied. ``empty`` gives it its name and its files."""
+    """Return the configuration of the system's default cluster, with the command-line options applied. ``empty`` is a
+    configuration without settings, which supplies the name and the list of files."""
     return complete_configuration(replace(empty, tables=default_tables(options)), options, Source(OPTIONS), topic)
 
 
@@ -80,8 +82,9 @@ def plan_configuration(path: Path, options: RunOptions, topic: str | None) -> Co
 def complete_configuration(
     configuration: Configuration, options: RunOptions, source: Source, topic: str | None
 ) -> Configuration:
-    """Apply the options to a configuration, check it, and add sentences about the lab's defaults that it relies on.
-    Raises PlanError, which names the mistakes by ``source``."""
+    """Return the configuration with the command-line options applied, validated, and with sentences about the lab's
+    defaults that it relies on. Raises PlanError; ``source`` lets its message name the files and lines of the
+    mistakes."""
     cluster_tables = {key: table for key, table in configuration.tables.items() if key not in _PER_EVENT_KEYS}
     tables = apply_options(cluster_tables, options)
     assumed = [*_fill_in_version(tables, is_plan=bool(source.tables)), *configuration.assumed]
@@ -97,6 +100,7 @@ def complete_configuration(
     for table, key in settings.replaced_slots():
         tables.get(table, {}).pop(key, None)
         value_origins.pop((table, key), None)
+    # A setting that --set overrules does not come from its line in a file.
     overruled = {settings.declared.name_of(key) for key in parse_properties(options.settings)}
     origins = {
         key: places for key, places in configuration.origins.items() if settings.declared.name_of(key) not in overruled
@@ -107,7 +111,8 @@ def complete_configuration(
 
 
 def _assumed_nodes_sentences(plan: Plan, cluster_table: Mapping[str, Any]) -> list[str]:
-    """Return the sentence that says where the number of nodes comes from, unless the ``cluster_table`` states it."""
+    """Return a sentence that tells the user where the number of nodes comes from, as a list. The list is empty if the
+    plan's [cluster] section, ``cluster_table``, states the number."""
     if product_named(plan.cluster.system).survey is not None:
         return ["The services run as the file says. A first start tells the system, its version and its nodes."]
     if "replicas" in cluster_table or "sizes" in cluster_table:
@@ -116,14 +121,18 @@ def _assumed_nodes_sentences(plan: Plan, cluster_table: Mapping[str, Any]) -> li
 
 
 def _resolve_settings(plan: Plan, origins: Origins) -> Resolved:
-    """Return the values in force. A compose file has none, since only a start tells its settings."""
+    """Return the effective value of each setting of a plan. For a compose file the result is empty, since its settings
+    are known only after its containers have started."""
     product = product_named(plan.cluster.system)
     return Resolved(Declarations()) if product.survey is not None else product.resolved_settings(plan, origins)
 
 
 def _fill_in_version(tables: dict[str, Any], *, is_plan: bool) -> list[str]:
-    """Write a version into ``tables`` if they have none, and return the sentence that says so, as a list. A plan gets
-    the version that `lab run` gives it, and anything else a current release."""
+    """Write a default version into the plan data ``tables`` if it names none. Return a sentence that tells the user
+    this version, as a list; empty if nothing was written.
+
+    A plan file (``is_plan``) gets the version that `lab run` would give it, and anything else a current release.
+    """
     cluster = tables.get("cluster")
     if not isinstance(cluster, dict) or cluster.get("version"):
         return []

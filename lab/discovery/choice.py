@@ -81,8 +81,8 @@ def choose_cluster(survey: Survey, source: Path, wanted: Choice, program: str) -
 
 
 def audited_clusters(survey: Survey, source: Path, wanted: Choice) -> dict[FoundCluster, Choice]:
-    """Return each cluster that an audit reads, with the shortest choice that picks it. Those for development count
-    only if nothing else is deployed. Raises NoSingleCluster if there is none."""
+    """Return each cluster to audit, with the fewest options (--system, --cluster) that select it. Clusters for
+    development count only if no other is deployed. Raises NoSingleCluster if there is none."""
     program = "lab audit"
     try:
         single = choose_cluster(survey, source, wanted, program)
@@ -94,6 +94,7 @@ def audited_clusters(survey: Survey, source: Path, wanted: Choice) -> dict[Found
             raise
         if wanted.cluster != ALL:
             return {cluster: menu.choice(cluster) for cluster in deployed or clusters}
+        # --cluster all must leave one cluster for each system.
         if len({cluster.system for cluster in clusters}) < len(clusters):
             raise
         return {cluster: Choice(cluster.system, ALL) for cluster in clusters}
@@ -101,8 +102,8 @@ def audited_clusters(survey: Survey, source: Path, wanted: Choice) -> dict[Found
 
 
 def _rival_forms(survey: Survey, deployed: Sequence[FoundCluster], unread: Sequence[Unread]) -> list[Unread]:
-    """Return those of the ``unread`` forms, such as charts, that may describe another deployed cluster than the
-    ``deployed`` ones, so that the user must choose."""
+    """Return those ``unread`` descriptions of servers, such as Helm charts, that may deploy a further cluster besides
+    the ``deployed`` ones. If there are any, the lab cannot tell which cluster the user means."""
     forms = [form for form in unread if not is_development(survey.environments[form.names[0]])]
     if not any(cluster.unwrapped.has_servers for cluster in deployed):
         return forms
@@ -111,7 +112,8 @@ def _rival_forms(survey: Survey, deployed: Sequence[FoundCluster], unread: Seque
 
 
 def _note_development_purpose(cluster: FoundCluster) -> FoundCluster:
-    """Return a source's only cluster, with a condition which says that it seems to be for tests or development."""
+    """Return the only cluster in the user's files, with a sentence for its result which says that it seems to be for
+    tests or development."""
     sentence = f"The only cluster in these files seems to be for tests or development: {cluster.names[0]}."
     return prepend_conditions(cluster, [sentence])
 
@@ -136,8 +138,9 @@ class ClusterMenu:
         }
 
     def matching(self, wanted: Choice) -> tuple[list[FoundCluster], list[Unread]]:
-        """Return the clusters and the unread forms that --system and --cluster select. Raises NoSingleCluster if they
-        select nothing, or if several clusters have the name."""
+        """Return the clusters that --system and --cluster select, and the selected descriptions that must be rendered
+        or dumped first, such as Helm charts. Raises NoSingleCluster if nothing is selected, or if several clusters have
+        the name."""
         clusters = [cluster for cluster in self._survey.clusters if wanted.system in (None, cluster.system)]
         unread = [form for form in self._survey.unread if wanted.system in (None, form.system)]
         if not clusters and not unread:
@@ -153,8 +156,9 @@ class ClusterMenu:
         raise self.refusal(problem, named or clusters, () if named else unread)
 
     def choice(self, cluster: FoundCluster) -> Choice:
-        """Return the fewest options that pick a cluster: --system if the source has several systems, and --cluster with
-        an unambiguous label if that system has anything else."""
+        """Return the fewest options that select a cluster. --system is needed if the files have several broker
+        products. --cluster, with an unambiguous label, is needed if the cluster's product has another cluster or an
+        unread file such as a chart."""
         rivals = [other for other in self._survey.clusters if other is not cluster and other.system == cluster.system]
         unread_systems = {form.system for form in self._survey.unread}
         systems = unread_systems | {other.system for other in self._survey.clusters}
@@ -173,8 +177,8 @@ class ClusterMenu:
         return replace(cluster, unwrapped=replace(cluster.unwrapped, assumed=[*sentences, *cluster.unwrapped.assumed]))
 
     def refusal(self, problem: str, clusters: Sequence[FoundCluster], unread: Sequence[Unread]) -> NoSingleCluster:
-        """Return the error that says that the source has a ``problem``, and lists these clusters and unread forms, each
-        with the command to run next."""
+        """Return the error "SOURCE ``problem``", which lists these clusters and the ``unread`` descriptions of servers,
+        such as Helm charts, each with the command to run next."""
         forms = _merge_forms(unread)
         lines = [f"{'standard input' if str(self.source) == '-' else self.source} {problem}"]
         lines += self._cluster_lines(clusters)
@@ -206,10 +210,12 @@ class ClusterMenu:
             yield f"If the folders are the nodes of one cluster, --cluster {ALL} reads them together."
 
     def _form_lines(self, form: Unread, listed: Sequence[Unread]) -> Iterator[str]:
-        """Yield the lines that say what an unread form is, and how to get files from it that the lab reads.
+        """Yield the lines of an error message that say what an unread file is, such as a Helm chart, and how to get
+        files from it that the lab reads.
 
-        A chart with several systems is ``listed`` once for each. All of them get the same lines, which are printed
-        once; the rendered output is then offered as a choice again.
+        ``listed`` has all unread files in the message, and a chart with several systems once for each system. These all
+        get the same lines, which the caller prints once. The user picks the system when the lab reads the rendered
+        output.
         """
         same_files = [
             other for other in listed if other.commands and (other.names, other.commands) == (form.names, form.commands)
@@ -230,8 +236,8 @@ class ClusterMenu:
         yield from (f"It has settings of {name}, which the lab cannot build." for name in form.unbuilt)
 
     def _unrenderable_form_lines(self, form: Unread, subject: str) -> Iterator[str]:
-        """Yield the advice for a form that no known command renders, which is mostly to dump the running cluster.
-        ``subject`` is the clause that says what the form is."""
+        """Yield the advice for a file that no known command renders, such as the definition of a managed service. It is
+        mostly to dump the running cluster. ``subject`` is the clause that says what the file is."""
         if form.form is UnreadForm.OPERATOR:
             yield f"{form.names[0]} is for {form.service}, which the lab does not read. Dump the running cluster."
         elif form.service:
@@ -251,8 +257,9 @@ class ClusterMenu:
 
 
 def _merge_forms(unread: Sequence[Unread]) -> list[Unread]:
-    """Return the unread forms, with those merged that need the same command. A doubtful form is dropped if its system
-    has a certain one."""
+    """Return the unread descriptions of servers (charts, templates and the like) for an error message, with those
+    merged that need the same command. One that only may describe servers is dropped if another certainly describes the
+    same system."""
     certain_systems = {form.system for form in unread if form.is_certain}
     merged: dict[object, Unread] = {}
     for form in sorted(unread, key=lambda form: [*UnreadForm].index(form.form)):

@@ -22,8 +22,9 @@ from lab.systems.registry import readers, recognized_systems
 
 
 def survey_source(listing: Listing, *, as_one: bool = False) -> Survey:
-    """Find the clusters in a source's files, and the forms that must be rendered or dumped first. With ``as_one``, all
-    folders are taken for parts of one cluster, whatever they are called. Raises FormatError."""
+    """Return the clusters in the user's files, and the descriptions of servers that must be rendered or dumped first,
+    such as Helm charts. With ``as_one``, all folders are taken for parts of one cluster, whatever they are called.
+    Raises FormatError."""
     names = [*(file.name for file in listing.files), *listing.unloaded]
     environments = dict.fromkeys(names, "") if as_one or not listing.source.is_dir() else file_environments(names)
     unread = find_unread_files(listing.files)
@@ -61,8 +62,8 @@ def survey_source(listing: Listing, *, as_one: bool = False) -> Survey:
 
 
 def _unrecognized_deployments(files: Sequence[TextFile], native: Mapping[str, Sequence[TextFile]]) -> list[Unread]:
-    """Return an unread form for each manifest or compose file among the ``files`` that seems to run servers, although
-    nothing could unwrap it. ``native`` has the native files of each system."""
+    """Return an `Unread` record for each manifest or compose file that seems to run servers, although no settings could
+    be extracted from it. ``native`` has each system's own configuration files, which are skipped."""
     native_names = {file.name for system_files in native.values() for file in system_files}
     server_names = {
         system: [file.name for file in system_files if readers()[system].is_server(file)]
@@ -79,8 +80,11 @@ def _build_clusters(
     *,
     as_one: bool,
 ) -> list[FoundCluster]:
-    """Return the clusters of all systems, made of the unwrapped ``pieces`` and of each system's ``native`` files.
-    ``remaining`` are all files that were not unwrapped."""
+    """Return the clusters of all systems. They are put together from the ``pieces`` that were extracted from manifests,
+    compose files and dumps, and from each system's own configuration files (``native``).
+
+    ``remaining`` are all files from which no piece was extracted.
+    """
     clusters: list[FoundCluster] = []
     for system in readers():
         system_pieces = [piece for piece in pieces if piece.system == system]
@@ -96,8 +100,11 @@ def _finish_clusters(
     files: Sequence[TextFile],
     environments: Mapping[str, str],
 ) -> list[FoundCluster]:
-    """Return the final clusters of a source. Drop those that are only a part of one of the unread ``forms``, add
-    mounted files and the topics of scripts, and mark the single nodes for development."""
+    """Return the final list of clusters.
+
+    A cluster is dropped if its files are only a part of what an unread chart or template (``forms``) deploys. The
+    others get their mounted files and the topics that scripts create, and single nodes for development are marked.
+    """
     whole = [
         cluster
         for cluster in clusters
@@ -133,10 +140,11 @@ def _node_count(cluster: FoundCluster) -> int:
 
 
 def _supersedes(cluster: FoundCluster, form: Unread, environment: str, rendered: set[str]) -> bool:
-    """Return whether a cluster makes an unread ``form``, such as a chart, unnecessary: it is the dump of what the form
-    deploys, or its output in the same folder or at the top of the source.
+    """Return whether a cluster already shows what an unread chart or template (``form``) deploys, so that the user need
+    not render it. That is so if the cluster is a dump, or the rendered output in the same folder or in the top folder.
 
-    ``environment`` is that of the form, and ``rendered`` has the names of the files that Helm has written.
+    ``environment`` is that of the form, such as "prod", and ``rendered`` has the names of the files that Helm has
+    written.
     """
     if cluster.system != form.system or not cluster.unwrapped.has_servers:
         return False
@@ -153,8 +161,9 @@ def _supersedes(cluster: FoundCluster, form: Unread, environment: str, rendered:
 
 
 def _is_part_of_form(cluster: FoundCluster, form: Unread, environment: str) -> bool:
-    """Return whether a cluster's native files are only a part of what an unread ``form`` deploys, so that judging them
-    alone would give another cluster. ``environment`` is that of the form."""
+    """Return whether a cluster's configuration files are only a part of what an unread chart, template or compose file
+    (``form``) deploys. Judging them alone would then describe a cluster that does not exist. ``environment`` is that of
+    the form, such as "prod"."""
     if cluster.system != form.system or cluster.unwrapped.form is not Form.NATIVE:
         return False
     if not cluster.unwrapped.has_servers:
@@ -173,6 +182,6 @@ def _is_part_of_form(cluster: FoundCluster, form: Unread, environment: str) -> b
 
 
 def _role_folder(name: str) -> str:
-    """Return the folder of a file, without a last step files/ or templates/, in which Ansible and Puppet keep the files
-    of one server."""
+    """Return the folder of a file without a final files/ or templates/: roles/kafka/templates/a.j2 gives roles/kafka.
+    Ansible and Puppet spread the files of one server over these two subfolders."""
     return re.sub(r"(?:^|/)(?:files|templates)$", "", posixpath.dirname(name))

@@ -32,8 +32,8 @@ class FoundCluster:
         return {*self.names, *self.unwrapped.sources, *(file.name for file in files)}
 
     def is_same(self, other: "FoundCluster") -> bool:
-        """Return whether two objects stand for the same cluster, even if choosing it has added sentences to one of
-        them."""
+        """Return whether two objects stand for the same cluster. Identity does not tell, since selecting a cluster may
+        copy it to add sentences for the user."""
         keys = [
             (cluster.system, cluster.environment, cluster.unwrapped.name, cluster.names) for cluster in (self, other)
         ]
@@ -62,8 +62,11 @@ class Survey:
 
     @property
     def sole_decider(self) -> FoundCluster | None:
-        """The cluster that alone gives an audit its exit code: the only deployed one of a system with
-        `DetectionPatterns.decides_alone`, unless it is a dump. None if there is no such cluster."""
+        """The cluster whose audit alone gives the exit code, while all others are only reported; None if there is no
+        such cluster.
+
+        It is the only deployed cluster of a system that has `DetectionPatterns.decides_alone`, and must not be a dump.
+        """
         candidates = [
             cluster
             for cluster in self.clusters
@@ -75,8 +78,9 @@ class Survey:
 
 
 def nearest_clusters(part: FoundCluster, clusters: Sequence[FoundCluster]) -> list[FoundCluster]:
-    """Return the clusters to which a ``part`` (topics, clients or a dump) belongs: those of its environment that share
-    the most folders with it. If none shares a folder, it belongs to all of its environment."""
+    """Return the clusters to which a ``part`` (files of topics or clients, or a dump) belongs: those in its
+    environment, such as "prod", whose paths share the most leading folders with it. If no cluster shares a folder,
+    return all clusters of that environment."""
     candidates = [cluster for cluster in clusters if part.environment in ("", cluster.environment)]
     if len(candidates) < 2 or not part.names:
         return candidates

@@ -41,8 +41,8 @@ _RELEASE: Final = re.compile(r"(?m)^kind: *(?:HelmRelease|HelmChart|Application|
 
 
 def find_helm(files: Sequence[TextFile], unread: UnreadFiles) -> None:
-    """Record in ``unread`` the Helm charts, releases, Helmfiles and values among the files, and withhold from the
-    readers the files that they would misread."""
+    """Record in ``unread`` the Helm charts, releases, Helmfiles and values among the files. Files that could be
+    mistaken for a broker's configuration are added to ``unread.withheld``, so that they are not parsed as one."""
     charts = [file for file in files if file.path.name == CHART]
     for chart in sorted(charts, key=lambda file: len(file.name)):  # an outer chart withholds those inside it
         if chart.name not in unread.withheld:
@@ -67,8 +67,8 @@ def is_rendered(file: TextFile) -> bool:
 
 
 def _record_chart(chart: TextFile, files: Sequence[TextFile], unread: UnreadFiles) -> None:
-    """Record in ``unread`` the chart with this Chart.yaml, and withhold those of the source's files that are its
-    parts."""
+    """Record in ``unread`` the Helm chart whose Chart.yaml is ``chart``. Those ``files`` that are parts of it are added
+    to ``unread.withheld``, so that they are not parsed as a broker's configuration."""
     prefix = chart.name.removesuffix(CHART)
     parts = [file for file in files if file.name.startswith(prefix) and _belongs_to_chart(file, prefix)]
     unread.withheld |= {file.name for file in parts}
@@ -78,7 +78,8 @@ def _record_chart(chart: TextFile, files: Sequence[TextFile], unread: UnreadFile
 
 
 def _helmfile_forms(file: TextFile) -> Iterator[Unread]:
-    """Yield an unread form for each system that a Helmfile deploys, with the command that renders it."""
+    """Yield an `Unread` record for each broker product that a Helmfile deploys, with the command that renders the
+    file."""
     command = _helmfile_command(file.path, "ENVIRONMENT" if "environments:" in file.text else "")
     for system in deployed_systems(file):
         yield Unread(UnreadForm.HELMFILE, system, [file.name], commands=[command])
@@ -106,8 +107,8 @@ def _is_values(file: TextFile) -> bool:
 
 
 def _chart_forms(chart: TextFile, files: Sequence[TextFile]) -> Iterator[Unread]:
-    """Yield an unread form for each system that a chart deploys. ``files`` are its parts. The form has a command to
-    render the chart with each further file of values, and one for its defaults."""
+    """Yield an `Unread` record for each broker product that a Helm chart deploys. ``files`` are the chart's parts. The
+    record has a command that renders the chart with each further file of values, and one for its defaults."""
     folder = chart.path.parent
     beside = [file for file in files if folder in file.path.parents[:2] and file.path.parent.name not in _NO_VALUES]
     values = [file for file in beside if file.name.endswith(YAML) and _is_values(file)]
@@ -138,7 +139,8 @@ def _systems_in_chart(files: Sequence[TextFile]) -> Iterator[str]:
 
 
 def _values_forms(file: TextFile) -> Iterator[Unread]:
-    """Yield an unread form for each system that a file of Helm values outside of any chart configures."""
+    """Yield an `Unread` record, with the command that renders it, for each broker product that a file of Helm values
+    outside of any chart configures."""
     systems = _systems_in_values(file)
     if not systems:
         return
@@ -198,7 +200,7 @@ def _is_for_tool(file: TextFile, text: str) -> bool:
 
 
 def _release_forms(file: TextFile) -> Iterator[Unread]:
-    """Yield an unread form for each broker's chart that a resource of Flux or Argo CD in a manifest installs."""
+    """Yield an `Unread` record for each broker's chart that a Flux or Argo CD resource in a manifest installs."""
     if not deployed_systems(file, "chart|name|repository"):
         return
     for document in documents_of(file.text):

@@ -13,9 +13,10 @@ from lab.systems.registry import readers
 
 
 def join_dumps(clusters: Sequence[FoundCluster]) -> list[FoundCluster]:
-    """Return the clusters with each dump joined to the deployment that it must have come from.
+    """Return the clusters, with each dump of a running cluster merged with the files that have deployed that cluster.
 
-    That is the only deployment near the dump, provided that no other dump has it as its only one, too.
+    They are merged only if the match is unambiguous: exactly one deployment is nearest to the dump, and no other dump
+    has the same match.
     """
     dumps = [cluster for cluster in clusters if cluster.unwrapped.form is Form.DUMP]
     deployments = [cluster for cluster in clusters if cluster not in dumps]
@@ -29,8 +30,8 @@ def join_dumps(clusters: Sequence[FoundCluster]) -> list[FoundCluster]:
 
 
 def _only_deployment_near(dump: FoundCluster, deployments: Sequence[FoundCluster]) -> FoundCluster | None:
-    """Return the deployment that is nearest to a dump and, like it, is or is not for development; None unless there is
-    exactly one."""
+    """Return the deployment whose files are nearest to a dump; None unless there is exactly one. A dump for development
+    matches only deployments for development, and any other dump only the others."""
     same_purpose = [cluster for cluster in deployments if cluster.is_for_development == dump.is_for_development]
     candidates = nearest_clusters(dump, same_purpose)
     return candidates[0] if len(candidates) == 1 else None
@@ -48,9 +49,11 @@ def _merge_dump_with_deployment(dump: FoundCluster, deployment: FoundCluster) ->
 
 
 def join_mounted_files(clusters: Sequence[FoundCluster], files: Sequence[TextFile]) -> list[FoundCluster]:
-    """Return the clusters, with the native files that a faulty compose file mounts joined to its cluster.
+    """Return the clusters, with the configuration files that a faulty compose file mounts moved into that file's
+    cluster.
 
-    Without its mistakes, the compose file would have taken these files, so they are no cluster of their own.
+    A compose file without mistakes takes in its mounted files by itself. Those of a faulty one would otherwise look
+    like a second cluster.
     """
     completed: dict[FoundCluster, FoundCluster] = {}
     absorbed: set[FoundCluster] = set()
@@ -105,8 +108,11 @@ def _servers_missing_from_dump(dump: Unwrapped, deployed: Unwrapped) -> list[Tex
 
 
 def merge_unwrapped(first: Unwrapped, second: Unwrapped) -> Unwrapped:
-    """Merge two unwrapped parts of one cluster. The servers of ``first`` count, and those of ``second`` only fill its
-    gaps. Dumped topics replace declared ones."""
+    """Merge what two sets of files, such as a dump and a manifest, say about one cluster.
+
+    The servers' settings come from ``first``; ``second`` adds only the servers that ``first`` lacks. Dumped topics
+    replace declared ones.
+    """
     dumped_topics = [file for part in (first, second) if part.form is Form.DUMP for file in part.topics]
     missing_servers = _servers_missing_from_dump(first, second)
     open_gaps = [

@@ -66,8 +66,11 @@ def find_kustomizations(files: Sequence[TextFile], unread: UnreadFiles) -> None:
 def _record_kustomization(
     file: TextFile, build: _Build, systems: Sequence[str], names: Sequence[str], unread: UnreadFiles
 ) -> None:
-    """Add to ``unread`` a form for each of the ``systems`` that a kustomization deploys, and withhold its inputs, which
-    have these ``names``. Without systems, one that its path names gets a doubtful form."""
+    """Add to ``unread`` a record with the `kustomize build` command for each of the ``systems`` that a kustomization
+    deploys. Its input files, ``names``, are marked so that they are not parsed unpatched.
+
+    Without ``systems``, a system that the kustomization's path names gets a record that is marked as uncertain.
+    """
     if systems:
         unread.withheld.update(names)
     option = " --enable-helm" if any("helmCharts:" in part.text for part in build.files.values()) else ""
@@ -83,7 +86,7 @@ def _unlisted_manifests(
     builds: dict[TextFile, _Build], source_files: dict[Path, TextFile]
 ) -> Iterator[tuple[str, str]]:
     """Yield the name of each manifest that a kustomization in a folder above it does not list, with the name of that
-    kustomization."""
+    kustomization. Such a manifest may not be deployed."""
     by_folder = {file.path.resolve().parent: file for file, build in builds.items() if len(build.files) < FILES_MAX}
     for path, file in source_files.items():
         above = (by_folder[folder] for folder in path.parents if folder in by_folder)
@@ -99,7 +102,8 @@ def _deployed_by_input(file: TextFile) -> list[str]:
 
 
 def _systems_with_patched_topics(build: _Build) -> Iterator[str]:
-    """Yield the systems that have resources of topics in a build, of a kind that one of its patches may change."""
+    """Yield each system whose topic resources, such as KafkaTopic, are in a kustomize build and may be changed by one
+    of its patches."""
     if not build.patched_kinds:
         return
     for system, reader in readers().items():

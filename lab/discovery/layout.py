@@ -28,10 +28,11 @@ _NODE_WORD: Final = re.compile(
 
 
 def file_environments(names: Collection[str]) -> dict[str, str]:
-    """Return the environment of each file, such as "production"; empty for one that all environments share.
+    """Return the environment of each file by its name, such as "prod" for prod/redis.conf; empty for a file that all
+    environments share.
 
-    Its folders tell that. Its own name counts only beside a variant of it, as redis-prod.conf does beside
-    redis-dev.conf or redis.conf. Alone, test-orders.json is just a topic.
+    The folders tell the environment. The file's own name counts only beside a variant of it, as redis-prod.conf does
+    beside redis-dev.conf or redis.conf. Alone, test-orders.json is just a topic.
     """
     split_names = {name: _split_off_environment(name) for name in names}
     variants: dict[str, set[str]] = {}
@@ -80,7 +81,11 @@ def is_stage(environment: str) -> bool:
 
 def topic_file_environment(name: str, environment: str, system_words: Collection[str]) -> str:
     """Return the ``environment`` of the topic file ``name``, without the words that only happen to be in an
-    application's name, as "docs" is in docs-indexer/. The words of docs/, test-data/ and orders-dev/ stay."""
+    application's name.
+
+    For example, docs-indexer/topics.yaml is not in the environment "docs", and so must not be skipped. The words of
+    docs/, test-data/ and orders-dev/ do name an environment, and stay.
+    """
     incidental: set[str] = set()
     meant: set[str] = set()
     for words in map(_split_words, name.split("/")[:-1]):
@@ -95,18 +100,22 @@ def topic_file_environment(name: str, environment: str, system_words: Collection
 
 
 def cluster_folder_key(name: str, system_words: Collection[str]) -> tuple[str, ...]:
-    """Return the words of a server file's folder that tell its cluster, without those that only tell nodes apart.
+    """Return the words in the folder path of a server's file that identify its cluster, without those that only tell
+    nodes apart.
 
-    orders/redis-1/conf and orders/sentinel have the same key, and cache/redis-1 has another. So has a layout that is
-    named after its masters, such as 2m-2s.
+    Files in orders/redis-1/conf and orders/sentinel both give ("orders",), and one in cache/redis-1 gives ("cache",). A
+    name that counts masters and slaves, such as 2m-2s, also identifies a cluster.
     """
     words = re.findall(r"cluster[-_]?(?:\d+|[a-z]\b)|\b\d+m(?:-\d+s)?\b|[^\W\d_]+", posixpath.dirname(name).lower())
     return tuple(word for word in words if word not in system_words and not _NODE_WORD.fullmatch(word))
 
 
 def nearness(name: str, others: Iterable[str]) -> tuple[int, bool]:
-    """Return how near a file is to the nearest of the ``others``; greater is nearer. The pair has the number of leading
-    folders that they share, and whether that other file lies directly in the last shared one."""
+    """Return a sort key for how near the file ``name`` is to the nearest of the ``others``; greater is nearer.
+
+    The key has the number of leading folders that both paths share, and whether the other file lies directly in the
+    last shared folder. For a/b/x and a/y it is (1, True).
+    """
     folder = name.split("/")[:-1]
     best = (0, False)
     for other_folder in {tuple(other.split("/")[:-1]) for other in others}:

@@ -78,8 +78,8 @@ class Listing:
         return self.source.resolve().name if self.source.is_dir() else self.source.stem
 
     def apply_edits(self, edited: Mapping[Path, bytes]) -> None:
-        """Replace the content of the files that ``edited`` has by their resolved paths, in memory only. One that the
-        listing lacks, such as an included file outside of the source, is added."""
+        """Replace the content of files in memory, without writing to disk. ``edited`` maps resolved paths to the new
+        content. A file that the listing lacks, such as an included one from another folder, is added."""
         paths = [file.path.resolve() for file in self.files]
         self.files = [
             decoded_file(edited[path], file.name, file.path) if path in edited else file
@@ -148,7 +148,8 @@ def mounting_files(source: Path, mounted: Collection[Path]) -> Iterator[TextFile
 
 
 def names_below(folder: Path) -> list[str]:
-    """Return the `Listing.names` of a folder, without opening a file."""
+    """Return the relative paths of the files below a folder, without opening any. Hidden files, backups and the folders
+    of tools are skipped."""
     return [name for name, _ in _walk(folder, "")]
 
 
@@ -167,10 +168,10 @@ def _walk(folder: Path, prefix: str) -> Iterator[tuple[str, str]]:
 
 
 def _should_enter(folder: Path, top: Path) -> bool:
-    """Return whether the walk below ``top`` goes into a folder. Folders of tools and caches are skipped.
+    """Return whether the search for files below ``top`` goes into a folder. Folders of tools and caches are skipped.
 
-    A symbolic link is followed unless it leads back up, or to files that already count for its environment under their
-    own names.
+    A symbolic link is followed, unless it leads to a folder above itself, or to files that the search finds anyway and
+    that already apply to the link's environment, such as "prod".
     """
     if _SKIPPED_FOLDERS.fullmatch(folder.name):
         return False

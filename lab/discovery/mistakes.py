@@ -21,10 +21,11 @@ ADMISSION_ASSUMED: Final = (
 
 
 def apply_mistakes(reading: Reading) -> None:
-    """Give the lab's cluster the setup mistakes that a reader has found, such as equal ids, in ``cluster.node_values``.
+    """Make the lab's cluster reproduce the setup mistakes in the user's files, such as equal node ids, by writing them
+    into ``cluster.node_values``.
 
-    A mistake that cannot be rebuilt becomes an assumption, or marks the cluster as one that the lab cannot build. The
-    reader must have set the numbers of nodes.
+    A mistake that cannot be reproduced is listed as an assumption, or marks the cluster as one that the lab cannot
+    build. The numbers of nodes must already be set in ``reading``.
     """
     cluster = reading.tables["cluster"]
     if cluster.get("replicas", 1) > 1:

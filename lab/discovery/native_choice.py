@@ -21,8 +21,11 @@ NAMED_MAX: Final = 5
 
 
 def choose_native_cluster(listing: Listing, survey: Survey, wanted: Choice, program: str) -> FoundCluster | None:
-    """Return the cluster that a folder's native files describe, although charts or other clusters lie beside them; its
-    conditions name what is left out. None if the native files belong to several systems or clusters."""
+    """Return the one cluster that the broker's own configuration files in a folder describe, such as server.properties,
+    even if charts or other clusters lie beside them. Its conditions tell the user what is left out.
+
+    Return None if these files belong to several systems or clusters.
+    """
     if wanted.cluster not in (None, ALL) or not listing.source.is_dir():
         return None
     files = [file for file in listing.files if file.name not in survey.withheld]
@@ -32,6 +35,7 @@ def choose_native_cluster(listing: Listing, survey: Survey, wanted: Choice, prog
     ((system, names),) = native.items()
     candidates = _deployed_clusters_using(survey, system, names)
     is_plain = all(cluster.unwrapped.form is not Form.DUMP for cluster in candidates)
+    # Search again without the compose files and manifests, which may have taken or split up the native files.
     if len(candidates) != 1 and is_plain and not readers()[system].signs.decides_alone:
         plain = [file for file in files if not is_compose(file) and not is_manifest(file)]
         plain = [file for file in plain if may_be_configuration(file)]
@@ -46,8 +50,10 @@ def choose_native_cluster(listing: Listing, survey: Survey, wanted: Choice, prog
 
 
 def _native_names_by_system(files: Sequence[TextFile], wanted_system: str | None) -> dict[str, set[str]]:
-    """Return the names of each system's native files, or only those of ``wanted_system``. For some systems, Spring's
-    settings alone do not count (see `DetectionPatterns.clients_are_rivals`)."""
+    """Return the names of each broker product's own configuration files, or only those of ``wanted_system``.
+
+    A product that has only Spring files is left out, unless its `DetectionPatterns.clients_are_rivals` is set.
+    """
     recognized = recognized_systems([file for file in files if may_be_configuration(file)])
     return {
         system: {file.name for file in system_files}

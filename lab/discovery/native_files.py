@@ -52,8 +52,9 @@ class NativeFileSorter:
         return [self._attach_parts(cluster, parts_by_cluster[cluster], clusters) for cluster in clusters]
 
     def _server_clusters(self, pieces: Sequence[FoundCluster], as_one: bool) -> list[FoundCluster]:
-        """Return a cluster for each unwrapped piece with servers and for each group of native servers, with dumps
-        joined to their deployments."""
+        """Return the clusters that have servers: one for each of the ``pieces`` from manifests, compose files and
+        dumps, and one for each group of servers' configuration files. A dump is merged with the files that have
+        deployed its cluster."""
         groups = server_groups(self._servers, self._reader.signs, self._environments)
         if as_one and self._servers:
             groups = [self._servers]
@@ -61,18 +62,19 @@ class NativeFileSorter:
         return join_dumps([*unwrapped, *self._join_coordinators(groups)])
 
     def _serverless_parts(self, pieces: Sequence[FoundCluster], clusters: Sequence[FoundCluster]) -> list[FoundCluster]:
-        """Return the topics and clients that come without servers, each part with the environment in which its cluster
-        is to be found."""
+        """Return the topics and clients that are described apart from any server, as parts that still need a cluster.
+        Each part has the environment, such as "prod", in which to look for that cluster."""
         parts = [part for piece in pieces if not piece.unwrapped.has_servers for part in _split_by_folder(piece)]
         parts += map(self._file_part, self._topics_and_clients)
         has_stages = any(item.environment and not item.is_for_development for item in (*clusters, *parts))
         return [_assign_to_owner(self._correct_environment(part, clusters), clusters, has_stages) for part in parts]
 
     def _correct_environment(self, part: FoundCluster, clusters: Sequence[FoundCluster]) -> FoundCluster:
-        """Return a part with topics or clients, without the words of its environment that only belong to an
-        application's name. It is thus skipped only if its folder is clearly not deployed.
+        """Return a ``part`` (files of topics or clients) without the words in its environment that only belong to an
+        application's name, as "docs" does in docs-indexer/. The part is then skipped only if its folder is clearly not
+        deployed.
 
-        It stays as it is if it shares a folder for development with servers.
+        A part that shares a folder for development with servers is returned unchanged.
         """
         if not part.names or not part.environment:
             return part
@@ -124,8 +126,9 @@ class NativeFileSorter:
     def _add_environment_clusters(
         self, clusters: Sequence[FoundCluster], parts: Sequence[FoundCluster]
     ) -> list[FoundCluster]:
-        """Return the clusters, with further ones for each environment that has only topics or clients (``parts``). Such
-        an environment gets a copy of the shared servers, or else default servers."""
+        """Return the clusters, with further ones for each environment, such as "prod", that has topics or clients
+        (``parts``) but no servers. Such an environment gets a copy of the servers that all environments share, or else
+        default servers."""
         shared = [cluster for cluster in clusters if not cluster.environment]
         serverless = dict.fromkeys(part.environment for part in parts if not nearest_clusters(part, clusters))
         deployed = [environment for environment in serverless if environment and not is_development(environment)]
@@ -146,8 +149,9 @@ class NativeFileSorter:
     def _attach_parts(
         self, cluster: FoundCluster, parts: Sequence[FoundCluster], clusters: Sequence[FoundCluster]
     ) -> FoundCluster:
-        """Return a cluster with its topics and clients (``parts``). Native servers also get the files that they may
-        include or be started by. ``clusters`` are all of the system."""
+        """Return a cluster with its topics and clients (``parts``) added. If its servers have plain configuration
+        files, it also gets the files that these may include, and the scripts that may start them. ``clusters`` are all
+        clusters of the system."""
         unwrapped = cluster.unwrapped
         for part in parts:
             if part.unwrapped.form is not Form.NATIVE:
@@ -182,11 +186,11 @@ def _owner_clusters(part: FoundCluster, clusters: Sequence[FoundCluster]) -> lis
 
 
 def _assign_to_owner(part: FoundCluster, clusters: Sequence[FoundCluster], has_stages: bool) -> FoundCluster:
-    """Return a part with topics, moved to the shared environment if it names a deployed cluster as its owner but lies
-    in a folder such as docs/.
+    """Return a ``part`` with topic resources, with its environment cleared if it lies in a folder such as docs/ but
+    names a deployed cluster as its owner. It then counts for that cluster, and is not skipped.
 
-    If the source ``has_stages`` such as prod/, then dev/ is not moved: it is another stage, whose cluster may have the
-    same name.
+    If the files have stages such as prod/ (``has_stages``), a part in dev/ keeps its environment: it is for another
+    stage, whose cluster may have the same name.
     """
     owners = _owner_clusters(part, clusters)
     if not owners:

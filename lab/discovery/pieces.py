@@ -14,11 +14,11 @@ from lab.systems.registry import product_named, readers
 
 
 def unwrap_environments(files: Sequence[TextFile], environments: Mapping[str, str]) -> Iterator[FoundCluster]:
-    """Yield the clusters and topics that the manifests, compose files and dumps of each environment describe, and last
-    those of the shared files.
+    """Yield the clusters and topics that manifests, compose files and dumps describe: first for each environment, such
+    as "prod", and last for the files that all environments share.
 
-    Manifests that are incomplete alone are unwrapped again together with the shared files. A FormatError in an
-    environment for development only skips that environment.
+    An environment's manifests that are incomplete alone are read again together with the shared files. A FormatError in
+    an environment for development only skips that environment.
     """
     files_by_environment = grouped(files, lambda file: environments[file.name])
     shared_files = files_by_environment.pop("", [])
@@ -47,8 +47,9 @@ def unwrap_environments(files: Sequence[TextFile], environments: Mapping[str, st
 def _completed_pieces(
     retried: Sequence[FoundCluster], incomplete: Sequence[FoundCluster], environments: Mapping[str, str]
 ) -> dict[tuple[str, str], FoundCluster]:
-    """Return, by system and name, those ``retried`` pieces that replace an ``incomplete`` one. They must have no
-    mistake, and use at least one file that is not shared."""
+    """Return, by system and name, the clusters that were ``incomplete`` and have no mistake after being read again
+    (``retried``) with both the shared files and those of an environment. Each must use at least one file of the
+    environment."""
     incomplete_keys = {*map(_piece_key, incomplete)}
     return {
         _piece_key(piece): piece
@@ -60,8 +61,12 @@ def _completed_pieces(
 
 
 def separate_dumps(piece: FoundCluster, files: Sequence[TextFile]) -> list[FoundCluster]:
-    """Return a piece, split into several if it is the dumps of several clusters: the same outputs repeat in folders
-    that are not those of nodes. Names do not tell, since the servers of two clusters may have the same ones."""
+    """Return ``piece`` split into one for each cluster if it holds the dumps of several clusters, and else as a list of
+    one.
+
+    That is the case if the same file names repeat in folders that are not merely those of different nodes. The servers'
+    names do not tell, since two clusters may use the same ones.
+    """
     folder_keys = {name: cluster_folder_key(name, readers()[piece.system].signs.words) for name in sorted(piece.names)}
     outputs = {(key, posixpath.basename(name)) for name, key in folder_keys.items()}
     if piece.unwrapped.form is not Form.DUMP or len(outputs) == len({name for _, name in outputs}):
@@ -92,8 +97,8 @@ def _add_mounted_files(environment_files: Sequence[TextFile], files: Sequence[Te
 
 
 def _unwrap(files: Sequence[TextFile], environment: str) -> list[FoundCluster]:
-    """Run the unwrappers of all systems on the files of one environment, and return each cluster or set of topics that
-    they find."""
+    """Return each cluster or set of topics that any system finds in the manifests, compose files and dumps among the
+    ``files`` of one environment."""
     source_files = SourceFiles(files)
     return [
         FoundCluster(system=system, environment=environment, unwrapped=piece, names=_main_file_first(piece))

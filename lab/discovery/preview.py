@@ -11,8 +11,8 @@ from lab.systems.config_parsing.configuration import Configuration
 
 
 def configuration_text(configuration: Configuration) -> str:
-    """Return the output of a dry run: what was read, assumed, replaced and left out, and the tables of the cluster that
-    every event gets."""
+    """Return the output of a dry run: what was read, assumed, replaced and left out, and then, as TOML, the cluster
+    that the lab would build for each failure event."""
     lists = {
         "Files that were read": configuration.files,
         "Settings that decide": [*map(str, configuration.deciding_settings)],

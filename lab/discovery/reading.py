@@ -68,13 +68,15 @@ def read_configuration(
     for_run: bool = False,
     program: str = "",
 ) -> Configuration:
-    """Return the cluster that ``source`` describes; without one, the default cluster of ``system``.
+    """Return the cluster that ``source`` (configuration files, a compose file or a plan) describes; without a source,
+    the default cluster of ``system``. Nothing is started and no file is changed. Raises PlanError with all mistakes.
 
-    ``settings`` are texts KEY=VALUE that overrule the source, as ``version``, ``mode`` and ``replicas`` do.
-    ``cluster`` picks one of several; ``program`` begins the commands that a refusal suggests for them.
-    Without ``with_server``, nothing is checked that needs the server, and a compose file is read like any
-    other. ``for_run`` replaces a version that cannot be had. Nothing is started and no file is changed. Raises
-    PlanError with all mistakes.
+    ``settings`` are texts KEY=VALUE that overrule the source, as ``version``, ``mode`` and ``replicas`` do. ``cluster``
+    picks one of several clusters. ``program``, such as "lab assess", begins the commands that an error message
+    suggests.
+
+    Without ``with_server``, nothing is checked that needs the server, and a compose file is read as text instead of
+    being run. With ``for_run``, a version that cannot be obtained is replaced by a similar one.
     """
     _check_replicas(replicas)
     named = Named(
@@ -134,10 +136,12 @@ def _read_single_cluster(named: Named, source: Path | None, zones: str | None) -
 def _read_candidates(
     candidates: Sequence[tuple[UsersCluster, Choice]], named: Named, zones: str | None
 ) -> list[SourceCluster]:
-    """Read the clusters that were found in a source, and note which of them count for the exit code.
+    """Read the clusters that were found in the user's files, and return them with `decides` set on those that count for
+    the exit code.
 
-    If one cluster decides alone, no other counts. A cluster that only applications show does not count beside one that
-    files describe, and is skipped if options are given, since these are meant for the described ones.
+    If a cluster `is_sole_decider`, no other counts. A cluster that is known only from client libraries does not count
+    beside one that files describe. It is skipped if options such as --set are given, since these are meant for the
+    described clusters.
     """
     described = [(cluster, choice) for cluster, choice in candidates if not cluster.found.is_of_applications]
     if described and (named.settings or named.mode or named.replicas or named.version or named.topic or zones):
@@ -192,8 +196,8 @@ def _try_reading(cluster: UsersCluster, named: Named, zones: str | None) -> Sour
 
 
 def _select_by_topic(clusters: list[SourceCluster], topic: str) -> list[SourceCluster]:
-    """Return the clusters that --topic selects: those whose files have the topic, or else all that could be read, since
-    they take any topic. Clusters whose topics are unknown stay, too.
+    """Return the clusters that --topic selects: those whose files have the topic. If none has it, return all clusters
+    that could be read, since these accept any topic name. Clusters whose topics are unknown are always included.
 
     Raises PlanError if there are several clusters and none has the topic or can be read.
     """
@@ -232,8 +236,11 @@ def _read_named(
     named: Named, edited: Mapping[Path, bytes] | None, *, with_server: bool, for_run: bool
 ) -> Configuration:
     """Return the one cluster that the user has named: from configuration files if the source has any, and else from a
-    compose file, a plan or the options. ``edited`` replaces the content of files; the flags are those of
-    `read_configuration`."""
+    compose file, a plan or the options.
+
+    ``edited`` replaces the content of files. ``with_server`` allows checks that need the server, and running a compose
+    file. With ``for_run``, a version that cannot be obtained is replaced.
+    """
     source = named.source
     if source is not None and _has_users_files(source, runs_containers=with_server):
         wanted = Choice(named.system, named.cluster)
@@ -269,8 +276,12 @@ def _read_plan_or_options(named: Named, source: Path | None) -> Configuration:
 
 
 def _prefer_fetched_release(assumed: Configuration, named: Named) -> Configuration:
-    """Return the cluster read again with the release that `lab fetch` has already brought, which spares a download. If
-    anything names a version, or the settings do not work with that release, return ``assumed`` unchanged."""
+    """Return the cluster read again with the release that `lab fetch` has already downloaded, in place of the default
+    release in ``assumed``. That spares a download.
+
+    If the user's files or options name a version, or the settings do not work with the downloaded release, return
+    ``assumed`` unchanged.
+    """
     cluster = assumed.tables["cluster"]
     is_plan = named.source is not None and not _has_users_files(named.source, runs_containers=True)
     if is_plan or named.version or assumed.deployment.version is not None or not cluster.get("version"):

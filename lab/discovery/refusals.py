@@ -27,7 +27,8 @@ _RENDERED: Final = {
 
 
 def refuse_unknown_brokers(brokers: Sequence[UnknownBroker]) -> None:
-    """Raise NoSingleCluster, which names these brokers that the lab does not know, unless there are none."""
+    """Raise NoSingleCluster with a message that lists these ``brokers``, which the lab does not know. Do nothing if
+    there are none."""
     if brokers:
         omissions = [broker.omission(Weight.DECIDING) for broker in brokers[:UNREAD_MAX]]
         lines = [f"{omission.place}: {omission.what}" for omission in omissions]

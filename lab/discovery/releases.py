@@ -50,8 +50,8 @@ def choose_available_release(wanted: Configuration, read: Callable[[str], Config
 
 
 def warn_of_assumed_version(assumed: Configuration) -> Configuration:
-    """Return a configuration whose version is assumed, with a condition that says so if an acknowledgement means more
-    or less in the major version before."""
+    """Return a configuration whose version is only assumed, with a warning added if the previous major version would
+    acknowledge messages at another point: with other numbers of copies, or before or after a write or an fsync."""
     cluster = assumed.tables["cluster"]
     if (former := former_major_release(cluster["system"], cluster["version"])) is None:
         return assumed
@@ -66,7 +66,8 @@ def warn_of_assumed_version(assumed: Configuration) -> Configuration:
 
 
 def _release_behaviour(configuration: Configuration) -> _ReleaseBehaviour:
-    """Return the claims, the deciding values and the known losses that a configuration has with its release."""
+    """Return what must be equal for one release to run in place of another: the guarantees, the values of the settings
+    that affect message loss, and which known defects apply. All are for this configuration with its release."""
     plan = plan_of_tables(configuration.tables, mistake_source(configuration))
     product = product_named(plan.cluster.system)
     claims = product.stated_claims(plan, product.resolved_settings(plan))

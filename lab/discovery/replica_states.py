@@ -11,8 +11,12 @@ from lab.systems.config_parsing.inventory import Inventory, ReplicaZones
 
 
 def apply_replica_states(deployment: Deployment, inventory: Inventory) -> None:
-    """Note in the inventory the zones of each topic's most crowded partition, as a dump shows them. Topics with equal
-    settings get different signatures if their replicas' zones or outages differ, so that each is judged."""
+    """Record in ``inventory``, for each topic in a dump, the zones of the partition whose replicas are most
+    concentrated in one zone.
+
+    Topics with equal settings may be judged only once. Their replicas' zones and outages are therefore added to the
+    values in `Inventory.topics`, so that topics which differ in these are each judged.
+    """
     for replicas in deployment.replica_lists:
         if all(node in inventory.zones_by_node for node in replicas.nodes):
             zones = tuple(inventory.zones_by_node[node] for node in replicas.nodes)

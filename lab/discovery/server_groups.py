@@ -54,8 +54,8 @@ def server_groups(
 
 
 def _split_alternatives(files: list[TextFile], signs: DetectionPatterns) -> list[list[TextFile]]:
-    """Return the files of similar folders as one list, or as one list for each folder if every folder has all the
-    servers of a cluster, and so is an alternative setup."""
+    """Return server files from similar folders as one cluster (one list), or as one list for each folder. They are
+    split if every folder has the same complete set of servers, since the folders are then alternative setups."""
     folders = grouped(files, lambda file: posixpath.dirname(file.name))
     members = {frozenset(_build_group(folder_files, "", 0, signs).members) for folder_files in folders.values()}
     are_copies = len(members) == 1 and len(members.pop()) > SERVERS_OF_A_HOST
@@ -63,10 +63,11 @@ def _split_alternatives(files: list[TextFile], signs: DetectionPatterns) -> list
 
 
 def _build_group(files: list[TextFile], environment: str, depth: int, signs: DetectionPatterns) -> _Group:
-    """Return a group of server files, with the servers' names and the ties by which other groups may join it.
+    """Return a group of server files, with the servers' names and the `ties`: values such as peer addresses, by which
+    groups of the same cluster are recognized.
 
-    If a file tells only its peers, these tie just the small folders of hosts that lie side by side, at the same
-    ``depth``.
+    If a file names only its peers and not its own server, the peers count only for a small group, such as the files of
+    one host. They tie it only to groups whose folders have the same ``depth``.
     """
     group = _Group(files, set(), set())
     for text in map(plain_text, files):

@@ -46,10 +46,11 @@ def _is_emptied_by_restart(nodes: NodeSet, storage: Fact[Storage]) -> bool:
 
 
 def _emptied_node_count(size: int, emptied: Sequence[NodeSet], node_sets: Sequence[NodeSet]) -> int:
-    """Return how many of the last nodes in the lab's group of ``size`` get ephemeral storage: the same share as the
-    ``emptied`` sets have among all ``node_sets``.
+    """Return how many of the lab's ``size`` nodes lose their data in a restart: the same share as the user's
+    ``emptied`` sets of nodes have among all ``node_sets``.
 
-    The first set may have the masters, which are the lab's first nodes. If that set is emptied, all nodes are.
+    The lab empties its last nodes, and its first nodes are the masters. The user's first set may hold the masters, so
+    if that set is emptied, all nodes are.
     """
     if emptied[0] is node_sets[0]:
         return size

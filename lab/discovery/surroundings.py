@@ -9,8 +9,9 @@ from lab.systems.config_parsing.unwrapping import Surroundings
 
 
 def find_surroundings(cluster: FoundCluster, listing: Listing, survey: Survey) -> Surroundings:
-    """Return the files around a cluster in which its applications may name it, both the loaded ones and the programs
-    that are not loaded."""
+    """Return the files that may refer to a cluster, such as the settings and programs of its applications: the loaded
+    files, and the paths of those that are not loaded. Files that belong to another cluster or environment are left
+    out."""
     rivals = [other for other in survey.clusters if other.system == cluster.system and not other.is_same(cluster)]
     rival_names = {name for rival in rivals for name in rival.names} - {*cluster.names}
     belongs = partial(_is_around_cluster, cluster=cluster, rival_names=rival_names, survey=survey)
@@ -23,8 +24,9 @@ def find_surroundings(cluster: FoundCluster, listing: Listing, survey: Survey) -
 
 
 def _is_around_cluster(name: str, cluster: FoundCluster, rival_names: set[str], survey: Survey) -> bool:
-    """Return whether a file is of a cluster's environment, and neither defines another cluster of its system
-    (``rival_names``) nor is nearer to one. A file for development counts only for such a cluster."""
+    """Return whether the file ``name`` may refer to a cluster. It must be in the cluster's environment or a shared one,
+    and must neither be among the files of the system's other clusters (``rival_names``) nor lie nearer to them. A file
+    for development counts only for a cluster for development."""
     if name in cluster.names:
         return True
     folder, _, base = name.rpartition("/")

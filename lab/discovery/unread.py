@@ -91,8 +91,8 @@ def deployed_systems(file: TextFile, keys: str = "image|repository|chart") -> li
 
 
 def named_systems(path: Path, folders: int) -> list[str]:
-    """Return the systems that a file's name has. If it has none, return those in the name of the nearest folder that
-    has any, going at most ``folders`` levels up."""
+    """Return the broker products that a file's name mentions, such as kafka in kafka-values.yaml. If it mentions none,
+    return those in the name of the nearest folder that does, going at most ``folders`` levels up."""
     for step in reversed((*_real_folder(path.parent.absolute()).parts, path.name)[-1 - folders :]):
         if systems := [name for name, reader in readers().items() if reader.signs.is_named_in(step)]:
             return systems

@@ -38,8 +38,9 @@ _BY_ENDING: Final = {
 
 
 def find_unread_files(files: Sequence[TextFile]) -> UnreadFiles:
-    """Return the charts, kustomizations, templates and other forms among the files that must be rendered or dumped
-    first, and the files that no reader may get."""
+    """Return the Helm charts, kustomizations, templates and other descriptions of servers that must be rendered or
+    dumped before the lab can read them. The result also names the files that must not be parsed as a broker's
+    configuration."""
     unread = UnreadFiles()
     find_helm(files, unread)
     find_kustomizations(files, unread)
@@ -56,8 +57,8 @@ def find_unread_files(files: Sequence[TextFile]) -> UnreadFiles:
 
 
 def unknown_deployments(file: TextFile, servers: Mapping[str, Sequence[str]]) -> Iterator[Unread]:
-    """Yield an unread form for each system whose servers a manifest or a compose file seems to run, although no
-    unwrapper has taken it. ``servers`` has the names of each system's native server files."""
+    """Yield an `Unread` record for each system whose servers a manifest or a compose file seems to run, although no
+    settings could be extracted from the file. ``servers`` has the names of each system's server configuration files."""
     if is_compose(file) and "compose" in file.path.name:
         mounted = mounted_names(file)
         for system, names in servers.items():
@@ -72,8 +73,8 @@ def unknown_deployments(file: TextFile, servers: Mapping[str, Sequence[str]]) ->
 
 
 def _unread_operators(file: TextFile) -> Iterator[Unread]:
-    """Yield an unread form for each operator that the lab does not read and that has resources in a file. It counts
-    even if the same file has another cluster."""
+    """Yield an `Unread` record for each Kubernetes operator whose resources are in a file and that the lab cannot read.
+    It is yielded even if the same file has another cluster that the lab can read."""
     for system, reader in readers().items():
         for operator, group in reader.signs.unread_operators.items():
             if group in file.text and re.search(rf"""apiversion["']? *: *["']?{re.escape(group)}/""", plain_text(file)):
@@ -126,8 +127,11 @@ def _is_template(file: TextFile) -> bool:
 
 
 def _file_forms(file: TextFile, form: UnreadForm) -> Iterator[Unread]:
-    """Yield an unread form for each system whose servers a file of this kind (``form``) describes. It is certain only
-    if the file has settings or images of servers, and is no mere script."""
+    """Yield an `Unread` record for each system whose servers a file describes. ``form`` is the kind of file, such as a
+    template or Terraform.
+
+    The record is marked as certain only if the file has settings or images of servers, and is no mere script.
+    """
     text = plain_text(file)
     if form in (UnreadForm.TERRAFORM, UnreadForm.PROGRAM) and (managed := [*_managed_services(file, text)]):
         yield from managed

@@ -90,10 +90,11 @@ def find_users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster
 def _load_and_survey(
     source: Path, wanted: Choice, edited: Mapping[Path, bytes]
 ) -> tuple[Listing, Survey, dict[str, list[int]]]:
-    """Load the files of a source, with the contents in ``edited``, and find its clusters. Raises PlanError.
+    """Return the loaded files of a source, the clusters found in them, and by file name the lines with a no-break space
+    beside a key. ``edited`` replaces the content of files. Raises PlanError.
 
-    No-break spaces beside keys are replaced, so that the files are still recognized. The third result has their lines,
-    by file.
+    In such files the no-break spaces are replaced, so that the files are still recognized and the mistake can be
+    reported.
     """
     listing = load_listing(source)
     if edited:
@@ -116,8 +117,9 @@ def is_compose_file(path: Path) -> bool:
 
 
 def find_compose_file(source: Path, system: str | None = None, program: str = "lab assess") -> Path:
-    """Return the compose file of a source in which no broker was recognized. Raises NoSingleCluster, with the commands
-    to run next, unless it has exactly one, and that has a standard name."""
+    """Return the compose file to run from a folder in which no broker was recognized. Raises NoSingleCluster, with the
+    commands to run next, unless the folder has exactly one compose file and that has a standard name such as
+    compose.yaml."""
     compose_files = [path for path in sorted(source.glob("*compose*.y*ml")) if ".override." not in path.name]
     if len(compose_files) == 1 and compose_files[0].name in COMPOSE_NAMES:
         return compose_files[0]

@@ -77,6 +77,7 @@ class UsersCluster:
         self._raise_mistakes(self.found.unwrapped.mistakes)
         self._raise_mistakes([f"{gap.where}: {gap}" for gap in self.found.unwrapped.gaps if gap.stops])
         reading = self._read(options, topic)
+        # An audit of all topics still judges the servers if the topics that scripts create are invalid.
         if not (topic or self.builds) and (refusals := refused_topic_omissions(self.found.scripted, reading.inventory)):
             return self._read_without_scripted_topics(options, topic, refusals)
         nodes = reading.tables["cluster"]["replicas"]
@@ -88,8 +89,9 @@ class UsersCluster:
     def _read_without_scripted_topics(
         self, options: RunOptions, topic: str | None, refusals: Sequence[Omission]
     ) -> Configuration:
-        """Read the cluster again without the topics that scripts create, since these cannot work on it. ``refusals``
-        say so in the result, and the servers are still judged."""
+        """Return the cluster's configuration without the topics that scripts create, so that its servers can still be
+        judged when those topics have invalid settings. ``refusals`` are the "not judged" records for the topics, which
+        are added to the result."""
         unwrapped = replace(self.found.unwrapped, omissions=[*self.found.unwrapped.omissions, *refusals])
         servers_alone = replace(self, found=replace(self.found, unwrapped=unwrapped, scripted=()))
         try:
@@ -98,8 +100,8 @@ class UsersCluster:
             self.inventory = servers_alone.inventory
 
     def _to_configuration(self, reading: Reading, real_nodes: int) -> Configuration:
-        """Return a finished reading as a `Configuration`, with printable texts. ``real_nodes`` is the size of the
-        user's cluster, which the reading may have reduced."""
+        """Convert the result of reading the cluster's files into a `Configuration`, with control characters in its
+        texts escaped. ``real_nodes`` is the size of the user's cluster, which ``reading`` may have scaled down."""
         names_read = self._names_read(reading)
         left_out = [*self.found.unwrapped.left_out, *reading.left_out, *self._unread_files_sentences(names_read)]
         return Configuration(
@@ -130,8 +132,9 @@ class UsersCluster:
         return self.listing.source / names[0] if names and self.builds and self.listing.source.is_dir() else None
 
     def _read(self, options: RunOptions, topic: str | None, scaled_to: int | None = None) -> Reading:
-        """Let the system's reader read the cluster's files once, with ``scaled_to`` nodes if that is given, and add
-        what the rest of the source tells. Raises PlanError with all mistakes."""
+        """Parse the cluster's files once, and return the result with what the user's other files add, such as
+        applications, storage and unjudged parts. ``scaled_to`` replaces the number of nodes. Raises PlanError with all
+        mistakes."""
         stand_ins = stand_in_files(self.found, options) if self.may_have_only_clients else []
         reading = self._new_reading(self._reader_files(topic, stand_ins), options, topic, scaled_to)
         self._add_unwrapped_facts(reading)
@@ -191,8 +194,9 @@ class UsersCluster:
         return reading
 
     def _add_unwrapped_facts(self, reading: Reading) -> None:
-        """Copy into a new reading what is known before the reader runs: the results of unwrapping, the files around the
-        cluster, and the compose files that mount it from outside."""
+        """Copy into a new ``reading`` what is known before the broker's configuration is parsed: what manifests,
+        compose files and dumps have told, the files that may refer to the cluster, and the compose files that mount it
+        from outside."""
         unwrapped = self.found.unwrapped
         reading.inventory.omissions += unwrapped.omissions
         reading.inventory.unbuilt.mistakes += unwrapped.setup_mistakes
@@ -218,8 +222,8 @@ class UsersCluster:
             reading.take_version(version, readers()[system].signs.releases)
 
     def _add_source_omissions(self, reading: Reading) -> None:
-        """Add to a reading what concerns the cluster in its source and is not judged, apart from lines that the reader
-        has taken after all."""
+        """Add to ``reading`` a "not judged" record for each unread script, chart or other file that concerns the
+        cluster. Records for lines that were read after all are skipped."""
         for omission in self.omissions.cluster_omissions(self.found, self._names_read(reading)):
             if (omission.place.name, omission.place.line) not in reading.inventory.read_lines:
                 reading.inventory.omissions.append(omission)
@@ -247,7 +251,8 @@ class UsersCluster:
                 reading.conditions.append("Only `lab try` can judge the application.")
 
     def _open_gaps(self, reading: Reading) -> list[Gap]:
-        """Return the outputs that a dump lacks, unless the files beside it or the options tell the same."""
+        """Return what is missing from a dump of the cluster, such as its topics or its version, unless other files or
+        the options supply it."""
         told = {
             Lack.TOPICS: self.found.unwrapped.topics,
             Lack.VERSION: reading.has_version or reading.deployment.version,
@@ -317,7 +322,8 @@ def _note_start_scripts(reading: Reading) -> None:
 
 
 def _needed_node_counts(reading: Reading) -> Iterator[int]:
-    """Yield, for each given setting that asks for a number of replicas, that number plus one node that may fail."""
+    """Yield, for each of the user's settings that asks for a number of replicas, that number plus one node that may
+    fail. A cluster is not scaled down below these counts."""
     pattern = readers()[reading.tables["cluster"]["system"]].signs.copies
     for value in reading.settings.assignments:
         if value.is_given and re.fullmatch(pattern, value.key.lower()) and re.fullmatch(r"\d{1,4}", value.text):

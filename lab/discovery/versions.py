@@ -27,11 +27,11 @@ def current_release(system: str) -> str:
 
 
 def already_fetched_release(system: str, assumed: str) -> str | None:
-    """Return the release that a plain `lab fetch` has brought, if using it spares the download of the ``assumed`` one;
-    otherwise None.
+    """Return the release that `lab fetch` downloads by default, if it is on this machine and the ``assumed`` release is
+    not; otherwise None. Using it spares a download.
 
-    This concerns a system whose current release is not that of `lab fetch`. Releases that were fetched by their number
-    may be there for an upgrade or an old defect, and never stand for a user's cluster.
+    This applies only to a system whose current release differs from the default of `lab fetch`. Releases that were
+    fetched by their number are never returned, since they may be there for an upgrade test or an old defect.
     """
     download = product_named(system).download()
     if download is None or (usual := download.default_version) in (assumed, current_release(system)):
@@ -40,8 +40,8 @@ def already_fetched_release(system: str, assumed: str) -> str | None:
 
 
 def version_in_names(cluster: FoundCluster, listing: Listing, files: Iterable[TextFile]) -> Fact[str] | None:
-    """Return a cluster's version as names show it: those of archives and folders, such as kafka_2.13-3.9.1, and the
-    paths and images in these ``files``. None unless there is one and all agree."""
+    """Return a cluster's version as it appears in the names of archives and folders, such as kafka_2.13-3.9.1, and in
+    the paths and images in these ``files``. None if no version appears, or if they disagree."""
     archive = re.compile(readers()[cluster.system].signs.archive)
     places: dict[str, Place] = {}
     for text, place in _texts_with_versions(archive, cluster, listing, files):

@@ -18,7 +18,7 @@ _ITEM: Final = re.compile(r"(?:(?P<role>[\w-]{1,40})=)?(?P<zone>[\w.:/-]{1,63})"
 
 
 def numbered_zones(count: int) -> tuple[str, ...]:
-    """Return the names of zones of which only the number is known."""
+    """Return names for zones of which only the number is known: 3 gives ("1", "2", "3")."""
     return tuple(str(number + 1) for number in range(count))
 
 

@@ -25,10 +25,10 @@ _YAML_KEY: Final = re.compile(r"[ -]*[\w.-]+:(?: |$)")
 def cluster_differences(
     new: Audit, old: Audit, *, zones: str | None = None, topic: str | None = None
 ) -> tuple[Finding, ...]:
-    """Return the findings about how a cluster differs from its baseline ``old``: changes that promise less, changes
-    that were not judged, and what was removed.
+    """Compare the audit of a cluster with that of its earlier version ``old``. Return findings for the changes that
+    weaken a guarantee, for the changes that could not be judged, and for what was removed.
 
-    ``zones`` and ``topic`` are the options with which both were audited.
+    ``zones`` and ``topic`` are the values of --zones and --topic with which both were audited.
     """
     findings = [
         *changed_omission_findings(compared_omissions(new), compared_omissions(old)),
@@ -41,6 +41,7 @@ def cluster_differences(
         reason = " ".join(str(error).split())
         problem = f"no guess of the nodes or the version fits both sides: {reason}"
         findings.append(not_compared_finding(problem, new.title))
+    # The kinds of findings that count as regressions if they are new. Without topics to compare, more kinds do.
     counted = {Counted.IF_VERSION_CHANGED} if new.version != old.version else set()
     if _has_measures(new) and _has_measures(old):
         findings += topic_differences(new, old, topic)
@@ -67,10 +68,11 @@ def _renamed_cluster_findings(new: Audit, old: Audit) -> Iterator[Finding]:
 
 
 def compared_omissions(audit: Audit) -> list[Omission]:
-    """Return what was not judged in a cluster and must therefore be compared with the baseline by checksum.
+    """Return the parts of a cluster that the audit could not judge, each with a checksum. A comparison with an earlier
+    version can only tell from the checksums whether these parts have changed.
 
-    An omission without a checksum gets that of all files of the cluster. Omissions of single topics are left out, since
-    they are compared with their topics.
+    A part without a checksum of its own gets that of all files of the cluster. Parts of single topics are left out,
+    since they are compared with their topics.
     """
     omissions = audit.cluster_omissions if _has_measures(audit) else audit.omissions
     compared = [*filter(_is_compared, omissions), *_start_script_omissions(audit)]
@@ -81,7 +83,11 @@ def compared_omissions(audit: Audit) -> list[Omission]:
 
 
 def _is_compared(omission: Omission) -> bool:
-    """Return whether a change of an omission may change what the cluster promises."""
+    """Return whether a change to this unjudged part may change the cluster's guarantees, so that it must be reported.
+
+    That is not so for files meant for development, for an unknown broker that does not affect the result, or for source
+    code, which is compared line by line instead.
+    """
     if omission.kind is Omitted.BROKER:
         return omission.weight is Weight.DECIDING
     return omission.kind is not Omitted.SOURCE and omission.weight is not Weight.DEVELOPMENT
@@ -95,8 +101,8 @@ def read_cluster_files(audit: Audit) -> Iterator[str]:
 
 
 def _start_script_omissions(audit: Audit) -> Iterator[Omission]:
-    """Yield an omission for each start script that may change the servers' settings, so that an edit to it is noticed.
-    The audit itself names such a script only as an assumption."""
+    """Yield a record with a checksum for each start script that may change the servers' settings. The audit lists such
+    a script only as an assumption, so a comparison of two versions would otherwise miss an edit to it."""
     nodes = audit.configuration.deployment.nodes if audit.configuration else ()
     for place in dict.fromkeys(place for workload in nodes for place in workload.start_scripts):
         what = "a start script may change the settings of the servers"
@@ -104,8 +110,8 @@ def _start_script_omissions(audit: Audit) -> Iterator[Omission]:
 
 
 def _script_digest(place: Place) -> str:
-    """Return the checksum of a start script: of its whole file, or in YAML of the key whose value holds it. Empty if
-    the file cannot be read."""
+    """Return the checksum of the start script at ``place``; empty if the file cannot be read. For a script embedded in
+    YAML, it covers only the key that holds the script and its value. Otherwise it covers the whole file."""
     if not place.path.is_file() or (file := text_file(place.path, place.name)) is None:
         return ""
     lines = file.lines
@@ -116,6 +122,7 @@ def _script_digest(place: Place) -> str:
     depth = len(key_line) - len(key_line.lstrip(" -"))
 
     def is_in_value(line: str) -> bool:
+        """Return whether a line still belongs to the key's value: it is blank, indented further, or a list item."""
         return not line[:depth].strip() and line[depth : depth + 1] in ("", " ", "-")
 
     return digest_of(*(line.strip() for line in (key_line, *takewhile(is_in_value, following))))

@@ -59,7 +59,8 @@ class _SourceVersion:
                     self._weak_by_line.setdefault((place.name, place.line), {})[value.setting] = value
 
     def statements(self, systems: Collection[str], changed: Collection[str]) -> dict[str, list[_Statement]]:
-        """Return, by file, the statements of the ``changed`` files that may decide a loss in one of the ``systems``.
+        """Return, by file name, the statements in the ``changed`` files that may affect whether messages are lost in
+        one of the ``systems``, such as a producer's options or an acknowledgement.
 
         Settings and library versions that the audit has judged are left out, since they are compared by their effect.
         """
@@ -78,8 +79,12 @@ class _SourceVersion:
         return statements
 
     def _deciding_lines(self, systems: Collection[str], changed: Collection[str]) -> set[deciding_lines.Line]:
-        """Return the lines that have an option or a call of one of the ``systems``, and the lines that define the names
-        in them. Definitions are searched in those files, in the files that they name, and in the ``changed`` ones."""
+        """Return the lines that have a client option or call of one of the ``systems``, and the lines that define the
+        variables and constants which these lines use.
+
+        Definitions are searched in the files with such options and calls, in the files that those refer to, and in the
+        ``changed`` files.
+        """
         files = self.files.values()
         broker_lines = {
             (code, index)
@@ -97,8 +102,8 @@ class _SourceVersion:
         return self._weak_by_line.get((statement.place.name, statement.place.line), {})
 
     def _is_judged_dependency(self, statement: _Statement) -> bool:
-        """Return whether a line of a build file needs no comparison: it gives a known library the version whose
-        defaults the audit has judged, or it has no version at all."""
+        """Return whether a dependency in a build file can be left out of the comparison. It can if it names no version,
+        or if it is a known library at a version whose defaults the audit has already judged."""
         text = statement.code.statement(statement.place.line - 1)
         versions = {version_in(version) for version in re.findall(r"\d+\.\d[\w.-]*", text)}
         judged_uses = (use for use in self.uses if not use.unknown_defaults)
@@ -109,9 +114,11 @@ class _SourceVersion:
 def code_differences(
     new_folder: Path, new_audits: Sequence[Audit], old_folder: Path, old_audits: Sequence[Audit]
 ) -> Iterator[Finding]:
-    """Yield the findings about the lines of code that differ between a folder and its baseline."""
+    """Yield findings for the lines of code that may affect message loss and that differ between ``new_folder`` and its
+    earlier version ``old_folder``. The audits of each folder tell which values in the code are unsafe."""
     new = _SourceVersion(new_folder, new_audits)
     old = _SourceVersion(old_folder, old_audits)
+    # A file that git ignores, and that only one version has, is a local leftover and no change.
     for version, other in ((new, old), (old, new)):
         for name in ignored_by_git(version.top, version.files.keys() - other.files.keys()):
             version.files.pop(name, None)
@@ -162,8 +169,12 @@ def _moved_files(
 def _compare_file(
     now: Sequence[_Statement], before: Sequence[_Statement], new: _SourceVersion, old: _SourceVersion
 ) -> Iterator[Finding]:
-    """Yield a regression for each statement of one file that has become weaker, and one *not compared* finding for all
-    other changes. ``now`` and ``before`` are the file's statements in the two versions."""
+    """Yield the findings for one changed file, whose statements are ``now`` in the new version and ``before`` in the
+    old.
+
+    Each statement that has gained an unsafe value, such as acks=0, is a regression. All other changes share one
+    `not-compared` finding, which asks for a review.
+    """
     edited, gone = _changed_statements(now, before, new, old)
     # An edited statement may keep an unsafe value that the file had before. Only further ones are regressions.
     allowance = _count_weak_values(before, old) - _count_weak_values({*now} - {*edited}, new)
@@ -221,13 +232,14 @@ def _changed_statements(
 
 
 def _is_repair(now: _Statement, before: _Statement | None, new: _SourceVersion, old: _SourceVersion) -> bool:
-    """Return whether the only change to a statement replaces one unsafe value or default with a safer literal.
-    ``before`` is None for a new statement."""
+    """Return whether the only change to a statement replaces one unsafe value or default with a safer literal, as from
+    acks=0 to acks=all. Such a change needs no review. ``before`` is None for a new statement."""
     edit = _single_edit(now, before)
     if edit is None:
         return False
     weak = new.weak_values(now)
     was_weak = old.weak_values(before) if before else {}
+    # The edit must not add an unsafe value, or lower one.
     if any(name not in was_weak or value.text < was_weak[name].text for name, value in weak.items()):
         return False
     if any(name in weak and weak[name].text > value.text for name, value in was_weak.items()):  # from acks=0 to 1
@@ -235,13 +247,15 @@ def _is_repair(now: _Statement, before: _Statement | None, new: _SourceVersion, 
     is_insertion = before is None or len(before.tokens) + len(edit) == len(now.tokens)
     if repaired := was_weak.keys() - weak.keys():
         return is_insertion or _has_known_value(now, repaired, new) or "".join(edit).lower() == "false"
+    # No unsafe value was removed, so the edit must add an option that had its default before.
     set_here = {value.setting for value in new.values if value.evidence is Evidence.SIGN and _is_at(now, value.places)}
     defaults = {value.setting for value in old.values if value.evidence in (Evidence.DEFAULT, Evidence.UNKNOWN_DEFAULT)}
     return is_insertion and bool(set_here) and set_here <= defaults
 
 
 def _single_edit(now: _Statement, before: _Statement | None) -> tuple[str, ...] | None:
-    """Return the tokens that an edit has put into a statement; None unless it changes one argument in one place."""
+    """Return the tokens that are new in a statement, if it differs from ``before`` in one place and within one
+    argument; otherwise None. ``before`` is None for a new statement."""
     matcher = SequenceMatcher(None, before.tokens if before else (), now.tokens, autojunk=False)
     edits = [now.tokens[start:end] for operation, _, _, start, end in matcher.get_opcodes() if operation != "equal"]
     if len(edits) != 1:
@@ -285,8 +299,8 @@ def _nearby_calls(statement: _Statement) -> tuple[set[str], set[str]]:
 
 
 def _weaker_line_findings(value: ClientValue, place: Place, new: _SourceVersion) -> list[Finding]:
-    """Return the regression for an unsafe value that is new at ``place``, as a list of one. The list is empty if the
-    audit of the new version finds no harm in that setting."""
+    """Return the finding that the line at ``place`` has gained the unsafe ``value``, as a list of one. The list is
+    empty if the audit of the ``new`` version finds no harm in that setting."""
     key = value.setting.rpartition(".")[2]
     findings = (finding for audit in new.audits for finding in audit.findings if finding.severity < Severity.FACT)
     harms = (finding for finding in findings if finding.setting.rpartition(".")[2] == key)

@@ -21,10 +21,11 @@ _TO_STATE: Final = {
 
 
 def align_guesses(new: Audit, old: Audit, zones: str | None) -> tuple[Audit, Audit]:
-    """Return both audits with the same guesses for what no file states: the numbers of nodes, and the version.
+    """Return the audits of a cluster's new and old version, repeated if necessary so that both assume the same numbers
+    of nodes and the same release where no file states these.
 
-    Otherwise a changed setting could move a guess, and look like a change of the cluster. Raises PlanError if the files
-    do not work with the shared guesses.
+    The lab guesses them from the settings. A changed setting could thus change a guess, which would look like a change
+    of the cluster. Raises PlanError if the files do not work with the common guesses.
     """
     now = new.guesses
     before = old.guesses
@@ -42,7 +43,8 @@ def align_guesses(new: Audit, old: Audit, zones: str | None) -> tuple[Audit, Aud
 
 
 def newly_guessed_findings(new: Audit, old: Audit) -> Iterator[Finding]:
-    """Yield a finding for each number of nodes that the baseline states, and that the lab must guess now."""
+    """Yield a finding for each number of nodes that the ``old`` files state and the ``new`` ones do not. The lab must
+    guess that number now, so it cannot tell whether the cluster has shrunk."""
     if new.system != old.system or not old.configuration:
         return
     for guess, change in _TO_STATE.items():

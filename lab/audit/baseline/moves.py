@@ -16,10 +16,11 @@ SAME_NAME_BONUS: Final = 0.25
 
 
 def former_source(source: Path, paths: Sequence[Path], revision: Revision) -> str | None:
-    """Return the path that a moved file or folder ``source`` had in a revision; None if no move is found.
+    """Return the path that the file or folder ``source`` had in a git revision, before it was moved; None if no move is
+    found.
 
-    ``paths`` are the files of a cluster. Those that the revision lacks are matched by content with the revision's files
-    that the work tree no longer has.
+    ``paths`` are the present files of a cluster. Each one that the revision lacks is matched by content with the files
+    that have been deleted since the revision.
     """
     source_name = revision.relative_name(source)
     inside = (path for path in paths if path.is_file() and path.resolve().is_relative_to(source))
@@ -54,7 +55,8 @@ def _most_similar_file(name: str, words: frozenset[str], deleted: dict[str, froz
 
 
 def _source_folder(name: str, relative_name: str) -> str:
-    """Return the folder in which the file ``name`` has the path ``relative_name``, or else the file's own folder."""
+    """Return the path ``name`` without its ending ``relative_name``: old/conf/a.conf and conf/a.conf give "old". If it
+    does not end so, return the folder of the file."""
     if f"/{name}".endswith(f"/{relative_name}"):
         return name.removesuffix(relative_name).rstrip("/")
     return posixpath.dirname(name)

@@ -22,8 +22,8 @@ class ChangedValue:
 
 
 def changed_values(new: Subject, old: Subject, values: Sequence[Assignment]) -> Iterator[ChangedValue]:
-    """Yield each distinct change that a node has made to one setting. ``values`` are the differing values that the
-    baseline's nodes have for it."""
+    """Yield each distinct change (old value, new value, place) that a node's file has made to one setting between the
+    versions ``old`` and ``new``. ``values`` are the differing values that the nodes had for that setting in ``old``."""
     sample = values[0]
     default = next((value.text for value in values if not value.is_given), None)
     if default is None:
@@ -41,10 +41,11 @@ def changed_values(new: Subject, old: Subject, values: Sequence[Assignment]) -> 
 
 
 def _value_transitions(now: Mapping[str, str], before: Mapping[str, str]) -> dict[tuple[str, str], str]:
-    """Return each pair of an old and a new value, with the name of one file that has it. The arguments map the file of
-    each node to its value.
+    """Return the (old value, new value) pairs of one setting, each with the name of one file that has that pair.
+    ``now`` and ``before`` map each node's file to its value.
 
-    Among renamed files, each value that has become more frequent is taken to replace each that has become rarer.
+    Renamed files cannot be matched by name. Among these, each value that has become more frequent is taken to replace
+    each that has become rarer.
     """
     transitions = {(before[name], now[name]): name for name in now if name in before}
     renamed = {name: text for name, text in now.items() if name not in before}
@@ -63,8 +64,8 @@ def _default_text(subject: Subject, value: Assignment) -> str:
 
 
 def _holders_by_file(subject: Subject, key: str) -> dict[str, Holder]:
-    """Return the nodes whose files have, or would have, a setting. The keys are the base names of these files, or their
-    whole paths if base names repeat."""
+    """Return the file of each node in which the setting ``key`` is or would be written, by the file's base name. If
+    base names repeat, the whole paths are the keys."""
     holders = subject.holders.get(key) or subject.holders.get(subject.name_of(key), ())
     by_path = {holder.part.file.name: holder for holder in holders}
     by_name = {PurePath(path).name: holder for path, holder in by_path.items()}

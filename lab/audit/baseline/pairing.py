@@ -40,10 +40,11 @@ def likeness(first: frozenset[str], second: frozenset[str]) -> float:
 
 
 def pair_with_baseline(new: Mapping[T, Traits], old: Mapping[T, Traits], *, by_content: bool = True) -> dict[T, T]:
-    """Return for each new topic, client or cluster its counterpart among the ``old`` ones, if it has one.
+    """Match the topics, clients or clusters of a ``new`` version with those of the ``old`` one. Return the old key for
+    each new key that has a counterpart.
 
-    Pairs are made by name, then by file, then (with ``by_content``) by equal settings, and last by similarity. Two that
-    state different names are never paired.
+    Pairs are made by name, then by file, then (with ``by_content``) by equal settings, and last by similarity. Two
+    things whose files state different names are never paired.
     """
     key_functions: list[Callable[[Traits], Hashable]] = [
         lambda traits: traits.name and (traits.name, traits.path),
@@ -74,7 +75,8 @@ def _may_be_same(first: Traits, second: Traits) -> bool:
 def _pair_by_key(
     key_function: Callable[[Traits], Hashable], new: Mapping[T, Traits], old: Mapping[T, Traits]
 ) -> dict[T, T]:
-    """Pair a new thing with an old one if they are the only two for which ``key_function`` gives some non-empty key."""
+    """Return the old thing for each new thing that has the same ``key_function`` value, such as the same name. Empty
+    values are skipped, and so are those that several things of one version share."""
     by_key: dict[Hashable, tuple[list[T], list[T]]] = defaultdict(lambda: ([], []))
     for side, things in enumerate((new, old)):
         for thing, traits in things.items():

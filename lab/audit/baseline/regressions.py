@@ -23,8 +23,8 @@ _MAY_SPREAD: Final = (Counted.IF_NEW, Counted.IF_NEW_WITH_REPLICAS, Counted.BY_M
 
 
 def topic_regressions(new: Audit, old: Audit, now: JudgedTopic, before: JudgedTopic) -> Iterator[Finding]:
-    """Yield the findings by which a topic is worse than in the baseline: weakened guarantees, new problems, and changes
-    that were not judged. ``now`` belongs to the audit ``new``, and ``before`` to ``old``."""
+    """Yield the findings by which a topic is worse ``now`` than it was ``before``: weakened guarantees, new problems,
+    and changes that were not judged. ``new`` and ``old`` are the audits of the two versions of its cluster."""
     weakened = _weakened_measures(now, before)
     if weakened:
         yield from _weakened_measure_findings(new, old, now, before, weakened)
@@ -46,8 +46,8 @@ def topic_regressions(new: Audit, old: Audit, now: JudgedTopic, before: JudgedTo
 def _weakened_measure_findings(
     new: Audit, old: Audit, now: JudgedTopic, before: JudgedTopic, weakened: Sequence[str]
 ) -> Iterator[Finding]:
-    """Yield a finding for each changed setting that causes some of the ``weakened`` measures, and one for the measures
-    that no setting explains."""
+    """Yield a finding for each changed setting that has weakened a topic's guarantees, and one more for the guarantees
+    that no setting explains. ``weakened`` has the titles of the guarantees, such as "replicas"."""
     # With too few nodes, the lab has lowered the values of the settings, so they are not the user's.
     causes = {} if now.subject.unbuilt.lacks_nodes else _causing_settings(new, old, now, before, weakened)
     for setting, titles in causes.items():
@@ -58,10 +58,11 @@ def _weakened_measure_findings(
 
 
 def new_findings(now: Iterable[Finding], before: Iterable[Finding], counted: set[Counted]) -> Iterator[Finding]:
-    """Yield, as errors, the findings that occur more often than in the baseline, or have spread to further nodes.
+    """Yield, as errors, those findings of the new version (``now``) that are regressions: their kind occurs more often
+    than ``before``, or has spread to further nodes.
 
-    A finding counts as new only if its `counted` is among ``counted``. Findings of one kind are compared by their
-    number and not by their places, since a file or a node may have been renamed.
+    ``counted`` selects the categories (`Finding.counted`) in which a higher number is a regression. Findings of one
+    kind are compared by their number and not by their places, since a file or a node may have been renamed.
     """
     by_kind: dict[object, tuple[list[Finding], list[Finding]]] = defaultdict(lambda: ([], []))
     for side, findings in enumerate((now, before)):
@@ -87,8 +88,11 @@ def _problem_and_file(finding: Finding) -> tuple[str, str]:
 
 
 def _has_spread(finding: Finding, present: Sequence[Finding], former: Sequence[Finding]) -> bool:
-    """Return whether a problem of the baseline now affects a group or broker that it spared there, or is an error that
-    affects more of them. ``present`` and ``former`` are all findings of its kind in the two versions."""
+    """Return whether a problem that the earlier version already had now reaches further: it affects a broker or group
+    that was known to be unaffected, or it is an error and affects more of them than before.
+
+    ``present`` and ``former`` are all findings of its kind in the new and the earlier version.
+    """
     affected_before = {name for other in former for name in other.extent.affected}
     if finding.counted not in _MAY_SPREAD or not affected_before:
         return False
@@ -101,8 +105,8 @@ def _has_spread(finding: Finding, present: Sequence[Finding], former: Sequence[F
 
 
 def changed_omission_findings(now: Sequence[Omission], before: Sequence[Omission]) -> Iterator[Finding]:
-    """Yield a finding for each unjudged part that was added, changed or removed since the baseline, as its checksum
-    shows. A changed one is reported once, and not also as removed."""
+    """Yield a finding for each unjudged part, such as an unread script, that was added, changed or removed between
+    ``before`` and ``now``. Checksums show that. A changed part is reported once, and not also as removed."""
     digests_now, digests_before = ({(omission.kind, omission.digest) for omission in side} for side in (now, before))
     added = [omission for omission in now if (omission.kind, omission.digest) not in digests_before]
     yield from map(changed_omission_finding, added)
@@ -116,16 +120,19 @@ def changed_omission_findings(now: Sequence[Omission], before: Sequence[Omission
 
 
 def _is_serious(finding: Finding) -> bool:
-    """Return whether a finding is severe enough to be a regression if it is new. One that presupposes replicas must be
-    a loss or an outage, and one about the version must be more than a note."""
+    """Return whether a finding is severe enough to be a regression if it is new.
+
+    A finding that matters only with replicas must be a loss or an outage, and a finding about the broker's version must
+    be more than a note. Any other finding is severe enough.
+    """
     if finding.counted is Counted.IF_NEW_WITH_REPLICAS:
         return finding.severity <= Severity.OUTAGE
     return finding.severity is not Severity.FACT or finding.counted is not Counted.IF_VERSION_CHANGED
 
 
 def _lost_durability_findings(now: JudgedTopic, before: JudgedTopic) -> Iterator[Finding]:
-    """Yield the errors about nodes whose store outlived their pod in the baseline, and no longer does. Counting
-    findings would miss them if other nodes have become durable instead."""
+    """Yield the errors about nodes whose data survived the replacement of their pod ``before``, and does not ``now``.
+    Comparing the numbers of findings would miss these errors if other nodes have become durable instead."""
     nodes_now = now.subject.configuration.deployment.nodes
     nodes_before = before.subject.configuration.deployment.nodes
     were_durable = {nodes.name for nodes in nodes_before if nodes.storage and nodes.storage.value.outlives_pod}
@@ -139,10 +146,10 @@ def _lost_durability_findings(now: JudgedTopic, before: JudgedTopic) -> Iterator
 def _single_node_regressions(
     old: Audit, now: JudgedTopic, before: JudgedTopic, values: Sequence[Assignment]
 ) -> Iterator[Finding]:
-    """Yield a finding for each node that has got a weaker value of a setting in which the baseline's nodes differ.
+    """Yield a finding for each node that has got a weaker value of a setting in which the nodes already differed.
 
-    ``values`` are those of the baseline's nodes. The measures do not show such a change, since they are always those of
-    the weakest value.
+    For example, one of three brokers skipped the fsync ``before``, and ``now`` two do. The topic's guarantees do not
+    show that, since they always follow from the weakest value. ``values`` are those that the nodes had before.
     """
     assert old.judge is not None
     subject = before.subject
@@ -159,8 +166,8 @@ def _single_node_regressions(
 
 
 def _weakened_measures(new: JudgedTopic, old: JudgedTopic) -> list[str]:
-    """Return the titles of the measures in which ``new`` promises less than ``old``, apart from those that are the
-    unavoidable price of an improvement."""
+    """Return the titles of the guarantees, such as "replicas", that are weaker in ``new`` than in ``old``. Those that
+    an improvement unavoidably weakens are left out."""
     common = [title for title in new.measures if title in old.measures]
     weakened = [title for title in common if new.measures[title].value < old.measures[title].value]
     improved = {title for title in common if new.measures[title].value > old.measures[title].value}
@@ -169,8 +176,12 @@ def _weakened_measures(new: JudgedTopic, old: JudgedTopic) -> list[str]:
 
 
 def _unavoidable_tradeoffs(new: JudgedTopic, old: JudgedTopic, improved: set[str]) -> set[str]:
-    """Return the titles of the measures that may get worse because ``new`` has more replicas or loses less.
-    ``improved`` are the titles of the measures in which it is better than ``old``."""
+    """Return the titles of the guarantees that may get weaker without being a regression, because ``new`` has more
+    replicas or loses less than ``old``.
+
+    For example, with two replicas, waiting for both prevents a loss, but one failure then stops the sends. ``improved``
+    has the titles of the guarantees that are stronger in ``new``.
+    """
     claims = new.subject.claims
     events = {forecast.event for forecast in new.forecasts}
     loses_less = not events.isdisjoint(improved)
@@ -190,10 +201,10 @@ def _unavoidable_tradeoffs(new: JudgedTopic, old: JudgedTopic, improved: set[str
 def _causing_settings(
     new: Audit, old: Audit, now: JudgedTopic, before: JudgedTopic, weakened: Sequence[str]
 ) -> dict[str, list[str]]:
-    """Return for each changed setting the titles of the ``weakened`` measures that it causes.
+    """Return, for each changed setting, those titles in ``weakened`` whose guarantees this change has weakened.
 
-    A setting causes one if undoing only that change improves the new version, or if making only that change weakens the
-    baseline.
+    A setting is a cause if undoing only its change improves the new version, or if making only its change weakens the
+    old one.
     """
     assert new.judge is not None
     assert old.judge is not None
@@ -229,8 +240,8 @@ def _copy_setting(setting: str, *, source: Subject, target: Subject) -> Subject:
 
 
 def _setting_regression(setting: str, now: JudgedTopic, before: JudgedTopic, titles: Sequence[str]) -> Finding:
-    """Return the finding that a changed setting weakens the measures ``titles``. It points at the setting's line, or at
-    its line in the baseline if it was removed."""
+    """Return the finding that the change of ``setting`` weakens the guarantees with these ``titles``. It points at the
+    setting's line, or at its former line if it was removed."""
     new = now.subject
     old = before.subject
     _, location = new.place_of(setting)
@@ -257,8 +268,8 @@ def _stated_value(subject: Subject, setting: str) -> Assignment | None:
 
 
 def _former_line(old: Subject, setting: str, preferred_file: str) -> tuple[str, int]:
-    """Return the file and the line at which the baseline gives a setting, in ``preferred_file`` if possible. If no line
-    gives it, return a description of its origin and 0."""
+    """Return the file and the line at which the earlier version ``old`` gives a setting, in ``preferred_file`` if
+    possible. If no line gives it, return a description of the value's origin, and 0."""
     inventory = old.configuration.inventory
     lines = [(inventory.name_of(location.file), location.line) for location in old.locations(setting) if location.line]
     if not lines:
@@ -267,8 +278,12 @@ def _former_line(old: Subject, setting: str, preferred_file: str) -> tuple[str, 
 
 
 def _cluster_regression(now: JudgedTopic, before: JudgedTopic, titles: Sequence[str]) -> Finding:
-    """Return the finding for weakened measures that no single setting explains, so that the nodes or the version must
-    be the cause. It takes its words from a new finding about these measures, if there is one."""
+    """Return the finding for weakened guarantees (``titles``) that no single setting explains, so that the nodes or the
+    version must be the cause.
+
+    If the topic has a new finding about these guarantees, its problem and fix are reused. Otherwise a removed zone
+    setting is blamed, if there is one.
+    """
     related_ids = {now.measures[title].kind for title in titles}
     related_ids |= {kind for forecast in now.forecasts if forecast.event in titles for kind in forecast.findings}
     old_problems = {finding.problem for finding in before.findings}
@@ -289,8 +304,8 @@ def _cluster_regression(now: JudgedTopic, before: JudgedTopic, titles: Sequence[
 def _regression_finding(
     problem: str, where: str, change: str, now: JudgedTopic, before: JudgedTopic, titles: Sequence[str]
 ) -> Finding:
-    """Return a `promises-less` finding that lists the old and the new value of each measure in ``titles``. Its severity
-    is an outage if all of them concern availability, and else a loss."""
+    """Return a `promises-less` finding that lists the old and the new value of each guarantee in ``titles``, as in
+    "replicas: was 3, now 1". Its severity is an outage if all of them concern availability, and else a loss."""
     by_change = grouped(titles, lambda title: (now.measures[title].text, before.measures[title].text))
     is_outage = all(now.measures[title].kind.startswith(("fragile-", "manual-", "disruption-")) for title in titles)
     severity = Severity.OUTAGE if is_outage else Severity.LOSS

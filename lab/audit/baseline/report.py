@@ -25,8 +25,8 @@ _VERDICTS: Final = {
 def baseline_text(
     comparison: BaselineComparison, audits: Audits, source: Path, *, as_markdown: bool, shows_all: bool
 ) -> str:
-    """Return the output of `lab audit --baseline`: each difference from the baseline, and then the verdict. Unlike in
-    an audit, no finding is folded."""
+    """Return the output of `lab audit --baseline`: each difference from the earlier version, and then the verdict.
+    Unlike a plain audit, it also shows the minor findings in full."""
     selection = select_unfolded(comparison.findings, len(comparison.findings) if shows_all else SHOWN_OF_A_RULE)
     closing = [*hidden_sentences(selection), *_closing_sentences(comparison, audits)]
     if as_markdown:

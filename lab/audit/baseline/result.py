@@ -47,8 +47,8 @@ class BaselineComparison:
 
     @property
     def answer(self) -> Answer:
-        """The verdict: *less* with any regression, else *not compared* with any unjudged change, else *no less*.
-        Accepted findings do not count."""
+        """The verdict: `LESS` if a change weakens a guarantee, else `NOT_COMPARED` if a change could not be judged,
+        else `NO_LESS`. Findings that --accept excuses do not count."""
         for answer, findings in ((Answer.LESS, self.regressions), (Answer.NOT_COMPARED, self.not_compared)):
             if not all(finding.is_accepted for finding in findings):
                 return answer

@@ -67,7 +67,8 @@ class Revision:
         return name in self._blobs
 
     def is_gone(self, copy: Path) -> bool:
-        """Return whether the work tree no longer has the file of which ``copy`` is the baseline's version."""
+        """Return whether a file has been deleted from the work tree. ``copy`` is the path of its old version in the
+        scratch folder."""
         return not os.path.lexists(self.root / os.path.relpath(copy, self._target))
 
     def check_out(self, name: str) -> Path | None:
@@ -168,9 +169,11 @@ class Revision:
         return self._files_below(folder.relative_to(self._target).as_posix())
 
     def _referenced_files(self, name: str, content: bytes) -> Iterator[str]:
-        """Yield the files that the relative paths and wildcards in a file's ``content`` may mean.
+        """Yield the names of the revision's files that the relative paths and wildcards in the ``content`` of the file
+        ``name`` may mean, such as includes and mounts. They must be copied, too.
 
-        A folder above the file is ignored: it is only the context of a build, and may be the whole repository.
+        A path to a folder above the file is ignored: it is only the context of a build, and may be the whole
+        repository.
         """
         if len(content) > SEARCHED_MAX or not _MAY_REFER.search(name):
             return
@@ -183,8 +186,8 @@ class Revision:
                 yield from self._files_below(target)
 
     def _copy_ignored_env_files(self, source: str) -> None:
-        """Copy the work tree's .env files that git ignores and that lie beside a compose file. No revision has them, so
-        the baseline gets the same ones."""
+        """Copy into the scratch folder the work tree's .env files that git ignores and that lie beside a compose file.
+        No revision has them, so both versions are read with the present ones."""
         folders = {
             posixpath.dirname(name) for name in self._files_below(source) if "compose" in posixpath.basename(name)
         }

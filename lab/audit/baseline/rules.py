@@ -55,13 +55,14 @@ RULES: Final = (PROMISES_LESS, NOT_COMPARED, TOPIC_REMOVED, CLIENT_REMOVED, CLUS
 
 
 def not_compared_finding(problem: str, place: str, *, change: str = "", topics: tuple[str, ...] = ()) -> Finding:
-    """Return the finding that something could not be compared with the baseline. It makes the exit code 3."""
+    """Return the finding that something could not be compared with its earlier version. It makes the exit code 3
+    (unknown)."""
     return NOT_COMPARED.finding(Match(problem, place, change=change, topics=topics, is_undecided=True))
 
 
 def changed_omission_finding(omission: Omission, *, is_gone: bool = False) -> Finding:
-    """Return the finding for an unjudged part that is new or changed, or with ``is_gone`` only in the baseline.
-    --accept excuses it by its usual id, and also by `not-compared`."""
+    """Return the finding that a part which the audit could not judge is new or changed, or with ``is_gone`` removed.
+    --accept excuses the finding by its usual id, and also by `not-compared`."""
     (finding,) = omission_findings([replace(omission, weight=Weight.DECIDING)])
     finding = replace(finding, replaces=NOT_COMPARED.id)
     if not is_gone:

@@ -34,10 +34,11 @@ def compare_with_baseline(
     accepted: Collection[str],
     audit_path: AuditFunction,
 ) -> BaselineComparison:
-    """Compare the ``audits`` of a source with a ``baseline``, which is a folder, a file or a git revision.
+    """Return how the clusters in ``source``, whose ``audits`` are given, differ from an earlier version of their files.
+    ``baseline`` names that version: a folder, a file or a git revision.
 
-    ``audit_path`` audits the baseline's files. An id in ``accepted`` excuses a new finding, but never that an accepted
-    loss gets larger. Raises PlanError if there is no such baseline, and SetupError if git fails.
+    ``audit_path`` audits the earlier files. An id in ``accepted`` excuses a new finding, but never that an accepted
+    loss gets larger. Raises PlanError if there is no such version, and SetupError if git fails.
     """
     comparer = _Baseline(audits.clusters, source, options, audit_path)
     with tempfile.TemporaryDirectory(prefix="lab-baseline-") as scratch:
@@ -68,7 +69,7 @@ class _Baseline:
         self._former_source: Path | None = None
 
     def add_path(self, path: Path) -> None:
-        """Audit a folder or file as the baseline, and pair its clusters with the present ones."""
+        """Audit the folder or file that has the earlier version, and pair its clusters with the present ones."""
         self._gone += self._pair_clusters(self._audit_baseline(path))
 
     def add_revision(self, revision: Revision) -> None:
@@ -122,8 +123,8 @@ class _Baseline:
                 yield finding
 
     def _newly_skipped_findings(self) -> Iterator[Finding]:
-        """Yield a finding for each new file that is skipped as one for development, and for each new unknown broker. A
-        cluster that seems to be gone may have moved there."""
+        """Yield a finding for each new file that the audit skips as meant for development, and for each new broker of
+        an unknown product. A cluster that seems to be removed may have become one of these."""
         before = [omission for old in (*self._former.values(), *self._gone) for omission in old.omissions]
         known_files = {omission.place.name for omission in before}
         known_brokers = {omission.digest for omission in before if omission.kind is Omitted.BROKER}
@@ -136,8 +137,8 @@ class _Baseline:
                 yield changed_omission_finding(omission)
 
     def _added_cluster_findings(self, audit: Audit) -> Iterator[Finding]:
-        """Yield the findings of a cluster that the baseline lacks: its errors, and its new unjudged parts that may
-        decide a loss."""
+        """Yield the findings of a newly added cluster: its errors, and its unjudged parts that may affect message loss,
+        unless another cluster already had the same parts."""
         yield from (replace(finding, is_accepted=False) for finding in audit.findings if finding.is_error)
         old_digests = {omission.digest for old in self._former.values() for omission in compared_omissions(old)}
         for omission in audit.omissions:
@@ -157,9 +158,11 @@ class _Baseline:
         return audits
 
     def _audit_baseline(self, path: Path) -> list[Audit]:
-        """Return the audits of the baseline's clusters at a path. If that fails, note the reason and return none.
+        """Return the audits of the clusters in the earlier version at ``path``. If that fails, record the reason and
+        return an empty list.
 
-        The change may have added or renamed what --topic and --cluster name, so the audit is also tried without them.
+        The topic or cluster that --topic and --cluster name may be new or renamed, so the audit is also tried without
+        these options.
         """
         options = self._options
         any_cluster = options.cluster if options.cluster == ALL else None
@@ -181,10 +184,10 @@ class _Baseline:
         return []
 
     def _predecessors(self, old_audits: Sequence[Audit], wider_options: AuditOptions) -> list[Audit]:
-        """Return those of the baseline's clusters that correspond to the clusters which the user's options select.
+        """Return those ``old_audits`` that are earlier versions of the clusters which the user has selected.
 
-        ``old_audits`` were made with ``wider_options``. The source is audited with these, too, so that all can be
-        paired.
+        ``old_audits`` cover more clusters, since they were made with ``wider_options``, which lack --topic or
+        --cluster. The present files are audited with the same options, so that all clusters can be paired.
         """
         try:
             new_audits = self._audit_path(self._source, wider_options).clusters
@@ -195,7 +198,8 @@ class _Baseline:
         return [old_audits[old] for new, old in pairs.items() if _cluster_identity(new_audits[new]) in selected]
 
     def _pair_clusters(self, old_audits: Sequence[Audit]) -> list[Audit]:
-        """Pair clusters of the baseline with the present ones that have no partner yet, and return those left over."""
+        """Record each of the ``old_audits`` as the earlier version of a present cluster that has none yet. Return the
+        old audits that match no present cluster."""
         unpaired = [index for index in range(len(self._new)) if index not in self._former]
         pairs = _pair_indexes([self._new[index] for index in unpaired], old_audits)
         if len(self._new) == len(old_audits) == len(unpaired) == 1:  # it may have moved to another system
@@ -214,7 +218,8 @@ def _pair_indexes(new: Sequence[Audit], old: Sequence[Audit]) -> dict[int, int]:
 
 
 def _removed_cluster_findings(audit: Audit) -> Iterator[Finding]:
-    """Yield a note that a cluster of the baseline is gone, and an error for each topic that an operator deletes."""
+    """Yield a note that a cluster is removed, and an error for each of its topics that an operator will therefore
+    delete with its messages."""
     match = Match(f"the files no longer describe {audit.title}", IN_BASELINE.format(audit.system))
     yield CLUSTER_REMOVED.finding(match)
     if audit.configuration is not None:

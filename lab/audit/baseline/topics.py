@@ -50,8 +50,8 @@ class _ClusterVersion:
             self._signatures[topic] = signature
 
     def listed_id(self, topic: TopicId | None) -> TopicId | None:
-        """Return a topic as results list it: itself, or None for the one topic of a cluster that results do not name,
-        such as Valkey's only master."""
+        """Return the id under which the audit's results list a topic. That is the topic itself, or None if the cluster
+        has a single topic that results do not name, such as Valkey's only master."""
         return topic if topic in self._signatures else None
 
     def signature(self, topic: TopicId | None) -> Hashable:
@@ -59,7 +59,8 @@ class _ClusterVersion:
         return self._signatures[topic]
 
     def judge(self, topic: TopicId | None, *clients: Client) -> JudgedTopic:
-        """Judge a topic with these clients, or without any with the assumed ones. Raises PlanError."""
+        """Return the findings and guarantees of a topic with these ``clients``; if none is given, with the lab's
+        default clients. Raises PlanError."""
         assert self.audit.judge_with_clients is not None
         return self.audit.judge_with_clients(topic, clients)
 
@@ -82,17 +83,18 @@ class _ClusterVersion:
 
 
 def topic_differences(new: Audit, old: Audit, only: str | None = None) -> Iterator[Finding]:
-    """Yield the findings about how the topics and clients of a cluster differ from the baseline ``old``.
+    """Yield the findings about how the topics and clients of a cluster differ from those of its earlier version
+    ``old``.
 
-    Both audits must have forecasts. ``only`` is the value of --topic; other topics of the baseline then do not count as
-    removed.
+    Both audits must have judged at least one topic. ``only`` is the value of --topic; other topics of ``old`` then do
+    not count as removed.
     """
     return _TopicComparer(_ClusterVersion(new), _ClusterVersion(old)).differences(only)
 
 
 def removed_topic_findings(inventory: Inventory, topics: Sequence[TopicId]) -> Iterator[Finding]:
-    """Yield a finding for each of these topics and consumers, which only the baseline has. It is an error if an
-    operator deletes the topic with its messages, and else a note."""
+    """Yield a finding for each of these removed topics and consumers; ``inventory`` is that of the version which still
+    had them. The finding is an error if an operator deletes the topic with its messages, and else a note."""
     for topic in topics:
         description = inventory.descriptions[topic]
         if description.is_assumed:
@@ -190,8 +192,12 @@ class _TopicComparer:
             yield PROMISES_LESS.finding(match)
 
     def _compare_default_topics(self, removed: Sequence[TopicId]) -> Iterator[Finding]:
-        """Yield the changes of servers and clients when the versions have no topic in common, by judging a topic with
-        the defaults. If the baseline had only policies and the new version has nothing, compare with these."""
+        """Yield the regressions of servers and clients when the two versions have no topic in common, by judging a
+        topic with the default settings in both.
+
+        If the new version has no topics, and the old one had policies among the ``removed``, the default topic is
+        compared with a topic under each policy instead.
+        """
         assumed = [topic for topic in removed if self._old.inventory.descriptions[topic].is_assumed]
         if not assumed or self._new.topics:
             yield from self._compare_with_each_client(None, None)
@@ -200,7 +206,7 @@ class _TopicComparer:
             yield from self._compare_with_each_client(None, former)
 
     def _compare_pairs(self, pairs: Sequence[Pair]) -> Iterator[Finding]:
-        """Yield the findings of these pairs of topics or consumers.
+        """Yield the regressions of each pair of a topic or consumer and its earlier version.
 
         Pairs with the same old and new settings give the same findings, so only `TOPICS_WITH_LINES` of them are judged,
         and the findings of the first also name the rest.
@@ -221,7 +227,8 @@ class _TopicComparer:
                 yield from (replace(finding, topics=names) for finding in findings)
 
     def _compare_topic_or_consumer(self, topic: TopicId | None, former: TopicId | None) -> list[Finding]:
-        """Return the findings of one pair. For a consumer, those that its topic already has are left out."""
+        """Return the regressions of a topic or consumer against its earlier version ``former``. For a consumer, the
+        regressions that its topic already has are left out."""
         findings = self._compare_with_each_client(topic, former)
         if not (findings and topic and topic.consumer and former):
             return findings
@@ -230,8 +237,9 @@ class _TopicComparer:
         return [finding for finding in findings if (finding.kind, finding.problem) not in inherited]
 
     def _compare_with_each_client(self, topic: TopicId | None, former: TopicId | None) -> list[Finding]:
-        """Return the regressions of one topic, judged with the assumed client and then with each comparable client. A
-        finding that several clients share is returned once."""
+        """Return the regressions of a topic against its earlier version ``former``: first with the lab's default
+        client, and then with each of the user's clients that both versions have. A finding that several clients share
+        is returned once."""
         new = self._new
         old = self._old
         now = new.try_judge(topic)
@@ -248,6 +256,7 @@ class _TopicComparer:
         compared = set()
         for client, former_client in self._comparable_clients:
             signatures = (client.side, client.signature, former_client.signature)
+            # An unchanged client shows nothing new if the topic is unchanged too, or an equal client was tried.
             if client.signature == former_client.signature and (is_topic_unchanged or signatures in compared):
                 continue
             compared.add(signatures)
@@ -293,7 +302,8 @@ class _TopicComparer:
                 yield from findings
 
     def _errors_in_all_old_topics(self) -> set[str]:
-        """Return the ids of the errors that every topic of the baseline has. A new topic is not to blame for these."""
+        """Return the ids of the errors that every topic of the earlier version has. The cluster causes these, so they
+        are not reported for a new topic."""
         samples = (next(iter(group.topics), None) for group in self._old.audit.groups)
         return set.intersection(*(self._old.error_ids(topic and TopicId(topic.name)) for topic in samples))
 
@@ -308,7 +318,8 @@ class _TopicComparer:
             yield replace(finding, topics=names)
 
     def _added_client_findings(self) -> Iterator[Finding]:
-        """Yield the errors that new clients cause by their own settings, with one topic of each group."""
+        """Yield the errors that newly added clients cause by their own settings. Each client is judged with one topic
+        of each group of topics with equal guarantees."""
         new = self._new
         for client in new.inventory.clients:
             if client in self._former_clients or client.is_assumed:
@@ -320,7 +331,7 @@ class _TopicComparer:
                     yield from (replace(finding, topics=tuple(map(str, group.topics))) for finding in errors)
 
     def _removed_client_findings(self) -> Iterator[Finding]:
-        """Yield a note for each producer and consumer that only the baseline has."""
+        """Yield a note for each producer and consumer that only the earlier version has."""
         kept = set(self._former_clients.values())
         for client in self._old.inventory.clients:
             if client not in kept and not client.is_assumed:
@@ -340,8 +351,8 @@ def _topic_traits(topic: TopicId, description: Description) -> Traits:
 
 
 def _client_traits(client: Client) -> Traits:
-    """Return what a client is recognized by in another version. Its name is not binding, so a client that keeps its
-    file is still recognized after a renaming."""
+    """Return the properties by which a client is matched with its earlier version: its side, name, file and settings.
+    The names need not be equal, so a renamed client is still recognized by its file."""
     path = client.part.file.place().name
     return Traits(kind=client.side, name=client.name, is_named=False, path=path, content=settings_set(client.part))
 
@@ -354,8 +365,8 @@ def _drop_repeated(findings: Sequence[Finding]) -> list[Finding]:
 
 
 def _topic_fingerprint(judged: JudgedTopic) -> object:
-    """Return a value that is equal for topics with the same nodes, guarantees and settings. No client can tell such
-    topics apart."""
+    """Return a value that is equal for topics with the same nodes, guarantees and settings. If it is equal for two
+    versions of a topic, unchanged clients need not be judged with both."""
     subject = judged.subject
     return (
         subject.shape.cluster,
@@ -365,8 +376,9 @@ def _topic_fingerprint(judged: JudgedTopic) -> object:
 
 
 def _self_caused_errors(judged: JudgedTopic, scope: Scope, inherited: set[str]) -> Iterator[Finding]:
-    """Yield the errors that a topic or a client causes itself: those that point at a setting of its ``scope``, and
-    those whose ids are not ``inherited`` from the cluster."""
+    """Yield the errors that a topic or a client causes itself, and not its cluster. These are the errors that point at
+    one of its own settings (those of ``scope``), and those whose ids are not among the cluster's errors
+    ``inherited``."""
     subject = judged.subject
     keys = (key for key in subject.origins if subject.values.declared.scope_of(key) is scope)
     scope_places = {(place.file, place.line or place.key) for key in keys for place in subject.origins[key]}

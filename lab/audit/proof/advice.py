@@ -34,7 +34,7 @@ class _PlannedCluster:
 
     @cached_property
     def plan(self) -> Plan:
-        """The tables as a plan. Raises PlanError if they are none."""
+        """The validated plan. Raises PlanError if `tables` is no valid plan."""
         return build_plan(self.tables, "the proof's plan")
 
     @cached_property
@@ -59,8 +59,8 @@ class _PlannedCluster:
 
 
 def suggest_remedy(domain: FailureDomain, *, lost: bool, stays: bool, power: bool = True) -> str:
-    """Return the advice that would have avoided the worst consequence of a domain's failure; empty if the failure had
-    none, or nothing is known to help.
+    """Return the advice that would have avoided the worst consequence when a host, disk or other ``domain`` failed in a
+    test run. Empty if the failure had no consequence, or nothing is known to help.
 
     ``lost`` says that acknowledged messages were lost, and ``stays`` that sends failed until the domain was back.
     ``power`` is False if hosts were killed instead of losing power.
@@ -90,8 +90,8 @@ def _changes_against_loss(domain: FailureDomain, cluster: _PlannedCluster) -> di
 
 
 def _matching_event(domain: FailureDomain, cluster: _PlannedCluster) -> Event:
-    """Return the event of an assessment that corresponds to the domain's failure, so that its advice can be used. An
-    operator promotes a slave only after a lost disk."""
+    """Return the standard failure event of `lab assess`, such as kill-leader, that corresponds to the domain's failure,
+    so that the event's advice can be reused. An operator is taken to promote a slave only after a lost disk."""
     fault = cluster.tables["fault"][0]["kind"]
     if fault == "destroy":
         return EVENT_BY_NAME["destroy-leader"]
@@ -115,6 +115,7 @@ def _advice_against_downtime(domain: FailureDomain, cluster: _PlannedCluster) ->
         return "another name server, on a host of its own" if has_all_name_servers else ""
     if lab_cluster.mode != MASTER_SLAVE:
         return "three brokers in the group" if min(lab_cluster.sizes) < 3 else ""
+    # Node 0 of a group is its master, so only slaves have failed here.
     if not any(node.endswith("-0") for node in domain.nodes):
         waits_for_slave = claims.needed_replicas > 1 and min(lab_cluster.sizes) < 3
         return "a second slave: the master waits for one of them" if waits_for_slave else ""

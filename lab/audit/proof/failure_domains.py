@@ -53,8 +53,9 @@ class FailureDomain:
 
 
 def failure_domains(cluster: DeployedCluster, lab_cluster: LabCluster) -> Iterator[FailureDomain]:
-    """Yield every failure domain of the part of the owner's ``cluster`` that ``lab_cluster`` rebuilds. If two domains
-    have the same nodes and fail in the same way, only the first is yielded."""
+    """Yield each thing that can fail alone (a node, disk, host, network line or room) in the part of the user's
+    ``cluster`` that ``lab_cluster`` rebuilds. Of two that have the same nodes and fail in the same way, only the first
+    is yielded."""
     servers = [server for server in cluster.name_server if server.address in lab_cluster.nodes]
     brokers = [broker for broker in cluster.broker if broker.address + broker.name in lab_cluster.nodes]
     yielded: set[tuple[str, tuple[str, ...]]] = set()
@@ -95,8 +96,12 @@ def _candidate_domains(
 
 
 def all_failure_domains(cluster: DeployedCluster, clusters: Sequence[LabCluster]) -> Iterator[FailureDomain]:
-    """Yield the failure domains of all lab clusters. Name servers, which all groups share, are yielded once. Other
-    shared domains are yielded for each lab cluster, with its part of the nodes."""
+    """Yield each thing that can fail alone in the user's ``cluster``, which the lab rebuilds as one or more
+    ``clusters``.
+
+    Name servers, which all groups share, are yielded once. A shared host, network line or room is yielded for each
+    rebuilt cluster, with that cluster's nodes.
+    """
     for number, lab_cluster in enumerate(clusters):
         for domain in failure_domains(cluster, lab_cluster):
             if domain.kind in ("host", "line", "room") and len(clusters) > 1:
@@ -154,10 +159,11 @@ def _fault_kind(kind: str) -> str:
 def failure_plan_tables(
     domain: FailureDomain, *, power: bool, release: str = "", system: str = "", monitor: str = OWN_MONITOR
 ) -> dict[str, Any]:
-    """Return the plan in which the domain fails under load, as tables of a plan file.
+    """Return the content of a plan file, as nested dictionaries, in which a host, disk or other ``domain`` fails under
+    load.
 
-    Without ``power``, hosts are killed instead of losing power. An empty ``system`` means our own nodes; otherwise
-    Apache's ``release`` runs.
+    Without ``power``, hosts are killed instead of losing power. An empty ``system`` runs the lab's own implementation
+    of the nodes; otherwise Apache RocketMQ's ``release`` runs.
     """
     kind = _fault_kind(domain.kind)
     if kind == "power" and not power:
@@ -181,8 +187,8 @@ def failure_plan_tables(
 
 
 def _failure_table(domain: FailureDomain, kind: str, system: str) -> dict[str, Any]:
-    """Return the plan's table for the fault of this ``kind`` that takes the domain away, with how long it stays
-    away."""
+    """Return the [[fault]] entry of a plan that takes the domain's nodes away with a fault of this ``kind``, such as
+    "kill", and says for how long."""
     mode = domain.lab_cluster.mode
     table: dict[str, Any] = {"id": "gone", "kind": kind, "target": _fault_target(domain), "at": f"{AT_S}s"}
     if kind != "destroy":
@@ -204,7 +210,7 @@ def _must_rejoin(domain: FailureDomain, system: str) -> bool:
 
 
 def _promotion_tables(domain: FailureDomain) -> Iterator[dict[str, Any]]:
-    """Yield the plan's tables for the faults in which an operator promotes a slave of each destroyed master."""
+    """Yield a plan's [[fault]] entries in which an operator promotes a slave of each destroyed master."""
     for master in domain.masters:
         group = master.rpartition("-")[0]
         slave = LONGEST_LOG if max(domain.lab_cluster.sizes) > 2 else "slave"
@@ -212,7 +218,7 @@ def _promotion_tables(domain: FailureDomain) -> Iterator[dict[str, Any]]:
 
 
 def _cluster_table(domain: FailureDomain, fault_kind: str, system: str, release: str) -> dict[str, Any]:
-    """Return the plan's table `cluster`: the mode and the nodes of the domain's lab cluster, and how lost ones are
+    """Return the [cluster] section of the plan in which the domain fails: the mode, the nodes, and how lost nodes are
     replaced."""
     lab_cluster = domain.lab_cluster
     table: dict[str, Any] = {"mode": lab_cluster.mode, "namesrvs": lab_cluster.name_servers}
@@ -230,8 +236,8 @@ def _cluster_table(domain: FailureDomain, fault_kind: str, system: str, release:
 
 
 def _settings_tables(domain: FailureDomain) -> dict[str, dict[str, str]]:
-    """Return the plan's tables with the owner's settings. With DLedger, the failing members are the preferred leaders,
-    since a member's failure costs most while it leads."""
+    """Return the sections of a plan that hold the user's settings. With DLedger, the failing members are made the
+    preferred leaders, since a member's failure costs most while it leads."""
     tables = {name: dict(settings) for name, settings in domain.lab_cluster.settings.items()}
     if domain.lab_cluster.mode == DLEDGER:
         ids = dict.fromkeys(f"n{node.rpartition('-')[2]}" for node in domain.nodes if not node.startswith("namesrv"))
@@ -241,8 +247,11 @@ def _settings_tables(domain: FailureDomain) -> dict[str, dict[str, str]]:
 
 
 def _fault_target(domain: FailureDomain) -> str:
-    """Return the domain's nodes as the target of a fault. Where controllers appoint masters, the domain's only member
-    of a group is replaced by whichever member is master."""
+    """Return the domain's nodes as the target of a fault, joined by "+".
+
+    Where controllers appoint masters, any member may be master. If the domain has one member of a group, the target is
+    therefore GROUP/master, which is the worst case.
+    """
     if domain.lab_cluster.mode != CONTROLLER:
         return "+".join(domain.nodes)
     members = Counter(node.rpartition("-")[0] for node in domain.nodes)

@@ -45,7 +45,9 @@ def save_topology(cluster: DeployedCluster, path: Path) -> None:
 def prove_and_report(
     cluster: DeployedCluster, findings: Sequence[Finding], request: ProofRequest
 ) -> tuple[list[Row], list[str]]:
-    """Run the proof and write its pages. Return its rows, the worst first, and notes on how it ran."""
+    """Carry out `--prove`: let each host, disk and other part of the cluster fail in a test run, and write the reports
+    and the topology into the request's folder. Return a row for each failure, the worst first, and notes on the
+    runs."""
     rows, notes = _run_proof(cluster, request)
     folder = request.folder
     for name, content in (

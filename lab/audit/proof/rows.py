@@ -90,7 +90,8 @@ def build_row(domain: FailureDomain, outcome: Outcome, command: str, *, power: b
 
 
 def _noticed_text(noticed: dict[str, Any] | None) -> str:
-    """Return how soon the monitoring reported the fault, as text. ``noticed`` is that entry of the run's verdict."""
+    """Return how soon the monitoring reported the fault, as "2.5 s" or "never". ``noticed`` is the fault's entry of
+    that name in the run's verdict."""
     if noticed is None or noticed["after"] is None:
         return "never"
     return f"{noticed['after'][1]:.1f} s"

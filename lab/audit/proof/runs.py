@@ -31,10 +31,11 @@ FILE: Final = "proof.jsonl"
 def prove(
     domains: Sequence[FailureDomain], folder: Path, out: Path, execution: Execution, show: Show, **plan_options: Any
 ) -> list[Row]:
-    """Write the plan of each failure domain into ``folder``, carry it out below ``out``, and return the rows. For a run
-    that could not be carried out, the row says why.
+    """Let each of the ``domains`` (hosts, disks and so on) fail in a run of its own, and return for each a row with
+    what the failure cost, or why the run could not be carried out.
 
-    Domains whose plan already has a row are not run again. Raises InterruptedJudgingError after Ctrl-C.
+    The plans are written into ``folder``, and the runs below ``out``. A plan that an earlier call has already run is
+    not run again. Raises InterruptedJudgingError after Ctrl-C.
     """
     if not (folder / FILE).exists() and any(folder.glob("*.json")):
         show.line(f"{folder} has rows of another release; the proof starts again from the beginning")
@@ -61,7 +62,8 @@ def prove(
 
 
 def _domain_cell(domain: FailureDomain, tables: dict[str, Any]) -> Cell:
-    """Return the batch's cell for one run of a domain's plan. Its fingerprint makes a changed plan run again."""
+    """Return the batch job (`Cell`) that runs the plan ``tables`` of one failure domain once. It has a checksum of the
+    plan, so that a changed plan runs again."""
     return Cell(
         scenario=plan_file_name(domain),
         text=domain.title,
@@ -84,6 +86,7 @@ def add_queue_counts(outcome: Outcome) -> Outcome:
         (record.get("details", {}) for record in verdict["records"] if record["checker"] == RECOVERY), {}
     )
     scopes = details.get("recoveries", ())
+    # Of the scopes for which a recovery was measured, only those of single queues have two slashes.
     queues = [scope for scope in scopes if scope["fault"] == FAULT and scope["scope"].count("/") >= 2]
     affected = [scope for scope in queues if scope["state"] not in (RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)]
     noticed = next((fault.get("noticed") for fault in verdict["faults"] if fault["id"] == FAULT), None)

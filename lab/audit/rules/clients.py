@@ -8,18 +8,20 @@ from lab.findings.forecast import Failure
 
 
 def _duplicates_severity(hazard: Hazard, _: Claims) -> Severity:
-    """Return a warning if a setting would prevent the duplicates, and a note if the broker has none."""
+    """Return the severity of duplicates from retries: a warning if a setting would prevent them, and a note if the
+    broker has no such setting."""
     return Severity.RISK if hazard.remedy else Severity.FACT
 
 
 def _dropped_message_severity(_: Hazard, claims: Claims) -> Severity:
-    """Return a warning if consuming removes a message. In a log it is only a note, since an operator can find the
-    message and send it again."""
+    """Return the severity of a consumer giving up on a message: a warning if consuming removes it from the queue. In a
+    log it is only a note, since an operator can find the message and send it again."""
     return Severity.RISK if claims.consuming_removes else Severity.FACT
 
 
 def _failures_that_fail_sends(claims: Claims) -> tuple[Failure, ...]:
-    """Return the failures in which a send gets a bad result. With replicas, retries outlast the other failures."""
+    """Return the failures during which a send may fail, so that a producer that ignores the result loses the message.
+    With replicas and a client that retries, one failed broker is not among them, since the retries outlast it."""
     if claims.replicas > 1 and not claims.outlook.repeats_sends:
         return (Failure.BROKER_DOWN, Failure.LEADER_ALONE, Failure.ALL_DOWN)
     return (Failure.LEADER_ALONE if claims.replicas > 1 else Failure.BROKER_DOWN, Failure.ALL_DOWN)

@@ -161,10 +161,11 @@ def ordered_start(rule_input: RuleInput) -> Iterator[Match]:
 
 
 def _quorums_to_keep_apart(subject: Subject) -> Iterator[Quorum]:
-    """Yield the quorums whose members should not share a host or a zone; none if advice has already spread the nodes.
+    """Yield the quorums whose members should not share a host or a zone; none while a fix that spreads the nodes is
+    being tried.
 
-    If no file describes a topic, its single copy is only assumed. Applications may create replicated topics, so all
-    brokers count as one quorum then.
+    If no file describes a topic, a single copy is only the assumed default. Applications may create replicated topics,
+    so all brokers then count as one quorum.
     """
     if subject.is_spread:
         return
@@ -207,7 +208,8 @@ def _allowed_on_one_host(subject: Subject, quorum: Quorum) -> int:
 
 
 def _pinned_host_matches(subject: Subject, quorum: Quorum) -> Iterator[Match]:
-    """Yield a match for each host to which too many nodes are pinned, though not all of them."""
+    """Yield a match for each host to which the deployment pins too many members of a quorum. The case that all nodes
+    share one host has a match of its own."""
     if subject.configuration.inventory.hosts:  # the system's own rules know which nodes copy each other
         return
     by_host: dict[str, list[Fact[int]]] = {}
@@ -267,9 +269,11 @@ def _shared_address_matches(subject: Subject, quorum: Quorum) -> Iterator[Match]
 
 
 def _crowded_zone_matches(subject: Subject, quorum: Quorum) -> Iterator[Match]:
-    """Yield a match if --zones or the brokers' settings put more members of a quorum into one zone than it can spare.
+    """Yield a match if --zones or the brokers' settings put more members of a quorum into one zone than the quorum can
+    lose.
 
-    That a system may choose several brokers of one zone, although it need not, is no error.
+    The best possible placement of the replicas is assumed, so it is no error that a system could also choose several
+    brokers of one zone.
     """
     by_option = placement_by_option(subject)
     placement = by_option or placement_by_settings(subject)

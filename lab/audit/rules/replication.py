@@ -169,7 +169,8 @@ def _single_message_copy_match(subject: Subject, remedy: Mapping[str, str]) -> M
 
 
 def _syncs_no_later_than_default(subject: Subject, setting: str) -> bool:
-    """Return whether the servers state a value for their fsync that is at least as safe as the vendor's default."""
+    """Return whether the user has given the servers' fsync ``setting`` a value that syncs at least as soon as the
+    vendor's default. The finding then blames that default, and not the user."""
     if not setting or subject.given_value(setting) is None:
         return False
     try:
@@ -183,7 +184,8 @@ def _syncs_no_later_than_default(subject: Subject, setting: str) -> bool:
 
 
 def _forecasts_with_loss(rule_input: RuleInput, *failures: Failure) -> list[Forecast]:
-    """Return the forecasts of the events that include all these failures, and in which the cluster loses messages."""
+    """Return the predicted outcomes in which the cluster loses messages, for the events that include all these
+    ``failures``."""
     return [
         forecast
         for forecast in rule_input.forecasts
@@ -197,15 +199,17 @@ def _lost_disk_forecasts(rule_input: RuleInput) -> list[Forecast]:
 
 
 def _event_showing_missing_copies(rule_input: RuleInput) -> str:
-    """Return the name of the event that best shows a lack of copies: an isolated leader, or else a lost disk."""
+    """Return the name of the failure event that best demonstrates a loss from too few copies: one that isolates the
+    leader, or else one in which a broker loses its disk."""
     isolations = _forecasts_with_loss(rule_input, Failure.BROKER_DOWN, Failure.LEADER_ALONE)
     single_failures = [forecast for forecast in isolations if forecast.is_single_failure]
     return (single_failures or _lost_disk_forecasts(rule_input))[0].event
 
 
 def _remedy_for_copies(rule_input: RuleInput) -> Mapping[str, str]:
-    """Return the changes that prevent the loss in the worst event with a lost disk. If there are none, return those for
-    the event that best shows the lack of copies."""
+    """Return the changes of settings or topology that prevent the loss in the worst event with a lost disk. If no
+    change does, return those that prevent it when the leader is isolated, or else in the mildest event with a lost
+    disk."""
     worst = _lost_disk_forecasts(rule_input)[-1]
     return rule_input.advise(worst.event) or rule_input.advise(_event_showing_missing_copies(rule_input))
 
@@ -216,15 +220,15 @@ def _match_at_remedy(subject: Subject, problem: str, remedy: Mapping[str, str]) 
 
 
 def _match_naming_setting(subject: Subject, problem: str, setting: str, remedy: Mapping[str, str]) -> Match:
-    """Return a match at the setting that causes a problem. Its value is added to the problem's text, or becomes a
-    condition if it is only assumed."""
+    """Return a match at the ``setting`` that causes a problem. A stated value is appended to the problem's text, as in
+    "... (acks=1)". A value that is only assumed becomes the match's condition instead."""
     problem += f" ({subject.shown(setting)})" if setting and not subject.is_assumed(setting) else ""
     return add_assumption(match_at_setting(subject, problem, setting, remedy), subject, setting)
 
 
 def _reword_for_policy(subject: Subject, match: Match) -> Match:
-    """Return a match reworded for queues that only a policy describes. If its fix is a setting of the queue, no policy
-    can make it, and the applications must declare the queues anew."""
+    """Return a match reworded for queues of which only a RabbitMQ policy is known. If the fix is a setting of the queue
+    itself, which no policy can set, the advice is to declare the queues anew. Otherwise the match is unchanged."""
     if subject.values.declared.scope_of(match.setting) is not Scope.TOPIC:
         return match
     noun = subject.configuration.inventory.noun

@@ -199,9 +199,11 @@ def _temporary_host_folder_matches(subject: Subject) -> Iterator[Match]:
 
 
 def _harmful_crashes(subject: Subject, nodes: NodeSet, storage: Storage) -> Iterator[frozenset[Failure]]:
-    """Yield the failures after which one broker leads again with an empty store.
+    """Yield the sets of failures after which a broker with this ``storage`` comes back empty and is leader again, so
+    that messages are lost.
 
-    After a crash, Kubernetes starts a new container with the old volumes, and Docker the old one with an empty tmpfs.
+    After a crash, Kubernetes starts a new container with the old volumes, and Docker restarts the old container with an
+    empty tmpfs.
     """
     claims = subject.claims
     is_emptied_by_crash = storage is (Storage.CONTAINER if nodes.is_pod else Storage.MEMORY)

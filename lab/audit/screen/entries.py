@@ -60,8 +60,9 @@ class Entry:
 
     @property
     def parts(self) -> list["Entry"]:
-        """The entry split into one for each distinct sentence of its first rule, for output such as a table, which has
-        one fix and one list of topics in a row. Findings of other rules stay in the first part."""
+        """The entry split into several, one for each distinct sentence among the findings of its first rule. A table
+        needs that, since a row has only one fix and one list of topics. Findings of other rules stay in the first
+        part."""
         split_off = [group for group in self.by_sentence[1:] if group[0].kind == self.first.kind]
         split_ids = {id(finding) for group in split_off for finding in group}
         kept = [finding for finding in self.findings if id(finding) not in split_ids]
@@ -74,7 +75,7 @@ class Entry:
 
     @property
     def describes_deployment(self) -> bool:
-        """Whether the entry is folded because it only follows from running the cluster on one machine."""
+        """Whether the entry is shown only briefly because it merely follows from running the cluster on one machine."""
         return self.fold is not Fold.NONE and any(finding.footprint for finding in self.findings)
 
     @property
@@ -100,8 +101,8 @@ class Selection:
 
 
 def select_findings(audit: Audit, *, shows_all: bool = False) -> Selection:
-    """Decide how the screen shows each finding of a cluster: in an entry with others of the same cause, or only
-    counted. With ``shows_all``, each finding has an entry of its own."""
+    """Return a cluster's findings sorted by how the output shows them: in an entry together with others of the same
+    cause, or only counted. With ``shows_all``, each finding has an entry of its own."""
     if shows_all:
         return select_unfolded(audit.findings, limit=len(audit.findings))
     is_cache = bool(cache_evidence(audit))
@@ -151,8 +152,11 @@ def fold_reason(finding: Finding, *, is_cache: bool = False) -> Fold:
 
 
 def cache_evidence(audit: Audit) -> str:
-    """Return the clause that says why a server is evidently a cache: it evicts keys, or is named so. Empty if nothing
-    shows that, or if a file or an option describes a client that sends or receives messages."""
+    """Return why a server is evidently a cache and no message broker, as a clause: it evicts keys, or its name says
+    "cache". Empty if nothing shows that, or if a file or an option describes a client that sends or receives messages.
+
+    The output is brief about a cache's lost messages.
+    """
     reader = readers().get(audit.system)
     if reader is None or not reader.signs.may_be_cache or not audit.groups:
         return ""
@@ -184,10 +188,10 @@ def join_ids(findings: Iterable[Finding]) -> str:
 
 
 def _build_entry(members: Sequence[_FoldedFinding]) -> Entry:
-    """Return the entry for findings with one cause. It is folded only if all of them are.
+    """Return one entry of the output for findings with the same cause. It is shown in full if any of them would be.
 
-    Errors come first, and among equals the unfolded findings. Then comes a missing acknowledgement, since the other
-    findings follow from it.
+    Its findings are ordered: errors first, then those that are shown in full, then a missing acknowledgement, since the
+    other findings follow from that.
     """
 
     def precedence(member: _FoldedFinding) -> tuple[bool, bool, bool]:

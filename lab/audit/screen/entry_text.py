@@ -64,8 +64,8 @@ def _finding_lines(entry: Entry, style: Style) -> Iterator[str]:
 
 
 def _also_lines(entry: Entry, style: Style) -> Iterator[str]:
-    """Yield an "also" remark for each sentence of an entry other than its first. Beyond `OTHER_SENTENCES` for one rule,
-    they are only counted."""
+    """Yield an "also: ..." remark for each further distinct problem in an entry, whose heading shows only the first.
+    Beyond `OTHER_SENTENCES` remarks for one rule, the rest is only counted."""
     counts: Counter[str] = Counter()
     for findings in entry.by_sentence[1:]:
         counts[findings[0].kind] += 1
@@ -77,8 +77,9 @@ def _also_lines(entry: Entry, style: Style) -> Iterator[str]:
 
 
 def _also_remark(findings: Sequence[Finding], entry: Entry, style: Style) -> list[str]:
-    """Return the remark for ``findings`` of an entry that share a sentence. It has only what differs from the entry's
-    first finding: the topics, the place, the harm or the fix."""
+    """Return the lines of the "also: ..." remark for ``findings``, which are further findings of an entry that all say
+    the same. The remark has only what differs from the entry's first finding: the topics, the place, the harm or the
+    fix."""
     finding = findings[0]
     first = entry.first
     topics = _affected_topics(findings)
@@ -100,8 +101,8 @@ def _also_remark(findings: Sequence[Finding], entry: Entry, style: Style) -> lis
 
 
 def _omission_lines(entry: Entry, style: Style) -> Iterator[str]:
-    """Yield the lines about something that was not judged. A minor omission gets one sentence; one that may decide a
-    loss, and any with --all, also gets its effect and the next step."""
+    """Yield the terminal lines for something that was not judged. If it may affect message loss, or with --all, they
+    include its effect and the next step. Otherwise they are one sentence."""
     finding = entry.first
     if not (finding.is_undecided or finding.is_error or style.shows_all):
         yield from wrap_text(f"{NOT_JUDGED}[{entry.ids}]: {finding.where}: {finding.problem}")
@@ -169,7 +170,8 @@ def _display_width(text: str) -> int:
 
 
 def _other_place_lines(entry: Entry, style: Style) -> list[str]:
-    """Return the remark "also at", with the further places that have the entry's first sentence."""
+    """Return the remark "also at: ...", which lists the further places with the problem of the entry's heading; no
+    lines if there are none."""
     places = [*dict.fromkeys(place for finding in entry.by_sentence[0] for place in _finding_places(finding))][1:]
     titles = (style.sources.title(place) if style.sources.is_rendered(place) else str(place) for place in places)
     return _remark_lines("also at", places_text(titles, None if style.shows_all else OTHER_PLACES))

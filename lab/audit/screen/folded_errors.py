@@ -12,8 +12,9 @@ _DESCRIPTIONS: Final = {Footprint.ONE_NODE: "a single node", Footprint.ONE_HOST:
 
 
 def folded_error_lines(entries: Sequence[Entry]) -> list[str]:
-    """Return the one line that names the causes of these folded errors, and the option that excuses them; no line
-    without entries. It is not wrapped, so that the option can be copied."""
+    """Return one line, as a list, that sums up the errors which are not shown in full: their causes, and the --accept
+    option that excuses them. The list is empty without entries. The line is not wrapped, so that the option can be
+    copied."""
     if not entries:
         return []
     entries = sorted(entries, key=lambda entry: not entry.describes_deployment)
@@ -24,7 +25,8 @@ def folded_error_lines(entries: Sequence[Entry]) -> list[str]:
 
 
 def _cause_phrases(entry: Entry) -> Iterator[str]:
-    """Yield a few words for each cause of a folded error: the kind of deployment, an assumption, or a default."""
+    """Yield a few words for each cause of an error that is not shown in full: the kind of deployment ("a single node"),
+    an assumption, or a default."""
     first = entry.first
     if entry.describes_deployment:
         yield from (_DESCRIPTIONS[finding.footprint] for finding in entry.findings if finding.footprint)

@@ -10,8 +10,8 @@ from lab.findings.forecast import SERVICE_TEXT, Failure, Forecast, Loss, Service
 
 
 def all_outcome_lines(forecasts: Sequence[Forecast], width: int = WIDTH) -> Iterator[str]:
-    """Yield the full forecast: a list item for each outcome with its events, the worst first, and then the assumed
-    values."""
+    """Yield the terminal lines for all predicted outcomes: a list item for each outcome with the failure events that
+    lead to it, the worst first, and then the assumed values."""
     events_by_outcome: dict[str, list[str]] = {}
     for forecast in sorted(forecasts, key=lambda forecast: (-forecast.loss, -forecast.service)):
         outcome = f"{forecast.loss_text}, service {SERVICE_TEXT[forecast.service]}"

@@ -38,11 +38,11 @@ class Quote(NamedTuple):
 def quote_line(
     lines: Sequence[str], index: int, keys: Sequence[str], sentence: str, *, is_code: bool = False
 ) -> Quote | None:
-    """Return the line with this index as the screen may show it: with secrets masked, and with the setting's value
-    marked. None if nothing of it can be shown.
+    """Return ``lines[index]`` as the output may show it: with secrets masked, and with the columns of the setting's
+    value. None if nothing of the line can be shown.
 
-    ``keys`` are the spellings of the setting to mark. ``sentence`` is that of the finding; it has no secret, so values
-    that occur in it may be shown.
+    ``keys`` are the spellings of the setting to mark. ``sentence`` is the text of the finding; it has no secret, so
+    values that occur in it may be shown.
     """
     line = printable(lines[index][: 10 * LINE_MAX].expandtabs(4).strip("\ufeff").rstrip())
     if is_code:
@@ -122,7 +122,7 @@ def _redact_literal(literal: str, keys: Sequence[str], sentence: str) -> str:
 
 
 def _is_key_or_value_in(text: str, sentence: str) -> bool:
-    """Return whether a sentence has a text as the key or the value of a KEY=VALUE. Its other words do not count, since
-    an ordinary word may also be a password."""
+    """Return whether ``text`` occurs in a finding's ``sentence`` as the key or the value of a KEY=VALUE, and so is
+    known to be no secret. The sentence's other words do not count, since an ordinary word may also be a password."""
     word = re.escape(text)
     return bool(text) and re.search(rf"={word}(?![\w.-]*\w)|(?<![\w-]){word}=", sentence) is not None

@@ -80,10 +80,12 @@ class SourceLines:
         return file is not None and bool(file.document_at(place.line).template)
 
     def quotes(self, place: Place, keys: tuple[str, ...], sentence: str) -> dict[int, Quote]:
-        """Return the line of a place, masked and marked by `quote_line`, under its number. The `value:` of a variable
-        comes with the line above, which has its name.
+        """Return the lines to print for a place, by line number, with secrets masked and the value of one of the
+        ``keys`` marked. That is the place's line, and for the `value:` of a variable also the line above, which has its
+        name.
 
-        Nothing of a Secret is quoted, and no line that only lacks a setting.
+        The result is empty for a Secret, and for a place that only shows where a setting is missing. Values that occur
+        in the finding's ``sentence`` need no masking.
         """
         file = self._load_file(place)
         if file is None or place.is_secret or place.default_of or file.document_at(place.line).has_secret:

@@ -35,8 +35,8 @@ def judged_sentences(audit: Audit) -> list[str]:
 
 
 def assumed_sentences(audit: Audit, *, shows_all: bool) -> list[str]:
-    """Return the sentences about what the audit has assumed or guessed. The short form adds the values on which the
-    forecast rests; ``shows_all`` adds what is assumed of every cluster."""
+    """Return the sentences about what the audit has assumed or guessed. Without ``shows_all``, they end with the
+    assumed values on which the predicted losses depend. With it, they end with what is assumed of every cluster."""
     guesses = dict(audit.guesses)
     if any(group.judged.is_declared_in_code for group in audit.groups):
         guesses.pop(Guess.TOPIC, None)
@@ -50,8 +50,8 @@ def assumed_sentences(audit: Audit, *, shows_all: bool) -> list[str]:
 
 
 def cache_sentence(audit: Audit, selection: Selection) -> str:
-    """Return the sentence that says that a server is a cache, and so replaces its findings about lost messages. Empty
-    for any other server."""
+    """Return the sentence "This server is evidently a cache: ...", which is printed in place of the server's findings
+    about lost messages. Empty if the server is no cache."""
     if not (evidence := cache_evidence(audit)):
         return ""
     sentence = f"This server is evidently a cache: {evidence}."
@@ -61,7 +61,8 @@ def cache_sentence(audit: Audit, selection: Selection) -> str:
 
 
 def defects_text(audit: Audit, *, shows_all: bool) -> str:
-    """Return the sentence about the known defects. It names at least those of which the audit warns."""
+    """Return the sentence about the known defects of the cluster's release. It names those for which the audit has a
+    warning, and with ``shows_all`` all of them."""
     warnings = {finding.kind for finding in audit.findings if finding.level == "warning" and not finding.is_accepted}
     losses = (exposure.loss for exposure in audit.known_defects)
     warned_of = [loss.id for loss in losses if f"{known_defect.id}-{loss.finding_id}" in warnings]
@@ -69,8 +70,12 @@ def defects_text(audit: Audit, *, shows_all: bool) -> str:
 
 
 def hidden_sentences(selection: Selection, defects: str = "") -> Iterator[str]:
-    """Yield the sentences about findings that have no entry: the surplus of a rule, the folded and the accepted ones.
-    ``defects``, from `defects_text`, stands for the known defects. A cache has a sentence of its own."""
+    """Yield the sentences that count or name the findings which are not shown in full: those beyond the limit for one
+    rule, the minor ones, and those that --accept excuses.
+
+    ``defects`` is the sentence about known defects, which is printed in place of their findings. The findings of a
+    cache are left out, since they have a sentence of their own.
+    """
     for kind, count in Counter(finding.kind for finding in selection.surplus).items():
         yield f"{count:,} more of {kind}: --all shows them."
     folded = [finding for finding in selection.folded if finding.rule != known_defect.id]
@@ -118,13 +123,17 @@ def _counts_text(levels: Counter[str], audit: Audit, selection: Selection) -> st
 
 
 def may_fail_at_one_point(findings: Sequence[Finding]) -> bool:
-    """Return whether a finding, even a folded or accepted one, forbids saying that there is no single point of failure.
-    Any finding about placement does, since a shared host or zone is such a point."""
+    """Return whether the findings suggest a single point of failure, so that the verdict must not deny one.
+
+    Hidden and accepted findings count, too. So does any finding about placement, since a shared host or zone is such a
+    point.
+    """
     return any(finding.severity <= Severity.DOUBT or finding.about == "placement" for finding in findings)
 
 
 def _warning_category(warning: Finding) -> str:
-    """Return the phrase under which the screen lists the id of a folded warning."""
+    """Return the phrase, such as "risks that your files choose", under which the output lists the id of a warning that
+    is not shown in full."""
     if warning.is_chosen:
         return "risks that your files choose"
     if warning.about == "placement":

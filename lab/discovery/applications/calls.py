@@ -65,7 +65,10 @@ class CallFinder:
                 yield Place(file.name, file.path, match.range().start.line + lines_before + 1)
 
     def _parse(self, file: SourceFile) -> "SgNode | None":
-        """Return the syntax tree of a file. Once `PARSED_MAX` is used up, note the file and return None."""
+        """Return the syntax tree of a file. Once `PARSED_MAX` is used up, note the file and return None.
+
+        The limit keeps the audit of a large repository quick.
+        """
         from ast_grep_py import SgRoot
 
         if self._characters_left <= 0:

@@ -15,10 +15,11 @@ from lab.systems.interface.versions import version_numbers
 
 
 def add_library_clients(reading: Reading) -> None:
-    """Add to a cluster's ``reading`` what its applications show: the libraries' values for the clients in its files,
-    the clients that exist only in code, and the topics that code declares.
+    """Add to ``reading``, the result of reading a cluster's files, what the applications show: their libraries' values
+    for the clients in those files, the clients that exist only in code, and the topics that code declares.
 
-    An assessment runs the lab's own clients, so it gets only a sentence about the defaults that these lack.
+    If the cluster is read for a run (`lab assess`), the lab's own clients are used. Then only a sentence is added about
+    the library defaults that the lab's clients lack.
     """
     if reading.builds:
         reading.conditions += _differing_default_sentences(reading)
@@ -40,7 +41,8 @@ def add_library_clients(reading: Reading) -> None:
 
 
 def _all_clients(reading: Reading) -> list[Client]:
-    """Return the clients of the files with their libraries' values, followed by those that only source code shows."""
+    """Return all producers and consumers of a cluster: those that configuration files describe, completed with their
+    libraries' values, and then those that only source code shows."""
     uses = reading.inventory.libraries
     use_by_client = {client: _find_library_use(client, uses) for client in reading.inventory.clients}
     clients = [
@@ -67,8 +69,8 @@ def _register_code_files(inventory: Inventory) -> None:
 
 
 def _assumption_sentences(values: Sequence[ClientValue]) -> Iterator[str]:
-    """Yield sentences about what the forecast assumes of clients' values that a text search has found in the code, or
-    that could not be resolved."""
+    """Yield the sentences that tell the user what the audit assumes about uncertain client ``values``: those that only
+    a text search has found in the code, and those that could not be resolved."""
     text_matches = [value for value in values if value.evidence is Evidence.SIGN]
     if options := [str(value.places[0]) for value in text_matches if value.setting != CHECKS_RESULT]:
         yield f"The options in {places_text(options)} are assumed to hold for all their clients."
@@ -100,14 +102,15 @@ def _find_library_use(client: Client, uses: Sequence[LibraryUse]) -> LibraryUse 
 
 
 def _add_library_values(client: Client, use: LibraryUse) -> Client:
-    """Return the client of a file with the values that its library and its code add. If the file only implies the
-    client, the code tells whether it exists."""
+    """Return a client from a configuration file with the values added that its library and its code give it. If the
+    file only implies that the client exists, the code decides whether it counts as real or as assumed."""
     side = Side(client.side)
     is_assumed = client.is_assumed
     if use.shown_sides and client.is_implied:
         is_assumed = side not in use.shown_sides
     values = {value.setting: value for value in client.values}
     for value in use.values[side]:
+        # A value set in code overrides the file; any other only fills a gap.
         if value.evidence in (Evidence.SIGN, Evidence.CALL) or value.setting not in values:
             values[value.setting] = value
     return replace(_set_values(client, tuple(values.values())), is_assumed=is_assumed)
@@ -125,8 +128,8 @@ def _add_assumed_defaults(client: Client, reading: Reading) -> Client:
 
 
 def _set_values(client: Client, values: tuple[ClientValue, ...]) -> Client:
-    """Return a client with these values, and with a signature that covers them, so that it is judged apart from
-    others."""
+    """Return the client with these ``values``. They also become part of its signature, so that it is not taken for an
+    equal client with other values."""
     texts = frozenset((value.setting, value.text) for value in values)
     return replace(client, values=values, signature=(client.signature, texts))
 
@@ -140,8 +143,8 @@ def _client_in_code(use: LibraryUse, side: Side) -> Client:
 
 
 def _clients_bypassing_files(use: LibraryUse, file_clients: Sequence[Client]) -> Iterator[Client]:
-    """Yield the clients that the code creates with options of their own, so that they lack a setting which the
-    application's files give to ``file_clients``."""
+    """Yield the producers and consumers that the code creates directly, with options of their own. They lack a setting
+    that the application's configuration files give to ``file_clients``, and so must be judged separately."""
     for side in use.sides:
         stated = {name for client in file_clients if client.side == side for name in _stated_settings(client)}
         if values := tuple(value for value in use.values[side] if value.is_of_own_client and value.setting in stated):
@@ -155,7 +158,8 @@ def _stated_settings(client: Client) -> Iterator[str]:
 
 
 def _differing_default_sentences(reading: Reading) -> Iterator[str]:
-    """Yield a sentence for each library of the user whose deciding defaults differ from those of the lab's clients."""
+    """Yield a sentence for each of the user's client libraries whose defaults differ from those of the lab's clients in
+    a setting that affects message loss. A run with the lab's clients does not test these defaults."""
     settings = reading.settings
     for use in reading.inventory.libraries:
         differing = [

@@ -124,8 +124,8 @@ def snake_case(text: str) -> str:
 
 
 def find_broker_lines(code: Code, system: str) -> list[int]:
-    """Return the indexes of the lines that may decide a loss in a system: in a program those with its options and
-    calls, and in a build file those with its client libraries."""
+    """Return the indexes of a file's lines that may affect message loss with the broker ``system``. In a program, these
+    have the client's options and calls; in a build file, they name its client libraries."""
     if code.is_build_file:
         return _client_dependency_lines(code, system)
     if not code.is_program or (pattern := _option_and_call_pattern(code, system)) is None:
@@ -168,7 +168,8 @@ def _option_and_call_pattern(program: Code, system: str) -> re.Pattern[str] | No
 
 
 def follow_definitions(lines: Collection[Line], other_files: Sequence[Code]) -> set[Line]:
-    """Return these lines, the lines that define the names in them, and so on for up to `STEPS_MAX` steps.
+    """Return ``lines`` together with the lines that define the names used in them, the lines that define the names in
+    those, and so on for up to `STEPS_MAX` steps. For acks=ACKS, that adds ACKS = 0.
 
     A name that its own file does not define is searched in ``other_files``, where only a definition that looks like a
     setting counts.
@@ -193,8 +194,8 @@ def referred_files(users: Collection[Code], files: Collection[Code]) -> list[Cod
 
 
 def _continuation_lines(first_line: str, following: Sequence[str]) -> Iterator[str]:
-    """Yield those of the following lines that continue a statement or give it a plain argument. The members of a
-    message and the body of a callback are left out, since they decide no loss."""
+    """Yield those ``following`` lines that continue the statement in ``first_line``, or give it a plain argument. The
+    fields of a message and the body of a callback are left out, since they do not affect whether it is lost."""
     seen = first_line
     for line in filter(None, map(str.strip, following)):
         lacks_value = re.search(r"""(?:[=?.\\]|["']:)$|^[^=:,]*,$""", seen) is not None
@@ -211,10 +212,12 @@ def _continuation_lines(first_line: str, following: Sequence[str]) -> Iterator[s
 
 
 def _defining_lines(code: Code, index: int, other_files: Sequence[Code], *, is_broker_line: bool) -> Iterator[Line]:
-    """Yield the lines that give a value to the names in the statement at ``index``.
+    """Yield the lines that give a value to the names used in the statement at ``index``, in its own file or in
+    ``other_files``.
 
-    If the statement has a broker's option or call (``is_broker_line``), all definitions in its file count. Otherwise
-    both the statement and a definition must look like a setting.
+    If the statement has a broker's option or call (``is_broker_line``), every definition in its file counts. Otherwise
+    both the statement and the definition must look like a setting, such as `retries = 0`, so that the search does not
+    spread over the whole program.
     """
     statement = code.statement(index)
     if not (is_broker_line or _is_setting(statement)) or not (code.is_program or code.is_build_file):
@@ -255,7 +258,8 @@ def _defined_names(line: str, line_above: str) -> Iterator[str]:
 
 
 def _used_names(statement: str) -> set[str]:
-    """Return the names that a statement reads, and not those of its keys and of the variables that it sets."""
+    """Return the names that a statement reads. Keys and assigned variables are left out: `acks = level` gives only
+    "level"."""
     values = re.sub(r"""(?<![\w"'{.])\w+\s*(?::?=(?!=)|:(?!:))""", " ", statement)
     return {name for name in _NAME.findall(values) if name.lower() not in _WORDS_OF_LANGUAGES}
 
@@ -267,10 +271,10 @@ def _is_setting(statement: str) -> bool:
 
 
 def _is_shared_setting(name: str, code: Code, index: int) -> bool:
-    """Return whether the definition of ``name`` at a line of another file is likely to be the setting that is meant.
+    """Return whether line ``index`` of ``code`` defines ``name`` as a setting that another file is likely to use.
 
-    Names such as `key` are everywhere, so a variable needs a literal or a value from the environment. A constant may
-    also copy another name.
+    Names such as `key` are everywhere, so a variable counts only if it gets a literal or a value from the environment.
+    A constant may also copy another name.
     """
     statement = code.statement(index)
     if code.is_program and name[0].isupper():
@@ -297,8 +301,8 @@ def _version_definitions(name: str, statement: str, build: Code) -> Iterator[int
 
 
 def _lines_that_wait(code: Code, indexes: Sequence[int]) -> Iterator[int]:
-    """Yield the indexes of the lines that await or examine a result, such as the future of a send, which one of the
-    lines ``indexes`` stores in a variable."""
+    """Yield the indexes of the lines that wait for the result of a call in one of the lines ``indexes``, such as
+    `future.get()` after `future = producer.send(...)`. Removing such a line may lose messages."""
     assignments = (re.match(r"[^(=]*?(\w+)\s*:?=.*[.>]\w+\(", code.lines[index]) for index in indexes)
     if names := "|".join({assignment[1] for assignment in assignments if assignment} - _WORDS_OF_LANGUAGES):
         waits = re.compile(
@@ -313,6 +317,6 @@ def _open_brackets(text: str, brackets: str) -> int:
 
 
 def _blank_prose(string: re.Match[str]) -> str:
-    """Return a matched string literal, or an empty literal if it has prose or a network address, which decide no
-    loss."""
+    """Return the replacement for a matched string literal: an empty literal if it holds prose or a network address, and
+    else the literal itself. A change to prose or an address does not affect message loss."""
     return '""' if _PROSE_OR_ADDRESS.fullmatch(string[0]) else string[0]

@@ -51,8 +51,8 @@ class Applications:
         self._loaded: dict[Module, list[SourceFile]] = {}
 
     def system_uses(self, system: str) -> SystemUses:
-        """Return how the source's applications use the libraries of a system, and what of their code is not judged. The
-        answer is cached."""
+        """Return which client libraries of a broker ``system`` the applications use, with which values, and which of
+        their code could not be judged. The answer is cached."""
         if system not in self._uses_by_system:
             result = SystemUses(omissions={None: [*self._unreadable_build_omissions(system)]})
             for use, files in self._find_uses(system):
@@ -63,10 +63,10 @@ class Applications:
         return self._uses_by_system[system]
 
     def _find_uses(self, system: str) -> Iterator[tuple[LibraryUse, list[SourceFile]]]:
-        """Yield each use of a system's library by an application, with the source files that use it.
+        """Yield each use of a system's client library by an application, with the source files that use the library.
 
-        An application that only inherits a library from a shared module, and has neither code nor settings for it,
-        counts only if no other application covers that module.
+        An application may only inherit the library from a shared module, without code or settings of its own for it.
+        Such a use is yielded only if no other application already covers that module.
         """
         direct: list[tuple[LibraryUse, list[SourceFile]]] = []
         inherited: dict[object, tuple[LibraryUse, list[SourceFile]]] = {}
@@ -92,7 +92,8 @@ class Applications:
                 yield use, files
 
     def _has_spring_settings(self, module: Module, words: Sequence[str]) -> bool:
-        """Return whether one of a module's Spring files has one of the words for a system."""
+        """Return whether one of a module's Spring configuration files contains one of the ``words``, such as
+        "kafka"."""
         return any(word in text for text in self._spring_texts.get(module.folder, ()) for word in words)
 
     @cached_property
@@ -105,7 +106,8 @@ class Applications:
         return texts
 
     def cluster_uses(self, cluster: FoundCluster, clusters: Sequence[FoundCluster]) -> SystemUses:
-        """Return the uses of libraries that belong to one ``cluster`` among all ``clusters`` of the source."""
+        """Return the uses of client libraries by those applications that are taken to connect to ``cluster``.
+        ``clusters`` are all that the user's files describe."""
         all_uses = self.system_uses(cluster.system)
         same_system = [other for other in clusters if other.system == cluster.system]
         uses = [use for use in all_uses.uses if _belongs_to_cluster(use, cluster, same_system)]
@@ -144,8 +146,8 @@ class Applications:
                 yield Omission(Omitted.FILE, file.place(), what, Weight.MINOR, "correct it", digest=digest)
 
     def _unknown_client_omissions(self, system: str, uses: Sequence[LibraryUse]) -> Iterator[Omission]:
-        """Yield omissions for the clients of a system that none of the known ``uses`` covers. For each application only
-        the best evidence is named: its build file, else an import, else a lock file."""
+        """Yield a "not judged" record for each client of a system that is not among the known libraries' ``uses``. For
+        each application only the best evidence is named: its build file, else an import, else a lock file."""
         signs = readers()[system].signs
         libraries = libraries_of(system)
         words = ("amqp", *signs.words)
@@ -173,8 +175,8 @@ class Applications:
         return files
 
     def _unjudged_code_omissions(self, use: LibraryUse, files: Sequence[SourceFile]) -> Iterator[Omission]:
-        """Yield an omission for each reason why the calls in some of a library's ``files`` are not judged, at the first
-        such file."""
+        """Yield a "not judged" record for each reason why calls in the ``files`` that use a library were not analyzed:
+        an unsupported language, a missing parser, or too much code. Each record points at the first such file."""
         has_rules = any(member.rules for member in use.library.with_bases)
         first_files: dict[tuple[str, str], SourceFile] = {}
         for file in files:
@@ -213,8 +215,12 @@ def _has_word(file: SourceFile, words: Sequence[str]) -> bool:
 
 
 def _belongs_to_cluster(use: LibraryUse, cluster: FoundCluster, same_system: Sequence[FoundCluster]) -> bool:
-    """Return whether an application's use of a library is meant for a cluster. ``same_system`` has all clusters of that
-    system. An application belongs to the nearest ones, and to those whose files lie in a folder above it."""
+    """Return whether an application's ``use`` of a client library is taken to connect to ``cluster``, judging by
+    folders. ``same_system`` has all clusters of that broker product.
+
+    An application belongs to the clusters nearest to its folder, and to those whose main file lies in a folder above
+    it.
+    """
     if len(same_system) < 2:
         return True
     folder = use.folders[0]

@@ -78,8 +78,8 @@ def _assign_sources(modules: _Modules, names: Sequence[str]) -> None:
 
 
 def _assign_locks(modules: _Modules, locks: Mapping[tuple[Ecosystem, str], Sequence[Dependency]]) -> None:
-    """Give each module the packages of the lock files in its folder, or in a workspace of the nearest ones above it. A
-    lock file without a module gets a new one."""
+    """Give each module the packages of the lock files in its folder. An npm or Python module without any gets those of
+    the nearest folder above it, since it may be part of a workspace. A lock file without a module gets a new module."""
     for ecosystem, folder in locks:
         modules.setdefault((ecosystem, folder), Module(ecosystem, folder))
     for module in modules.values():

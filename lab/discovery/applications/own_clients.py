@@ -28,17 +28,20 @@ def places_with_default(
 def _default_client_places(
     library: Library, option: Option, client: OwnClient, files: Sequence[SourceFile]
 ) -> Iterator[Place]:
-    """Yield the lines in the ``files`` of one folder that create such a ``client`` and leave it the option's default.
+    """Yield the lines in the ``files`` of one folder that create a client, as ``client.pattern`` shows, without setting
+    ``option``. Such a client has the library's default.
 
-    A file that both creates and uses a client is judged alone. One that only creates it is judged together with the
+    A file that both creates and uses a client is judged alone. A file that only creates it is judged together with the
     rest of its folder.
     """
 
     def has_side(side: Side, searched: Sequence[SourceFile]) -> bool:
+        """Return whether the files have code that produces, or that consumes, as ``side`` says."""
         return any(first_place(pattern, searched) for pattern in library.patterns_of(side))
 
     def keeps_default(searched: Sequence[SourceFile]) -> bool:
-        """Return whether the files use the side that has the option, and nothing in them may set it."""
+        """Return whether the files have a producer or consumer to which the option applies, and nothing in them may set
+        the option."""
         may_set = any(first_place(pattern, searched) for pattern in (*option.signs, client.unless_in_file))
         return not may_set and has_side(option.side, searched)
 

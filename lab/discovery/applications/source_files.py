@@ -131,10 +131,11 @@ def all_places(pattern: str, files: Iterable[SourceFile], *, at_end: bool = Fals
 
 @functools.cache
 def required_words(pattern: str) -> list[str]:
-    """Return words in lower case of which each match of a regular expression contains one. Searching for them first is
-    many times faster than running the pattern on every file.
+    """Return lower-case words such that every match of a regular expression contains one of them: "acks *=|NoResponse"
+    gives "acks" and "noresponse". Searching for these first is many times faster than running the pattern on every
+    file.
 
-    Each is the longest run of letters in one alternative, outside of its groups and sets.
+    Each word is the longest run of letters in one alternative, outside of its groups and sets.
     """
     plain = re.sub(r"\[(?:\\.|[^]\\])+]|\\.", " ", pattern)
     while (outer := re.sub(r"\([^()]*\)", " ", plain)) != plain:

@@ -21,8 +21,12 @@ _ASSUMED: Final = Place("an assumed cluster", UNWRAPPED)
 def clusters_and_client_systems(
     applications: Applications, listing: Listing, survey: Survey, wanted: Choice
 ) -> tuple[dict[FoundCluster, Choice], dict[FoundCluster, Choice]]:
-    """Return the clusters that an audit reads, each with the options that pick it, in two mappings: those that files
-    describe, and one without servers for each further system that an application uses. Raises NoSingleCluster."""
+    """Return the clusters to audit as two mappings, each from a cluster to the values of --system and --cluster that
+    select it. Raises NoSingleCluster.
+
+    The first has the clusters that files describe. The second has a cluster without servers for each further broker
+    product that only an application's client library shows.
+    """
     systems = [system for system in readers() if wanted.system in (None, system) and wanted.cluster in (None, ALL)]
     described_systems = {cluster.system for cluster in survey.clusters} | {unread.system for unread in survey.unread}
     is_undescribed = wanted.system in systems and wanted.system not in described_systems
@@ -51,8 +55,8 @@ def clusters_and_client_systems(
 
 
 def stand_in_files(cluster: FoundCluster, options: RunOptions) -> list[TextFile]:
-    """Return files of safely configured servers, with which the clients of an undescribed cluster can be judged. Empty
-    if a file or an option describes a server or a topic of the cluster."""
+    """Return made-up configuration files of safely configured servers, so that clients can be judged although nothing
+    describes their cluster. The list is empty if a file or an option describes a server or a topic of the cluster."""
     reader = readers()[cluster.system]
     unwrapped = cluster.unwrapped
     if unwrapped.has_servers or unwrapped.topics or cluster.scripted or options.replicas or options.mode:
@@ -66,8 +70,8 @@ def stand_in_files(cluster: FoundCluster, options: RunOptions) -> list[TextFile]
 
 
 def note_stand_in(reading: Reading, cluster: FoundCluster, source: Place) -> None:
-    """Record in a reading that its servers were made up and only its clients are judged, and drop what the reader has
-    noted about those servers."""
+    """Record in ``reading`` that the cluster's servers were made up, so that only its clients are judged. What was
+    noted about those servers is dropped, and a note tells the user that the cluster itself is not judged."""
     inventory = reading.inventory
     inventory.has_only_clients = True
     inventory.nodes = None

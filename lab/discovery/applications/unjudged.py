@@ -41,7 +41,8 @@ def unknown_package_omissions(
 
 
 def unknown_default_omissions(use: LibraryUse) -> Iterator[Omission]:
-    """Yield an omission if a library's deciding defaults depend on its version, and no file tells that version."""
+    """Yield a "not judged" record if no file tells a library's version, although its defaults for settings that affect
+    message loss depend on the version."""
     if settings := use.unknown_defaults:
         what = f"the version of {use.library.name} is unknown, and so is its default of {listed(settings)}"
         cost = "the forecast holds only for safe values"
@@ -52,11 +53,11 @@ def unknown_default_omissions(use: LibraryUse) -> Iterator[Omission]:
 def locked_client_omissions(
     modules: Application, client_pattern: str, libraries: Sequence[Library], used_packages: Sequence[str]
 ) -> Iterator[Omission]:
-    """Yield an omission for each client that only a lock file shows, since the application gets it through another
-    package.
+    """Yield a "not judged" record for each client library that only a lock file shows, because the application gets it
+    through another package.
 
-    A lock file may serve several applications, so packages that match the patterns ``used_packages``, which others use,
-    are left out.
+    A lock file may serve several applications. Packages that are known to be used by one of them match the patterns
+    ``used_packages``, and are left out.
     """
     declared = {
         dependency.package for module in modules for build in module.builds for dependency in build.dependencies
@@ -76,9 +77,10 @@ def locked_client_omissions(
 def unknown_import_omissions(
     files: Iterable[SourceFile], client_pattern: str, words: Sequence[str]
 ) -> Iterator[Omission]:
-    """Yield for each language an omission at the first import of a client in these files.
+    """Yield a "not judged" record for the first import of a broker's client library in these files, one for each
+    language.
 
-    Removing a file's comments is slow, so that is done only if one of its lines with the system's ``words`` looks like
+    Removing a file's comments is slow, so that is done only if one of its lines with the broker's ``words`` looks like
     such an import.
     """
     reported_languages = set()

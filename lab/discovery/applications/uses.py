@@ -42,9 +42,10 @@ class ApplicationCode:
         self._files_by_library: dict[Library, list[SourceFile]] = {}
 
     def uses(self, libraries: Sequence[Library], declarations: Sequence[Declaration] = ()) -> Iterator[LibraryUse]:
-        """Yield a use for each of a system's ``libraries`` with which the application sends or receives.
+        """Yield a `LibraryUse` for each of the client ``libraries`` with which the application sends or receives.
 
-        A framework stands for the library below it. ``declarations`` are the patterns of code that creates topics.
+        If it has both a framework and the library below that, only the framework is yielded. ``declarations`` are the
+        patterns of code that creates topics.
         """
         candidates = (library for library in libraries if library.ecosystem is self._modules[0].ecosystem)
         places = {library: place for library in candidates if (place := self._find_library_place(library))}
@@ -60,12 +61,13 @@ class ApplicationCode:
                 yield replace(use, declared_topic=safe_topic, weak_values=use.weak_values + weak_topics)
 
     def _is_used_for_system(self, library: Library) -> bool:
-        """Return whether the application uses a library for this system. Only one that serves several systems may not
-        be."""
+        """Return whether the application uses a library with this broker product. That is in doubt only for a library
+        that supports several brokers, such as Celery."""
         return library.fits is None or library.fits(self._has_pattern)
 
     def _declared_topics(self, declarations: Iterable[Declaration]) -> Iterator[ClientValue]:
-        """Yield a topic's setting, with its lines, for each of the ``declarations`` whose pattern the code has."""
+        """Yield the topic settings that the source code declares, such as a replication factor, each with its lines.
+        ``declarations`` have the patterns to search for."""
         for pattern, setting, value, is_weak in declarations:
             if places := tuple(all_places(pattern, self._files, at_end=is_weak)):
                 yield ClientValue(setting, value, Evidence.CALL if is_weak else Evidence.SIGN, places)
@@ -84,8 +86,8 @@ class ApplicationCode:
         return min(matching, key=lambda dependency: not dependency.version, default=None)
 
     def _locked_dependency(self, library: Library) -> Dependency | None:
-        """Return the oldest version of a library in the lock files. None if they lack it, or if a requirements.txt
-        declares it, for which they do not hold."""
+        """Return the lock files' entry for a library; of several, the oldest version. None if they lack the library, or
+        if a requirements.txt declares it, since lock files do not apply to that."""
         declared = self._declared_dependency(library)
         if declared and declared.place.name.endswith(".txt"):
             return None
@@ -166,8 +168,12 @@ class ApplicationCode:
     def _option_values(
         self, library: Library, release: _Release, base: _Release, place: Place
     ) -> dict[Side, dict[str, ClientValue]]:
-        """Return the value of each option of a library, by side and setting. ``base`` is the release of the library
-        below a framework. A default that depends on an unknown version is marked as unknown."""
+        """Return the value that the application has for each option of a library, by side (producer or consumer) and
+        setting.
+
+        ``base`` is the release of the underlying library if ``library`` is a framework. A default that depends on an
+        unknown version is marked as unknown.
+        """
         oldest_options = library.options_at(release.version or OLDEST, OLDEST if base.is_unread else base.version)
         values: dict[Side, dict[str, ClientValue]] = {side: {} for side in Side}
         for setting, (option, default) in library.options_at(release.version, base.version).items():
@@ -182,10 +188,11 @@ class ApplicationCode:
     def _option_value(
         self, library: Library, option: Option, default: str | None, title: str, place: Place
     ) -> ClientValue | None:
-        """Return the value of one option: that which the code sets, or the ``default`` if the code sets none or creates
-        another client without it. None if there is neither.
+        """Return the application's value for one option of a library: the value that the code sets, or else
+        ``default``. The default also counts if the code creates a further client without the option. None if there is
+        neither.
 
-        ``title`` names the library with its version, and ``place`` is where the application gets it.
+        ``title`` names the library with its version, and ``place`` is the line at which the application depends on it.
         """
         set_in_code = (
             next(self._weak_values(option, title), None)
@@ -230,8 +237,9 @@ class ApplicationCode:
     def _call_values(
         self, files: Sequence[SourceFile], library: Library, title: str
     ) -> Iterator[tuple[Side, ClientValue]]:
-        """Yield the side and the value for each unsafe call that a library's rules find in the parsed ``files``, in the
-        order of the rules. Rules with the same value give one, with all their lines."""
+        """Yield the unsafe values that calls in the parsed ``files`` imply, such as an ignored send result, each with
+        its side (producer or consumer). The library's rules find the calls, and give the order. Rules with the same
+        setting and value share one result, which has all their lines."""
         rules = [rule for member in library.with_bases for rule in member.rules]
         calls = self._calls.places(rules, files) if self._calls else {}
         places = {rule.name: self._drop_excused_calls(rule, calls.get(rule.name, []), files) for rule in rules}
@@ -244,8 +252,11 @@ class ApplicationCode:
             yield first.side, ClientValue(first.setting, first.value, evidence, lines, title, first.fix, meaning)
 
     def _drop_excused_calls(self, rule: SourceRule, places: list[Place], files: Sequence[SourceFile]) -> list[Place]:
-        """Return those ``places`` of a rule's call that remain unsafe. Code with the rule's pattern `unless` excuses
-        all of them, apart from those in files that create a client of their own without it."""
+        """Return those ``places`` of an unsafe call that other code does not make safe.
+
+        A match of ``rule.unless`` anywhere in the application makes all calls safe, except those in files that create a
+        client of their own and have no such match.
+        """
         if not places or not first_place(rule.unless, self._files):
             return places
         client_files = (file for file in files if first_place(rule.own_client, [file]))
@@ -254,5 +265,6 @@ class ApplicationCode:
 
 
 def _version_text(version: Version) -> str:
-    """Return a version for readers. One that ends in 99 stands for the last release of its line."""
+    """Return a version as text, such as "3.9.1". The number 99 stands for the last release of a series, so (3, 99)
+    gives "3.x"."""
     return ".".join("x" if number == 99 else str(number) for number in version)

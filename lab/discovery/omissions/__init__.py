@@ -53,8 +53,8 @@ class SourceOmissions:
         return [*find_unknown_brokers(self._listing.files)]
 
     def cluster_omissions(self, cluster: FoundCluster, read: Collection[str]) -> list[Omission]:
-        """Return all that concerns a cluster in its source and is not judged. ``read`` has the names of the files that
-        the cluster's reader has read."""
+        """Return a record for each file, command or other broker that may concern a cluster and that the audit does not
+        judge. ``read`` has the names of the files that were read for the cluster."""
         if cluster.system not in self._by_system:
             self._by_system[cluster.system] = self._assign_to_clusters(cluster.system)
         by_cluster = self._by_system[cluster.system]
@@ -71,7 +71,8 @@ class SourceOmissions:
         return [*weighted, *self._development_cluster_omissions(cluster)]
 
     def _assign_to_clusters(self, system: str) -> dict[FoundCluster, list[Omission]]:
-        """Find the omissions about one system, and return for each of its clusters those that may concern it."""
+        """Return, for each cluster of a system, the unjudged charts, commands, variables and files that may concern it.
+        One that matches no particular cluster goes to all deployed clusters."""
         clusters = [cluster for cluster in self.survey.clusters if cluster.system == system]
         by_cluster: dict[FoundCluster, list[Omission]] = {cluster: [] for cluster in clusters}
         mentioned = [*mentioned_omissions(system, self._listing, self.survey)]
@@ -107,8 +108,12 @@ class SourceOmissions:
             )
 
     def _unread_form_omissions(self, system: str) -> Iterator[Omission]:
-        """Yield an omission for each chart, template and other unread form of a system. It is minor if the form is
-        doubtful, or if its output or a dump is there."""
+        """Yield a "not judged" record for each chart, template or similar file that describes a system's servers and is
+        not read.
+
+        The record keeps the audit from passing, unless the file only may describe servers, or its rendered output or a
+        dump is present.
+        """
         signs = readers()[system].signs
         for form in (*self.survey.unread, *self.survey.superseded):
             if form.system == system and (form.is_certain or signs.is_named_in(self._files[form.names[0]].text)):
@@ -116,20 +121,24 @@ class SourceOmissions:
                 yield self._form_omission(form, Weight.DECIDING if is_deciding else Weight.MINOR)
 
     def _form_omission(self, form: Unread, weight: Weight) -> Omission:
-        """Return the omission for one unread form, with a checksum of all its files."""
+        """Return the "not judged" record for one unread chart, template or the like, with a checksum of all its
+        files."""
         files = [self._files[name] for name in dict.fromkeys((*form.names, *form.parts))]
         return form_omission(form, files, self._listing.source, weight)
 
     def _unknown_broker_omissions(self, cluster: FoundCluster) -> Iterator[Omission]:
-        """Yield an omission for each broker that the lab does not know. It decides the result only if that broker may
-        be the cluster itself, since no file describes other servers for the topics and clients."""
+        """Yield a "not judged" record for each broker that the lab does not know, such as Redpanda.
+
+        The record keeps the audit from passing only if that broker may be the cluster itself: it serves the same
+        clients, and no file describes other servers.
+        """
         for broker in self.unknown_brokers:
             may_be_cluster = not cluster.unwrapped.has_servers and broker.serves_clients_of(cluster.system)
             yield broker.omission(Weight.DECIDING if may_be_cluster else Weight.MINOR)
 
     def _other_system_omissions(self, cluster: FoundCluster) -> Iterator[Omission]:
-        """Yield an omission for each unread form that deploys another system which has no audited cluster. No other
-        audit would name it."""
+        """Yield a "not judged" record for each unread chart or template that deploys another broker product than that
+        of ``cluster``, if no cluster of that product is audited. Otherwise no audit would mention the file."""
         decider = self.survey.sole_decider
         weight = Weight.MINOR if decider and decider.is_same(cluster) else Weight.DECIDING
         for form in self.survey.unread:
@@ -142,8 +151,8 @@ class SourceOmissions:
         return not self._system and all(cluster.is_for_development for cluster in clusters)
 
     def _stray_file_omissions(self, system: str) -> Iterator[Omission]:
-        """Yield an omission for each native file that belongs to no cluster, such as a topic in a folder of
-        examples."""
+        """Yield a "not judged" record for each configuration file of a system that belongs to no cluster, such as a
+        topic in a folder of examples."""
         taken = {name for cluster in self.survey.clusters for name in cluster.all_names}
         what = f"a file of {system_title(system)} belongs to no cluster that is judged"
         for name in self.survey.native.get(system, ()):
@@ -170,8 +179,8 @@ class SourceOmissions:
         return replace(omission, weight=Weight.DEVELOPMENT) if is_skipped else omission
 
     def _development_cluster_omissions(self, cluster: FoundCluster) -> Iterator[Omission]:
-        """Yield an omission for each cluster for development that is skipped beside a deployed ``cluster``, with the
-        command that audits it. It must be of the same system, or of one that is not audited."""
+        """Yield a note for each cluster for development that is skipped beside a deployed ``cluster``, with the command
+        that audits it. Skipped clusters of another system are named only if that system has no audit of its own."""
         if cluster.is_for_development:
             return
         for other in self.survey.clusters:

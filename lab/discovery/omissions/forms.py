@@ -24,7 +24,7 @@ def files_digest(files: Sequence[TextFile]) -> str:
 
 
 def form_clause(form: Unread) -> str:
-    """Return what a form is, as in "a Helm chart for Kafka"."""
+    """Return a phrase that says what an unread file is, such as "a Helm chart for Kafka"."""
     if form.form is UnreadForm.OPERATOR:
         return f"a resource of {form.service}"
     if form.service:
@@ -33,8 +33,8 @@ def form_clause(form: Unread) -> str:
 
 
 def form_next_step(form: Unread, source: Path, program: str) -> tuple[str, str]:
-    """Return what the user must do to get an unread form judged (render it, run it, or dump the cluster), and the
-    command for that."""
+    """Return what the user must do to get an unread chart, template or compose file judged (render it, run it, or dump
+    the cluster), and the command for that."""
     if form.commands:
         pipe = f"{form.commands[0]} | {Choice(form.system).command(program, Path('-'))}"
         return "render it", " && ".join(filter(None, (form.preparation, pipe)))

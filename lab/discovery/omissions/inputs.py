@@ -42,8 +42,8 @@ class ScriptInputs:
     def _files_named_by(self, script: TextFile) -> Iterator[TextFile]:
         """Yield the files that the paths and wildcards in a script may mean.
 
-        A path often begins with a variable, so only its base name is matched. Of several such files, those in a folder
-        with the path's last folder name count, or else the nearest ones.
+        A path often begins with a variable, as in $DIR/conf/a.json, so only its base name is matched. Of several files
+        named a.json, those in a folder named conf count, or else those nearest to the script.
         """
         for path in set(_PATH.findall(plain_text(script).replace('"', ""))):
             folder, name = posixpath.split(path)

@@ -24,8 +24,8 @@ from lab.systems.registry import readers
 
 
 def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterator[Omission]:
-    """Yield an omission for each command, resource or variable in a source that concerns a system and that no reader
-    has taken, such as a script that creates a topic."""
+    """Yield a "not judged" record for each command, resource or variable in the user's files that concerns a broker
+    ``system`` and that the audit has not read, such as a script that creates a topic."""
     digests_by_file = _value_source_digests(listing, survey)
     judged_files = {*survey.native.get(system, ()), *(name for cluster in survey.clusters for name in cluster.names)}
     inputs = ScriptInputs(listing.files, judged_files)
@@ -43,8 +43,11 @@ def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterat
 
 
 def _unjudged_passages(system: str, listing: Listing, survey: Survey) -> Iterator[tuple[TextFile, Passage]]:
-    """Yield each file and passage that matches one of a system's `DetectionPatterns.mentions`, and that no reader has
-    taken. Documents, native files and files that are reported in another way are skipped."""
+    """Yield each passage, with its file, that seems to create a topic or change a setting of a ``system`` and that the
+    audit has not read. The system's `DetectionPatterns.mentions` find such passages.
+
+    Documents, the broker's own configuration files, and files that are reported in another way are skipped.
+    """
     signs = readers()[system].signs
     judged_lines = _judged_lines(system, listing, survey)
     covered_files = _files_covered_otherwise(system, listing, survey)
@@ -65,8 +68,8 @@ def _unjudged_passages(system: str, listing: Listing, survey: Survey) -> Iterato
 
 
 def _judged_lines(system: str, listing: Listing, survey: Survey) -> dict[str, list[int]]:
-    """Return, by file, the lines at which the servers, topics and policies begin that a reader gets. A command or a
-    resource at such a line is judged, and so is no omission."""
+    """Return, by file name, the first line of each server, topic and policy that the audit does read. A command or a
+    resource at such a line must not be reported as unjudged."""
     clusters = [cluster.unwrapped for cluster in survey.clusters if cluster.system == system]
     derived_files = [file for cluster in clusters for file in (*cluster.servers, *cluster.topics) if file.origin]
     derived_files += [file for cluster in survey.clusters for file in cluster.scripted]
@@ -88,8 +91,9 @@ def _native_files(system: str, listing: Listing, survey: Survey) -> list[TextFil
 
 
 def _files_covered_otherwise(system: str, listing: Listing, survey: Survey) -> set[str]:
-    """Return the names of the files that need no search for unread commands: the parts of an unread form, which has its
-    own omission; the sources of a dump or of a refused cluster; and templates whose output is there."""
+    """Return the names of the files that need no search for unread commands. These are the parts of an unread chart or
+    the like, which is reported as a whole; the files of a dump or of a rejected cluster; and Helm templates whose
+    rendered output is present."""
     forms = [form for form in (*survey.unread, *survey.superseded) if form.system == system and form.is_certain]
     names = {name for form in forms for name in (*form.names, *form.parts)}
     for cluster in survey.clusters:
@@ -104,8 +108,11 @@ def _files_covered_otherwise(system: str, listing: Listing, survey: Survey) -> s
 
 
 def _passage_omission(system: str, file: TextFile, passage: Passage, *, is_dumped: bool) -> Omission:
-    """Return the omission for an unread passage of a file, with the next step. If the cluster ``is_dumped``, it is
-    minor, since a dump shows what commands and resources have done. A dump shows no client's value, though."""
+    """Return the "not judged" record for an unread passage of a file, with the step that gets it judged.
+
+    If a dump of the cluster is audited (``is_dumped``), the record is only a note, since the dump shows what commands
+    and resources have done. That does not hold for a client's value, which no dump shows.
+    """
     weight = Weight.DECIDING if passage.is_deciding else Weight.MINOR
     if passage.mention.extent is Extent.VALUE:
         step = "put the clients' settings into a file of their own, such as application.yml"
@@ -146,7 +153,8 @@ def _value_source_digests(listing: Listing, survey: Survey) -> dict[str, str]:
 
 
 def _advise_rendering(omission: Omission, source: Path, chart: str) -> Omission:
-    """Return the omission of a chart's template, with the next step of rendering that ``chart`` into the source."""
+    """Return the "not judged" record of a Helm template, with the advice to render its chart into the folder
+    ``source``. ``chart`` is the name of that chart's Chart.yaml."""
     folder = source / posixpath.dirname(chart)
     output = shell_argument(source / f"{folder.resolve().name}-rendered.yaml")
     return replace(omission, next_step="render its chart", command=f"{template_command(folder)} > {output}")

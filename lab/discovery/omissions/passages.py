@@ -52,8 +52,9 @@ class Lines:
             yield line, match[0]
 
     def extent(self, kind: Extent, line: int) -> range:
-        """Return the lines that give a match in ``line`` its meaning. Depending on ``kind``, these are its value, its
-        YAML document, or the service or entry that holds it. Outside of YAML, a command has the whole file."""
+        """Return the range of lines that belong with a match in ``line``. Depending on ``kind``, that is the matched
+        key with its value, its YAML document, or the compose service or ConfigMap entry that holds it. Outside of YAML,
+        a command or resource gets the whole file."""
         if kind is Extent.VALUE:
             return self._value_lines(line)
         if not self._is_yaml:
@@ -104,8 +105,11 @@ class Lines:
 
 
 def find_passages(file: TextFile, mentions: Sequence[Mention], judged_lines: Sequence[int]) -> Iterator[Passage]:
-    """Yield the passages of a file that match one of the ``mentions`` and that no reader has taken, one for each block
-    of lines. ``judged_lines`` are the sorted numbers of the lines at which readers have taken something."""
+    """Yield the passages of a file that match one of the patterns ``mentions``, such as a command that creates a topic,
+    and that the audit has not read. A block of lines gives at most one passage for each pattern.
+
+    ``judged_lines`` are the sorted numbers of the lines that the audit has read.
+    """
     lines = Lines(file)
     covered: set[int] = set()
     matches = {

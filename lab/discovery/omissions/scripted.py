@@ -9,8 +9,11 @@ from lab.systems.config_parsing.inventory import Inventory
 
 
 def refused_topic_omissions(scripted: Sequence[TextFile], inventory: Inventory) -> list[Omission]:
-    """Return an omission for the topics that scripts create (``scripted``), if no topic of the cluster can work at all.
-    Otherwise return none."""
+    """Return a list with one "not judged" record for the topics that scripts create (``scripted``), if every topic of
+    the cluster has settings that cannot work. Otherwise the list is empty.
+
+    The caller can then drop these topics, and still judge the servers.
+    """
     if not scripted or not inventory.topics or inventory.read_topic is None:
         return []
     reasons: list[str] = []

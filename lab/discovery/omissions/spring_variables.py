@@ -20,8 +20,9 @@ _ASSIGNMENT: Final = (
 
 
 def variable_omissions(files: Sequence[TextFile], signs: DetectionPatterns) -> Iterator[Omission]:
-    """Yield an omission for each variable of a deployment that changes a Spring client's deciding settings, by filling
-    in a placeholder or by choosing other profiles."""
+    """Yield a "not judged" record for each variable in a deployment that changes a Spring client's settings which
+    affect message loss, by filling in a placeholder or by activating other profiles. ``signs`` are the patterns of one
+    broker product."""
     applications: dict[str, list[TextFile]] = {}
     others = []
     for file in files:
@@ -72,8 +73,8 @@ class _Variables:
 def _placeholder_omissions(
     documents: Sequence[spring.Document], variables: _Variables, signs: DetectionPatterns
 ) -> Iterator[Omission]:
-    """Yield an omission for each assignment that gives a placeholder in a deciding Spring setting another value than
-    its default. The audit has judged only the default."""
+    """Yield a "not judged" record for each variable that overrides the default of a placeholder, such as ${ACKS:all},
+    in a Spring setting that affects message loss. The audit has judged only the default."""
     values = (value for document in documents for value in _deciding_values(document, signs).values())
     for name, default in dict.fromkeys(pair for value in values for pair in spring.PLACEHOLDER.findall(value)):
         for place, value in variables.assignments(name):
@@ -86,8 +87,8 @@ def _placeholder_omissions(
 def _profile_omissions(
     documents: Sequence[spring.Document], variables: _Variables, signs: DetectionPatterns
 ) -> Iterator[Omission]:
-    """Yield an omission for each assignment that activates other Spring profiles than those that were judged, if these
-    differ in deciding settings of the clients."""
+    """Yield a "not judged" record for each variable that activates other Spring profiles than the audit has judged, if
+    those profiles differ in client settings that affect message loss."""
     deciding = [document for document in documents if document.condition and _deciding_values(document, signs)]
     if not deciding:
         return
@@ -107,6 +108,7 @@ def _profile_omissions(
 
 
 def _deciding_values(document: spring.Document, signs: DetectionPatterns) -> dict[str, str]:
-    """Return the properties of a Spring document that are deciding settings of one system's clients."""
+    """Return those properties of a Spring document that are client settings of one broker product and affect message
+    loss, such as spring.kafka.producer.acks."""
     pattern = re.compile(rf"\.{re.escape(signs.title.lower())}\.(?:.*\.)?(?:{signs.client_keys})$")
     return {key: entry.value for key, entry in document.properties.items() if pattern.search(key)}
