@@ -96,7 +96,7 @@ def read_configuration(
     return apply_zones_option(configuration, zones)
 
 
-read_configuration = read_configuration  # its name in earlier releases
+configuration_of = read_configuration  # its name in earlier releases
 
 
 def read_clusters(named: Named, zones: str | None) -> list[SourceCluster]:
