@@ -64,11 +64,26 @@ class _AliasLoader(importlib.abc.InspectLoader):
         return spec.loader
 
 
+def _paths_in_moved_packages(new_paths: Mapping[str, str]) -> dict[str, str]:
+    """Return a second old path for each module whose package has moved, too, and has lost that module.
+
+    For ``from old_package import module``, Python looks for the module under the package's present name.
+    """
+    paths = {}
+    for old_path, new_path in new_paths.items():
+        package, _, module = old_path.rpartition(".")
+        if package not in new_paths or module == "__main__":  # that is only run, never imported
+            continue
+        if (second_path := f"{new_paths[package]}.{module}") != new_path:
+            paths[second_path] = new_path
+    return paths
+
+
 class AliasFinder(importlib.abc.MetaPathFinder):
     """Finds modules by old paths. `new_paths` maps an old path to the new one; submodules of both are found, too."""
 
     def __init__(self, new_paths: Mapping[str, str], old_names: Mapping[str, str] | None = None) -> None:
-        self.new_paths: Final = new_paths
+        self.new_paths: Final = {**_paths_in_moved_packages(new_paths), **new_paths}
         self.old_names: Final = old_names or {}
 
     def new_path(self, name: str) -> str | None:

@@ -115,3 +115,12 @@ def test_a_module_that_was_renamed_or_moved_with_its_folder_is_loaded_once(old_p
     module = importlib.import_module(old_path)
     assert module is importlib.import_module(path)
     assert module.__spec__.name == path
+
+
+@pytest.mark.parametrize(
+    ("package", "module"),
+    [("lab.background", "program"), ("lab.background", "cluster"), ("lab.systems.described", "contract")],
+)
+def test_a_module_can_be_imported_from_its_moved_package(package, module):
+    code = f"from {package} import {module}"
+    subprocess.run([sys.executable, "-c", code], cwd=Path(__file__).parents[2], check=True)
