@@ -55,7 +55,7 @@ def test_a_run_whose_sends_failed_or_took_virtual_time_has_no_latency():
 def test_the_cost_of_advice_comes_from_alternating_runs(tmp_path, monkeypatch, outcomes, summary):
     ran = []
 
-    def carry_out(_, plan):
+    def carry_out(_, plan, name):
         ran.append(plan.name)
         return outcomes[len(ran) - 1]
 

@@ -109,7 +109,7 @@ def row_of(folder, name, **measured):
     configuration = read_configuration(folder, with_server=False)
     rows = AuditedRows(configuration, plan_from_tables(configuration.tables)[0])
     event = next(event for event in EVENTS if event.name == name)
-    return rows.row(Row(name, event.title, "valid", is_promised=True, **measured), event, {})
+    return rows.add_forecast(Row(name, event.title, "valid", is_promised=True, **measured), event, {})
 
 
 @pytest.mark.parametrize(

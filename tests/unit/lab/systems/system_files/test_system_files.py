@@ -119,6 +119,7 @@ def servers(tmp_path, monkeypatch):
         "nats/2.12.1/nats-server",
         "nats/2.10.22/nats-server",
         "nats/2.15.3/nats-server",
+        "nats/2.15.4/nats-server",
         "valkey/9.1.0/bin/valkey-server",
         "valkey/9.0.3/bin/valkey-server",
         "redis/7.4.7/bin/redis-server",
@@ -134,7 +135,7 @@ def servers(tmp_path, monkeypatch):
         shutil.copy(shutil.which("true"), path)
         with path.open("ab") as program:  # the lab looks for the names of Valkey's other settings in its program
             program.write(b"\0maxmemory\0maxmemory-policy\0")
-    for version in ("4.1.0", "3.9.1"):
+    for version in ("4.1.0", "3.9.1", "3.7.0"):
         (tmp_path / "cache" / "brokerlab" / "kafka" / version).mkdir(parents=True)
 
 
