@@ -131,7 +131,8 @@ class Members:
         `LEADER_S` and ``least_s`` seconds have passed.
 
         A leader that was deposed meanwhile may have made the change. So after a failure the next leader's status is
-        checked first. ``first`` names a node that is asked before all others, even if it does not serve as leader yet.
+        checked first, also if the call has used up the time. ``first`` names a node that is asked before all others,
+        even if it does not serve as leader yet.
         """
         within_s = max(LEADER_S, least_s)
         group = self._group(node)
@@ -142,10 +143,13 @@ class Members:
             except LeverError as error:
                 refused = str(error)
         deadline = self._cluster.clock.monotonic() + within_s
+        last_error: LeverError | None = None
         while True:
             leader = await self._leader(group)
             if leader is not None and refused and is_done(leader, node):
                 return f"{leader.node} reports that the change is made, after {refused}"
+            if last_error is not None:
+                raise last_error
             try:
                 if leader is None:
                     raise LeverError(f"{group.name} has no leader")
@@ -153,7 +157,7 @@ class Members:
             except LeverError as error:
                 refused = str(error)
                 if self._cluster.clock.monotonic() >= deadline:
-                    raise
+                    last_error = error
             await asyncio.sleep(PAUSE_S)
 
     async def _leader(self, group: Group) -> View | None:

@@ -218,6 +218,22 @@ def test_what_was_done_before_the_refusal_is_not_asked_for_again() -> None:
     assert "reports that the change is made" in asyncio.run(levers(cluster, calls).leave("broker-a-2"))
 
 
+def test_a_call_that_used_up_the_time_counts_only_if_it_took_effect(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A busy DLedger leader hands over, and never answers."""
+    monkeypatch.setattr(members, "LEADER_S", 0.0)
+    cluster = FakeCluster()
+    calls = FakeCalls(cluster, refusals=1)
+    with pytest.raises(LeverError, match="refused: broker-a-0 hands over"):
+        asyncio.run(levers(cluster, calls).transfer("broker-a-2"))
+
+    def handed_over() -> None:
+        cluster.statuses["broker-a-2"] = member("broker-a-2", leads=True, term=4)
+
+    calls.refusals, calls.meanwhile = 1, handed_over
+    assert "reports that the change is made" in asyncio.run(levers(cluster, calls).transfer("broker-a-2"))
+    assert cluster.done == []
+
+
 @pytest.mark.usefixtures("_impatient")
 def test_without_a_leader_patience_ends() -> None:
     """With words that say what is missing."""
