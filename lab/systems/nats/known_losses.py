@@ -148,6 +148,7 @@ KNOWN_LOSSES: Final = (
         mitigation="The messages stay on the disk; creating the stream again can bring them back, without consumers.",
         evidence=_checksum_of_former_stream,
         loses_messages=False,
+        found_by_search=True,
     ),
     KnownLoss(
         "the whole stream, when all servers are killed within a minute of its creation and after its update.",

@@ -9,6 +9,7 @@ from lab.systems.interface.reproductions import Control, ControlKind, Frequency,
 from lab.systems.rocketmq.apache import controller_defects, slave_defects, store_defects
 from lab.systems.rocketmq.apache.defects_without_loss import DEFECTS_WITHOUT_LOSS
 from lab.systems.rocketmq.apache.reported_defects import REPORTED_DEFECTS
+from lab.systems.rocketmq.apache.unsynced_files import UNSYNCED_FILE_DEFECTS
 
 _AFTER_FULL_DISK: Final = (
     "Give the store a volume of its own, and alert well below 90%; after a full disk, rebuild the consume queues and "
@@ -225,6 +226,7 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.WRITTEN,
         evidence=store_defects.indexed_uncommitted,
         control=Control(ControlKind.RELEASE, "--version 5.1.4"),
+        found_by_search=True,
     ),
     KnownLoss(
         "A DLedger member that is killed between creating a log file and sizing it does not start again. In a group "
@@ -238,6 +240,7 @@ KNOWN_LOSSES: Final = (
         mitigation="No message is destroyed: delete the empty file, and start the member.",
         evidence=store_defects.empty_log_file,
         loses_messages=False,
+        found_by_search=True,
     ),
     KnownLoss(
         "DLedger reuses queue offsets after a power cut.",
@@ -251,6 +254,7 @@ KNOWN_LOSSES: Final = (
         reports=("#1397", "#7355"),
         symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="stranded"),
     ),
+    *UNSYNCED_FILE_DEFECTS,
     *DEFECTS_WITHOUT_LOSS,
     *REPORTED_DEFECTS,
 )

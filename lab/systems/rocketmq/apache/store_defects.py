@@ -25,6 +25,8 @@ _QUEUES_CUT: Final = re.compile(r"dledger maxPhyOffsetOfConsumeQueue\(\d+\) >= p
 _TRUNCATED: Final = re.compile(r"\[TRUNCATE\].* truncatePos=(?P<kept>\d+) != maxPos=(?P<end>\d+)")
 _EMPTY_FILE: Final = re.compile(r"dledger-[^/]+/(?:data|index)/\d{20}\s+0 length not matched")
 _SAME_START_NS: Final = 5_000_000_000
+_ENTRY_HEADER_BYTES: Final = (0, 48)
+"""Without and with DLedger. A copy's offset is that of its entry, and the broker logs that of the message in it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +53,7 @@ def empty_log_file(trace: LossTrace) -> Sequence[LogEntry] | None:
 def skipped_queue_write(trace: LossTrace) -> Sequence[LogEntry] | None:
     """The write of a missing message's queue entry failed, and its retry was taken for a repetition."""
     for node, copies in _unindexed(trace):
-        offsets = {copy.log_offset for copy in copies}
+        offsets = {copy.log_offset + header for copy in copies for header in _ENTRY_HEADER_BYTES}
         failed = {int(match["offset"]): entry for _, match, entry in trace.logged(node, _FAILED_ENTRY)}
         for _, match, retry in trace.logged(node, _SKIPPED_RETRY):
             if (offset := int(match["offset"])) in offsets and offset in failed:

@@ -143,6 +143,12 @@ def test_only_the_defects_of_the_mode_are_named_and_each_of_them_once(tmp_path):
     assert named.keys().isdisjoint({"dledger-late-registration", "controller-woken-master", "slave-refuses-reads"})
 
 
+def test_a_defect_that_needs_tiny_files_is_no_finding(tmp_path):
+    audit = audit_of_folder(three_brokers(tmp_path, f"{CONTROLLERS}flushDiskType=SYNC_FLUSH\n"), "5.5.1")
+    assert "unsynced-queue-file" in listed_defects(audit)
+    assert "known-defect-unsynced-queue-file" not in {finding.kind for finding in audit.findings}
+
+
 @pytest.mark.parametrize("reads", ["true", "false"])
 def test_a_defect_is_not_named_where_the_settings_have_its_remedy(tmp_path, reads):
     folder = edited(tmp_path / "conf", "rocketmq", ("*", "slaveReadEnable=true", f"slaveReadEnable={reads}"))

@@ -18,7 +18,7 @@ from checkers.node_logs.traces import (
     StoredCopy,
     TracedFault,
 )
-from checkers.summary import CrashReport
+from checkers.summary import CrashReport, LeftFile
 from lab.finished_runs.known_defects import recognizer_for
 
 S = 10**9
@@ -120,6 +120,7 @@ FULL = (fault({Effect.FAILS_DISK}, "a", 10, 40),)
     ("trace", "defects"),
     [
         (loss(faults=FULL, copies=copy_at(4000), logs=logs(a=[FAILED, RETRIED])), ["full-disk"]),
+        (loss(faults=FULL, copies=copy_at(4000 - 48), logs=logs(a=[FAILED, RETRIED])), ["full-disk"]),  # in DLedger
         (loss(faults=FULL, copies=copy_at(9000), logs=logs(a=[FAILED, RETRIED])), []),
         (loss(faults=FULL, copies=copy_at(4000), logs=logs(a=[RETRIED])), []),
         (loss(faults=FULL, logs=logs(a=[FAILED, RETRIED])), []),
@@ -230,6 +231,54 @@ WRONG_SUM = '[WRN]   Stream metafile "meta.inf": checksums do not match "1" vs "
 )
 def test_the_defects_of_crashes_between_file_operations(system, trace, defects):
     assert named(trace, system, "dledger") == defects
+
+
+NO_NUMBER = "NOTE: Picked up JDK_JAVA_OPTIONS java.lang.NumberFormatException: Cannot parse null string"
+
+
+@pytest.mark.parametrize(
+    ("finding", "file", "line", "is_named"),
+    [
+        ("failed-start", LeftFile("epochFileCheckpoint", 0), NO_NUMBER, True),
+        ("failed-start", LeftFile("epochFileCheckpoint", 17), NO_NUMBER, False),
+        ("failed-start", LeftFile("epochFileCheckpoint.bak", 0), NO_NUMBER, False),
+        ("failed-start", LeftFile("epochFileCheckpoint", 0), "java.net.BindException: Address already in use", False),
+        ("vanished-topic", LeftFile("epochFileCheckpoint", 0), NO_NUMBER, False),
+    ],
+)
+def test_an_empty_epoch_file_is_named_with_its_exception(finding, file, line, is_named):
+    report = CrashReport(finding, "a", "f1", files=(file,))
+    trace = replace(after_crash(finding), crash=report, logs={"a": [LogEntry("a", None, line)]})
+    assert named(trace) == ["controller-empty-epoch-file"] * is_named
+
+
+def recovery(second, files, log_end):
+    """The lines of a start after a crash, with so many files of one queue."""
+    paths = [f"store/consumequeue/lab/0/{1000 * number:020}" for number in range(files)]
+    return [
+        *(f"{second} INFO load {path} OK" for path in paths),
+        f"{second} INFO recover current consume queue over {paths[-1]} {1000 * files - 500}",
+        f"{second} INFO recover physics file end, store/commitlog/{0:020} pos={log_end}",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "later_files", "copies", "is_named"),
+    [
+        (KILL, POWER, 5, copy_at(4000), True),
+        (KILL, POWER, 4, copy_at(4000), False),  # the recovery has read the file that was full at the kill
+        (KILL, POWER, 5, copy_at(6000), False),  # written after the kill
+        (KILL, POWER, 5, copy_at(4000, is_indexed=True), False),
+        (KILL, KILL, 5, copy_at(4000), False),
+        (POWER, POWER, 5, copy_at(4000), False),
+        (POWER, KILL, 5, copy_at(4000), False),
+    ],
+)
+def test_an_unsynced_queue_file_is_named_after_a_kill_and_a_power_cut(first, second, later_files, copies, is_named):
+    faults = (fault(first, "a", 23, 24), fault(second, "a", 35, 36))
+    lines = [*recovery(27, 3, log_end=5000), *recovery(39, later_files, log_end=9000)]
+    trace = loss(faults=faults, copies=copies, logs=logs(a=lines))
+    assert named(trace, mode="master-slave") == ["unsynced-queue-file"] * is_named
 
 
 UPDATE, CRASH = fault({Effect.ALTERS_TOPIC}, "a", 23, 23), fault(KILL, "a", 24, 25)

@@ -1,0 +1,132 @@
+"""The known defects of the start with files that a crash has left incomplete, and the functions that recognize them."""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Final
+
+from checkers.facts.fault_effects import Effect
+from checkers.facts.restarts import FAILED_START
+from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.traces import LossTrace, TracedFault
+from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, KnownLoss, Promise, Versions
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency
+
+_EPOCH_FILE: Final = "epochFileCheckpoint"
+_MISSING_NUMBER: Final = re.compile(r"NumberFormatException: (?:Cannot parse null string|null)")
+_QUEUE_FILE: Final = r"\S*/consumequeue/(?P<queue>[^/\s]+/\d+)/(?P<file>\d{20})"
+_QUEUE_FILE_LOADED: Final = re.compile(rf"load {_QUEUE_FILE} OK")
+_QUEUE_RECOVERED: Final = re.compile(
+    rf"recover (?:current consume queue over|last consume queue file over, last mapped file) {_QUEUE_FILE}"
+)
+_LOG_RECOVERED: Final = re.compile(r"recover physics file end, \S*/commitlog/(?P<file>\d{20}) pos=(?P<position>\d+)")
+_RECOVERED_QUEUE_FILES: Final = 3
+"""A start reads only so many of the newest files of each queue."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Recovery:
+    """The start of a broker after a `crash`. It read the commit log up to `log_end`, and said so in `line`."""
+
+    crash: TracedFault
+    time: int
+    log_end: int
+    line: LogEntry
+
+    @property
+    def is_after_power_cut(self) -> bool:
+        return Effect.LOSES_UNSYNCED in self.crash.effects
+
+
+def empty_epoch_file(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the exception of a broker that did not start after a crash had left its file of epochs empty, or None."""
+    if trace.crash is None or trace.cause != FAILED_START:
+        return None
+    if not any(file.path.rpartition("/")[2] == _EPOCH_FILE and file.size == 0 for file in trace.crash.files):
+        return None
+    entries = trace.logs.get(trace.crash.node, ())  # the exception is on stderr, whose lines have no time
+    return [entry for entry in entries if _MISSING_NUMBER.search(entry.text)][:1] or None
+
+
+def unsynced_queue_file(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the lines of two recoveries, or None unless a broker wrote a message that its queue lacks and was killed,
+    and its start after a later power cut skipped the queue files of that time."""
+    for node, copies in trace.copies.items():
+        recoveries = list(_recoveries(trace, node))
+        log_ends = [0, *(recovery.log_end for recovery in recoveries)]
+        for place, (log_begin, log_end) in enumerate(pairwise(log_ends)):
+            after_kill = recoveries[place]
+            has_gap = any(not copy.is_indexed and log_begin <= copy.log_offset < log_end for copy in copies)
+            after_power_cut = next((later for later in recoveries[place:] if later.is_after_power_cut), None)
+            if not has_gap or after_kill.is_after_power_cut or after_power_cut is None:
+                continue
+            if _has_skipped_older_files(trace, node, after_kill, after_power_cut):
+                return after_kill.line, after_power_cut.line
+    return None
+
+
+def _recoveries(trace: LossTrace, node: str) -> Iterator[_Recovery]:
+    crashes = [fault for fault in trace.faults if Effect.ENDS_PROCESS in fault.effects and node in fault.targets]
+    for time, match, entry in trace.logged(node, _LOG_RECOVERED):
+        if earlier := [crash for crash in crashes if crash.begin <= time]:
+            crash = max(earlier, key=lambda fault: fault.begin)
+            yield _Recovery(crash, time, int(match["file"]) + int(match["position"]), entry)
+
+
+def _has_skipped_older_files(trace: LossTrace, node: str, first: _Recovery, second: _Recovery) -> bool:
+    """Return whether the second recovery read no file of some queue before the one in which the first had ended."""
+    loaded = _queue_files(trace, node, _QUEUE_FILE_LOADED, second)
+    for queue, last_file in _queue_files(trace, node, _QUEUE_RECOVERED, first):
+        newer = [file for other_queue, file in loaded if other_queue == queue and file >= last_file]
+        if len(newer) >= _RECOVERED_QUEUE_FILES:
+            return True
+    return False
+
+
+def _queue_files(trace: LossTrace, node: str, pattern: re.Pattern[str], recovery: _Recovery) -> set[tuple[str, int]]:
+    """Return the queue and the file's number of each matching line that a node has logged during a start."""
+    begin, end = recovery.crash.begin, recovery.time
+    lines = trace.logged(node, pattern)
+    return {(match["queue"], int(match["file"])) for time, match, _ in lines if begin <= time <= end}
+
+
+UNSYNCED_FILE_DEFECTS: Final = (
+    KnownLoss(
+        "With controllers, a broker does not start again after a kill while it stores a new epoch, or after a power "
+        "cut soon after its first start.",
+        "rocketmq/controller-empty-epoch-file",
+        seen_in=("5.5.1",),
+        affects=Versions(first="5.0"),
+        mode="controller",
+        source=f"{UNREPORTED}; #9705 fixed a similar defect of other files",
+        mechanism="It overwrites `epochFileCheckpoint` in place and without a sync. `CheckpointFile.read` fails at "
+        "the empty file, and does not try the backup.",
+        mitigation="No message is destroyed: delete the empty file, and start the broker.",
+        evidence=empty_epoch_file,
+        loses_messages=False,
+        frequency=Frequency(2, 2),
+        found_by_search=True,
+    ),
+    KnownLoss(
+        "With very small consume queue files, a kill and a power cut soon after it leave a file of zeros in a queue, "
+        "even with `SYNC_FLUSH`. With the default size, one queue would need 600,000 messages between the two, before "
+        "Linux writes the file by itself.",
+        "rocketmq/unsynced-queue-file",
+        seen_in=("5.5.1",),
+        affects=UNBOUNDED,
+        procedure="keep the default of `mappedFileSizeConsumeQueue`",
+        source=f"{UNREPORTED}; #7355 is related",
+        mechanism="A start takes all files for synced, and checks only the last three of each queue.",
+        breaks=Promise.SYNCED,
+        evidence=unsynced_queue_file,
+        is_only_named=True,
+        control=Control(
+            ControlKind.REMEDY,
+            "--set mappedFileSizeConsumeQueue=6000000 --set flushConsumeQueueLeastPages=0",
+            reason="The second setting brings about the syncs for which the faults wait.",
+        ),
+        frequency=Frequency(1, 1),
+        found_by_search=True,
+    ),
+)
