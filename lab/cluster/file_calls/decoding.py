@@ -8,10 +8,10 @@ asynchronous sync.
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import os
 import struct
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from typing import Final, NamedTuple
 
 from lab.cluster.file_calls.system_calls import CHANGING_FLAGS, Form, SystemCall
@@ -23,6 +23,7 @@ DELETED: Final = " (deleted)"
 REQUEST: Final = struct.Struct("16xH2xI")  # the operation and the descriptor in a struct iocb
 SYNC_REQUESTS: Final = (2, 3)  # IOCB_CMD_FSYNC and IOCB_CMD_FDSYNC
 REQUESTS_MOST: Final = 64
+REMEMBERED_PATHS: Final = 256
 
 
 class Change(NamedTuple):
@@ -38,6 +39,7 @@ class Decoder:
 
     def __init__(self, store_paths: Sequence[str]) -> None:
         self._prefixes = [f"{path.rstrip('/')}/" for path in store_paths]
+        self._path_in_store = lru_cache(REMEMBERED_PATHS)(self._relative_path)  # a few files get most calls
         self._mappings: list[tuple[int, int]] = []  # the address ranges of mapped files, when they were last read
 
     def changes(self, thread: int, call: SystemCall, arguments: Sequence[int]) -> list[Change]:
@@ -56,7 +58,7 @@ class Decoder:
         except (OSError, OverflowError, struct.error):  # the thread was killed, or its call is wrong and will fail
             return []
 
-    def _path_in_store(self, path: str) -> str:
+    def _relative_path(self, path: str) -> str:
         """Return a path relative to the store; empty if it lies outside."""
         for prefix in self._prefixes:
             if f"{path}/".startswith(prefix):
@@ -117,7 +119,8 @@ class Decoder:
 def _descriptor(argument: int) -> int:
     """Return the file descriptor in a 64-bit argument of a system call. It is a signed C int, since AT_FDCWD is
     negative."""
-    return ctypes.c_int(argument).value
+    low_bits = argument & 0xFFFFFFFF
+    return low_bits - (1 << 32) if low_bits >> 31 else low_bits
 
 
 def _read_memory(process: str, address: int, size: int) -> bytes:
