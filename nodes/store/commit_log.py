@@ -143,15 +143,13 @@ class CommitLog:
         return file
 
     def _close_surplus(self) -> None:
+        """Close the oldest files beyond the limit, as far as they are synced. The newest one is about to be used."""
         if len(self._opened) <= OPEN_SEGMENTS_MAX:
             return
-        for segment in self._opened:
-            busy = segment.dirty or segment.syncing or segment is self.segments[-1]
-            if segment.file is not None and not busy:
-                segment.file.close()
-                segment.file = None
-                self._opened.remove(segment)
-                return
+        for segment in self._opened[:-1]:
+            is_busy = segment.dirty or segment.syncing or segment is self.segments[-1]
+            if not is_busy and len(self._opened) > OPEN_SEGMENTS_MAX:
+                self._forget(segment)
 
     def segment_of(self, offset: int) -> Segment | None:
         """The segment that holds the byte at `offset`, or None."""

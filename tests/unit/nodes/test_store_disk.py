@@ -281,6 +281,21 @@ def test_after_the_crash_nothing_works() -> None:
     assert disk.survivor(Keep.NOTHING).read_bytes("/d/a") == b"x" * 300
 
 
+def test_an_old_file_can_be_read_while_all_open_ones_are_unsynced(monkeypatch, tmp_path) -> None:
+    """A follower that catches up writes many files between two syncs."""
+    monkeypatch.setattr(commit_log, "OPEN_SEGMENTS_MAX", 3)
+    log = commit_log.CommitLog(RealDisk(), str(tmp_path / "log"), 64)
+    log.load()
+    log.write(b"x" * 64)
+    log.sync_now()
+    log.write(b"y" * 64 * 5)
+    assert log.read(0, 1) == b"x"
+    log.sync_now()
+    log.write(b"z")
+    assert sum(segment.file is not None for segment in log.segments) == 3
+    log.close()
+
+
 def test_a_file_that_is_being_synced_stays_open(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Reading many older files closes surplus ones; the number of a closed file may be another file's by then."""
     monkeypatch.setattr(commit_log, "OPEN_SEGMENTS_MAX", 3)
