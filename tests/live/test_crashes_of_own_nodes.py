@@ -21,7 +21,15 @@ PLAIN_TARGETS = ("broker-a/all", "broker-a-0", "broker-a-1")
 LEFT_MOST = 1
 """A kind that comes only by chance may first be seen in the last run."""
 RUNS_MOST = 8
-DELETION_OF_LOG_FILE = "broker delete:/commitlog/#"
+EMPTY_FOLLOWER = {"kind": "destroy:follower,rejoin=yes", "at": "8s", "for": "100ms"}
+PROVOCATIONS = {
+    "delete:/commitlog/#": {"kind": "partition:isolate-leader,clients=free", "at": "8s", "for": "4s"},
+    "/progress.json": {"kind": "kill:broker-a-0", "at": "12s", "for": "6s"},
+    "/delayOffset.json": EMPTY_FOLLOWER,
+    "/epochs.json": EMPTY_FOLLOWER,
+}
+"""By a part of a rare kind, the fault that causes it. A log file is deleted if an isolated leader could not commit its
+entries. A slave keeps the consumers' progress while its master is away. An empty follower writes all tables anew."""
 LOAD = {"rate": 60, "consumers": 1, "queues": 1, "poll_pause": "100ms"}
 OPERATOR = """for n in $(seq "$0"); do
     mqadmin updateKvConfig -s lab -k key -v "$n"
@@ -50,8 +58,7 @@ def chain_of(crash, crashes, targets):
 def aimed_at(crash, kinds):
     """Return a crash for each kind, which waits from before the first message on, and the faults that cause rare kinds.
 
-    A temporary file is only truncated if a kill has left it behind. A log file is only deleted if it holds nothing but
-    entries that an isolated leader could not commit.
+    A temporary file is only truncated if a kill has left it behind.
     """
     causes = {kind.replace(" truncate:", " sync:") for kind in kinds if " truncate:" in kind and kind.endswith(".tmp")}
     crashes = dict.fromkeys(sorted(causes), "kill") | dict.fromkeys(sorted(kinds), crash)
@@ -59,9 +66,10 @@ def aimed_at(crash, kinds):
     for kind, fault in crashes.items():
         role, moment = kind.split()
         nodes = "namesrv-1" if role == "namesrv" else "broker-a"
-        faults.append({"kind": f"{fault},when=file:{moment},of={nodes},within=15s", "at": "0s", "for": "100ms"})
-    if DELETION_OF_LOG_FILE in kinds:
-        faults.append({"kind": "partition:isolate-leader,clients=free", "at": "8s", "for": "4s"})
+        faults.append({"kind": f"{fault},when=file:{moment},of={nodes},within=20s", "at": "0s", "for": "100ms"})
+    for part, provocation in PROVOCATIONS.items():
+        if provocation not in faults and any(part in kind for kind in kinds):
+            faults.append(provocation)
     return faults
 
 
@@ -77,7 +85,7 @@ def plan_text(mode, faults, crashed_at, flaws):
     }
     tables = {
         **MODES[mode],
-        "time_limit": "10s",
+        "time_limit": "13s" if crashed_at else "10s",
         "flaws": list(flaws),
         "cluster": {"mode": mode, "namesrvs": 1, "groups": 1, **MODES[mode]["cluster"]},
         "broker": {"flushDiskType": "SYNC_FLUSH", "flushConsumerOffsetInterval": 500, **SMALL_FILES},
