@@ -55,18 +55,24 @@ def chain_of(crash, crashes, targets):
     return chain
 
 
+def crash_at(crash, moment, nodes):
+    return {"kind": f"{crash},when=file:{moment},of={nodes},within=20s", "at": "0s", "for": "100ms"}
+
+
 def aimed_at(crash, kinds):
     """Return a crash for each kind, which waits from before the first message on, and the faults that cause rare kinds.
 
-    A temporary file is only truncated if a kill has left it behind.
+    A temporary file is only truncated if a kill has left it behind, so that crash waits from such a kill on.
     """
-    causes = {kind.replace(" truncate:", " sync:") for kind in kinds if " truncate:" in kind and kind.endswith(".tmp")}
-    crashes = dict.fromkeys(sorted(causes), "kill") | dict.fromkeys(sorted(kinds), crash)
     faults = [{"kind": "idle", "at": "0s", "for": "1s"}] if kinds else []
-    for kind, fault in crashes.items():
+    for number, kind in enumerate(sorted(kinds)):
         role, moment = kind.split()
-        nodes = "namesrv-1" if role == "namesrv" else "broker-a"
-        faults.append({"kind": f"{fault},when=file:{moment},of={nodes},within=20s", "at": "0s", "for": "100ms"})
+        if moment.startswith("truncate:") and moment.endswith(".tmp"):
+            node = "namesrv-1" if role == "namesrv" else "broker-a-1"
+            cause = crash_at("kill", moment.replace("truncate:", "sync:"), node) | {"id": f"leftover{number}"}
+            faults += [cause, crash_at(crash, moment, node) | {"during": cause["id"]}]
+        else:
+            faults.append(crash_at(crash, moment, "namesrv-1" if role == "namesrv" else "broker-a"))
     for part, provocation in PROVOCATIONS.items():
         if provocation not in faults and any(part in kind for kind in kinds):
             faults.append(provocation)
