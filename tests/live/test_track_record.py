@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.live, pytest.mark.thorough, pytest.mark.headline]
 
 def test_a_defect_shows_and_its_control_passes(tmp_path):
     server_or_skip("rocketmq", "4.9.7")
-    (result,) = results_of(selected_defects(["enable-lmq"]), tmp_path, Execution(), Silent())
+    server_or_skip("rocketmq", "5.3.3")
+    (result,) = results_of(selected_defects(["empty-log-file"]), tmp_path, Execution(), Silent())
     assert result.standing is Standing.HOLDS, "\n".join(report_lines([result]))
     assert result.controls
