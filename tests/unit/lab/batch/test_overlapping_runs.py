@@ -78,3 +78,12 @@ ALONE_IN_FAULTS = replace(ALONE, alone_through=Phase.FAULTS)
 )
 def test_the_phase_in_which_a_run_lets_the_next_one_begin(cells, phase, had_company, tmp_path, monkeypatch):
     assert played(cells, tmp_path, monkeypatch) == (phase, had_company)
+
+
+@pytest.mark.parametrize(("start_cpus", "runs", "lowered"), [(1.1, 2, 2), (1.1, 1, 0), (0.7, 2, 0)])
+def test_only_a_costly_start_beside_other_runs_gives_way(start_cpus, runs, lowered, tmp_path, monkeypatch):
+    names = set()
+    monkeypatch.setattr(PlayedRuns, "lower_start_priority", lambda _, name: names.add(name))
+    monkeypatch.setattr(PlayedRuns, "phase_of_first_when_last_began", lambda _: None)
+    played([replace(USUAL, demand=Demand(cpus=0.5, start_cpus=start_cpus))] * runs, tmp_path, monkeypatch)
+    assert len(names) == lowered
