@@ -1,5 +1,6 @@
 """Where the inputs of tests are: ours in `tests/inputs`, and those of other projects beside the clone."""
 
+import os
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,8 @@ def public_histories() -> Path:
     Call it in a test and never during collection, so that every machine collects the same cases.
     """
     __tracebackhide__ = True  # the summary then names the test that was skipped
+    if named := os.environ.get("PORCUPINE_HISTORIES"):
+        return Path(named).resolve(strict=True)
     if not _PUBLIC_HISTORIES.is_dir():
-        pytest.skip("Porcupine's histories are not in ../shared/histories; see tests/golden/linearizability/README.md")
+        pytest.skip("Porcupine's histories are missing; see tests/golden/linearizability/README.md")
     return _PUBLIC_HISTORIES

@@ -12,15 +12,17 @@ permissions:
 
 jobs:
   tests:
-    name: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'make test-all' || '.ci/run' }} on Python ${{ matrix.python }}
+    name: ${{ matrix.part }} on Python ${{ matrix.python }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 330 || 45 }}
+    timeout-minutes: ${{ matrix.part == 'all' && 330 || 30 }}
     strategy:
       fail-fast: false
       matrix:
         python: ["3.11", "3.12", "3.13"]
+        # The parts of .ci/run for a change, and `make test-all` at night or on request.
+        part: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["quick", "slow", "headlines"]' || '["all"]') }}
     env:
-      EVERYTHING: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
+      PART: ${{ matrix.part }}
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
@@ -35,11 +37,22 @@ jobs:
           go-version: stable
           cache: false
       - uses: mamba-org/setup-micromamba@v2
+      - name: Check out Porcupine for its histories
+        if: matrix.part != 'headlines'
+        uses: actions/checkout@v4
+        with:
+          repository: anishathalye/porcupine
+          ref: 55508eb201b314c218d7e8412c3ea4b9499a5f53
+          path: build/porcupine
+          persist-credentials: false
+      - name: Convert those histories
+        if: matrix.part != 'headlines'
+        run: python3 -m tests.porcupine_histories build/porcupine "$RUNNER_TEMP/histories"
       - name: Run the tests as root, since power cuts need loop devices
         run: |
-          command=(.ci/run)
-          if [ "$EVERYTHING" = true ]; then command=(make test-all); fi
-          sudo -H env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" CI=true PYTHON=python3 "${command[@]}"
+          command=(.ci/run "$PART")
+          if [ "$PART" = all ]; then command=(make test-all); fi
+          sudo -H env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" "PORCUPINE_HISTORIES=$RUNNER_TEMP/histories" CI=true PYTHON=python3 "${command[@]}"
       - name: Collect the reports of the runs
         if: failure()
         run: |
@@ -48,5 +61,5 @@ jobs:
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: reports-${{ matrix.python }}
+          name: reports-${{ matrix.part }}-${{ matrix.python }}
           path: reports.tar.gz

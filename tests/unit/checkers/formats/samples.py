@@ -9,13 +9,9 @@ from typing import Any
 from checkers.linearizability.formats.read import Imported, Options, read_source
 from checkers.linearizability.formats.source import Limits, Source
 from tests.input_files import public_histories
+from tests.porcupine_histories import PUBLIC_RECORDINGS
 
 GOLDEN = Path(__file__).parents[3] / "golden" / "linearizability"
-PUBLIC_RECORDINGS = [
-    *(f"porcupine-etcd/etcd_{number:03}.jsonl" for number in range(1, 102, 2) if number != 95),  # 95 is empty
-    *(f"porcupine-kv/{name}.jsonl" for name in ("c01-bad", "c10-ok", "c50-bad")),
-]
-"""Histories of other projects. They are listed here, so that each is a test case even where its file is missing."""
 RECORDINGS = [*sorted(path.name for path in GOLDEN.glob("*.jsonl")), *PUBLIC_RECORDINGS]
 
 LETTER = {">": "invoke", "<": "ok", "x": "fail", "?": "info"}
