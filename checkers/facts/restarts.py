@@ -15,6 +15,8 @@ FAILED_START: Final = "failed-start"
 ROLL: Final = "roll"
 HANG: Final = "hang"
 OPERATOR_RESTART: Final = "operator-restart"
+CLEAN_EXITS: Final = (0, 143)
+"""The exit codes of a node that has shut down on request; the second is that of a JVM after SIGTERM."""
 
 
 class FailedStart(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -205,6 +205,18 @@ class DrainTarget:
             return f"{node} does not answer"
         return f"{node} does not answer: {self._cluster.restarts.report_failed_start(node, '', is_final=is_final)}"
 
+    async def _survives_recovery(self, node: str, deadline: float) -> bool:
+        """Return False if a node exits while it recovers from a crash. Waits until it reports its state, or until
+        ``deadline`` on the monotonic clock."""
+        cluster = self._cluster
+        while cluster.restarts.is_recovering(node):
+            if cluster.supervisor.state(node) is NodeState.DEAD:
+                return False
+            if cluster.clock.monotonic() >= deadline or await cluster.roles.ask(node) is not None:
+                break
+            await asyncio.sleep(ANSWER_POLL_S)
+        return True
+
     async def _answers(self, node: str) -> bool:
         """Return whether the node answers within its time limit. It is asked at least once, even if the lab itself was
         paused past the limit. A supervised node may exit once more after the healing."""
@@ -214,7 +226,7 @@ class DrainTarget:
         deadline = self._cluster.clock.monotonic() + patience.start_s
         while supervisor.state(node) in awaited:
             if await supervisor.port(node, patience.ask_s) is PortState.ANSWERS:
-                return True
+                return await self._survives_recovery(node, deadline)
             if self._cluster.clock.monotonic() >= deadline:
                 return False
             self._waits.note(f"{node} does not answer", int(deadline * 1e9))

@@ -3,12 +3,12 @@
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
 from checkers.facts.crashes import CRASH, Crash
-from checkers.facts.restarts import FAILED_START, FailedStart
+from checkers.facts.restarts import CLEAN_EXITS, FAILED_START, FailedStart
 from checkers.text.passwords import masked_line, masked_text, secrets_in
 from lab.errors import LabError
 from lab.infrastructure import NodeExit
@@ -35,6 +35,13 @@ SENDS_WHILE_DOWN: Final = 30
 """More than the gate attempts_per_fault demands by default."""
 DOWN_MOST_S: Final = 10.0
 HANDOVER_S: Final = 15.0  # until the cluster names another leader
+
+
+class _LastCrash(NamedTuple):
+    """The fault that has crashed a node, and the incarnation that it has ended."""
+
+    fault_id: str
+    incarnation: int
 
 
 class NodeRestarts:
@@ -65,7 +72,8 @@ class NodeRestarts:
         self._closed_versions: set[str] = set()  # those of them that were left before the upgrade was finalized
         self._failed: dict[str, int] = {}  # by node: the incarnation that did not come back
         self._given_up: set[str] = set()  # the drain has found that no supervisor can start them
-        self._crashed: set[str] = set()  # the nodes that were started after a crash with the store that they had left
+        # The nodes that were started after a crash with the store that they had left.
+        self._crashed: dict[str, _LastCrash] = {}
 
     @property
     def down_s(self) -> float:
@@ -271,6 +279,25 @@ class NodeRestarts:
         self._log_sizes.pop((ended.node, ended.incarnation - 1), None)
         self._log_sizes[ended.node, ended.incarnation + 1] = log_sizes(self._folder.node(ended.node), self._log_files())
 
+    def is_recovering(self, node: str) -> bool:
+        """Return whether a node that has no supervisor has not reported its state since its last crash.
+
+        Its start may still fail even if its port answers: Valkey, for example, opens that before it loads its store.
+        """
+        crash = self._crashed.get(node)
+        answered = self._roles.answered_incarnation.get(node)
+        if crash is None or answered is None or self._is_supervised(node):
+            return False
+        return answered <= crash.incarnation
+
+    def report_exit_during_recovery(self, ended: NodeExit) -> None:
+        """Record a failed start if a node has exited with an error while it was recovering from a crash."""
+        if ended.expected or ended.code in CLEAN_EXITS or not self.is_recovering(ended.node):
+            return
+        crash = self._crashed[ended.node]
+        is_started_by_healing = ended.incarnation == crash.incarnation + 1
+        self.report_failed_start(ended.node, crash.fault_id if is_started_by_healing else "")
+
     def complaint(self, node: str) -> str:
         """See `Restarts`."""
         sizes = self._log_sizes.get((node, self._cluster.supervisor.incarnation(node)), {})
@@ -286,9 +313,9 @@ class NodeRestarts:
         if node not in cluster.topology.nodes:
             return
         if cluster.supervisor.state(node) is NodeState.DESTROYED:
-            self._crashed.discard(node)
+            self._crashed.pop(node, None)
         else:
-            self._crashed.add(node)
+            self._crashed[node] = _LastCrash(fault_id, cluster.supervisor.incarnation(node))
         files = left_files(cluster.system.store_of(node), path) if may_read_disk else ()
         crash = Crash(node=node, fault=fault_id, operation=f"{call} {path}".strip(), files=files)
         self.record(CRASH, msgspec.to_builtins(crash))

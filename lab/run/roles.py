@@ -27,6 +27,7 @@ class Roles:
         self._cluster = cluster
         self.last: dict[str, Views] = {}  # the newest answer of each node by group, however old
         self.has_answered: dict[str, bool] = {}  # whether each node answered its newest question
+        self.answered_incarnation: dict[str, int] = {}  # of each node: the one that gave its answer in `last`
         self.topic = cluster.plan.load.topic  # the one whose leaders count
         self.progress = ReplicaProgress()
         self.left: list[str] = []  # nodes that were removed from their group and not added again
@@ -101,6 +102,7 @@ class Roles:
         self.has_answered[node] = views is not None
         if views is not None:
             self.last[node] = views
+            self.answered_incarnation[node] = incarnation
             self.progress.note(node, incarnation, views, self._cluster.clock.monotonic())
             if self._grown_replicas is not None:
                 self._grown_replicas |= {

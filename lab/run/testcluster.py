@@ -273,6 +273,8 @@ class TestCluster:
             self.restarts.note_exit(ended)
         if self.on_exit is not None and ended.node not in (*self._startup.retried, *self.topology.helpers):
             self.on_exit(ended)
+        if not self._closed and not self._active_faults.later_faults("", ended.node):
+            self.restarts.report_exit_during_recovery(ended)
         if self.is_supervised(ended.node) and not ended.expected:
             restart = asyncio.get_running_loop().create_task(self._restart(ended.node))
             self._restarts.add(restart)

@@ -71,6 +71,7 @@ class ModelProcesses(SimulatedProcesses):
         super().__init__(hosts, settings)
         self.broker, self.without_power, self.is_over = broker, set(), False
         self.run_program = None  # takes the spec of a user's program, and the event that asks it to end
+        self._loading = set()
 
     async def _serve(self, spec, process):
         if spec.name not in self.broker.nodes:
@@ -79,10 +80,17 @@ class ModelProcesses(SimulatedProcesses):
             return
         spec.store.mkdir(exist_ok=True)
         if (NO_START, spec.name) in self.broker.record.damaged:
+            await self._load_store(spec.name)
             raise OSError("the model cannot read its store")
         self.broker.start(spec.name)
         await process.stop.wait()
         self.broker.stop(spec.name)
+
+    async def _load_store(self, node):
+        if loading_s := self.broker.scenario.behaviour.loading_s:
+            self._loading.add(node)
+            await asyncio.sleep(loading_s)
+            self._loading.remove(node)
 
     async def spawn(self, spec):
         spec.folder.mkdir(parents=True, exist_ok=True)
@@ -99,7 +107,7 @@ class ModelProcesses(SimulatedProcesses):
         if self.state(node) is NodeState.PAUSED:
             await asyncio.sleep(timeout_s)
             return PortState.SILENT
-        return PortState.ANSWERS if node in self.broker.running else PortState.REFUSES
+        return PortState.ANSWERS if node in self.broker.running or node in self._loading else PortState.REFUSES
 
     def kill_now(self, node, fault_id):
         description = super().kill_now(node, fault_id)

@@ -66,6 +66,7 @@ class Behaviour:
     answers_when_visible: bool = True  # a send whose message shows late
     hands_over: bool = False  # a leader steps down if it is asked to
     keeps_connections: bool = True  # False: a producer connects for each send
+    loading_s: float = 0.0  # for so long a node that cannot read its store has an open port before it exits
 
 
 @dataclass(frozen=True)

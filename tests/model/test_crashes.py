@@ -68,6 +68,15 @@ def test_a_power_cut_is_a_finding_only_if_the_settings_promise_a_sync(defect, tm
     assert defect != NO_START or unsynced.verdict == "unknown"
 
 
+@pytest.mark.parametrize("loading_s", [1.0, 8.0], ids=["under load", "in the drain"])
+def test_a_node_that_opens_its_port_and_then_cannot_load_its_store_has_failed_to_start(loading_s, tmp_path):
+    killed, _ = tried(crashed(NO_START, loading_s=loading_s), tmp_path / "killed")
+    assert (killed.verdict, [report.finding for report in killed.crashes]) == ("invalid", ["failed-start"])
+    without_sync = crashed(NO_START, "power:all", sync="false", flush_s=0.01, loading_s=loading_s)
+    excused, _ = tried(without_sync, tmp_path / "unsynced")
+    assert excused.verdict == "unknown"
+
+
 @pytest.mark.parametrize(("defect", "replicas"), [(HIDE_TOPIC, 3), (HIDE_GROUP, 3), (HIDE_GROUP, 1), (None, 1)])
 def test_what_returns_in_time_has_not_vanished(defect, replicas, tmp_path):
     summary, _ = tried(crashed(defect, replicas=replicas, lasting_s=18.0), tmp_path)

@@ -13,7 +13,7 @@ from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes
 from checkers.facts.crash_texts import excuse_text, vanished_text
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_MACHINE, Effect
-from checkers.facts.restarts import FAILED_START, FailedStart, failed_starts
+from checkers.facts.restarts import CLEAN_EXITS, FAILED_START, FailedStart, failed_starts
 from checkers.facts.serving_conditions import restarts
 from checkers.facts.text import seconds_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -34,8 +34,6 @@ SEVERITIES: Final[Mapping[str, Severity]] = {
     "warning": Severity.NOTE,
 }
 """The severities of log patterns. Any other word makes a finding undecided."""
-CLEAN_EXITS: Final = (0, 143)
-"""The exit codes of a node that has shut down on request; the second is that of a JVM after SIGTERM."""
 
 
 def check_process_health(facts: Facts) -> Record:
