@@ -23,7 +23,7 @@ MYPY_CACHE := $(if $(wildcard .mypy_cache),,MYPY_OPTIONS=--cache-dir=/dev/null)
 help: ## this list
 	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
 
-tools:
+tools: ## the same as install, without the minutes that compiling the nodes takes
 	@sh bin/setup tools
 
 install: ## make .venv with the package and its development tools, and the system packages when root
@@ -106,7 +106,7 @@ bench-rocketmq: install ## ours against Apache's release with the same clients, 
 bench-checkers: install ## the linearizability engine beside Porcupine, written to bench-checkers.json (ARGS="--only harnesses --elle elle-cli.jar")
 	$(BIN)/python -m benches engine $(ARGS)
 
-reference: install ## write the tables of docs/reference from the code
+reference: tools ## write the tables of docs/reference from the code
 	$(BIN)/python -m lab.reference
 
 pictures: install ## write the pictures of the manual from real runs (as root, with Chromium); ARGS="cluster report" picks some
