@@ -142,7 +142,7 @@ class Gates(msgspec.Struct, frozen=True):
 ODD_SETTING: Final = "effective-settings"
 """The pattern of a `log-pattern` event about a setting that a node did not confirm."""
 PROGRAM_HANDLING: Final = "program-handling"
-"""Earlier releases' event with the figures of users' consumers: `never_handled`, `redelivered` and `stall_s`."""
+"""The event with figures of users' consumers that a test or an earlier release has computed."""
 PROGRAM_FINDING: Final = "program-finding"
 """Earlier releases' event of a finding about users' programs; its value has a `kind`, a `severity` and a `text`."""
 APPLICATION: Final = "application"

@@ -39,6 +39,7 @@ from lab.cluster_server.system_clients import SystemConsumer, SystemProducer
 from lab.errors import LabError, PlanError, ProgramError, UnprovenError
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.plans.plan import Plan
+from lab.programs.application_history import Handling
 from lab.programs.application_report import ApplicationRecording
 from lab.programs.fault_play import AimedFault, FaultPlay
 from lab.programs.handling import await_interrupted_producer
@@ -436,6 +437,10 @@ class Cluster:
     def note(self, finding: Observation | ProgramFinding) -> None:
         """Add an observation about the programs to the history, or a finding that the test has made itself."""
         self.recording.notes.append(finding)
+
+    def note_handling(self, handling: Handling) -> None:
+        """Let the report show these figures of the consumers in place of the lab's. No verdict depends on them."""
+        self.recording.notes.append(handling)
 
     def explain_failure(self, error: BaseException | None) -> None:
         """Add the reasons of a verdict that is not valid to the error of a failed `assert`."""

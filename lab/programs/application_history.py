@@ -6,12 +6,12 @@ each acknowledged key becomes a send that takes no time, and whose queue is its 
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any, Final
 
 from checkers.drain_rules import DrainRule
 from checkers.history.event import SEND_OK
-from checkers.history.meta import APPLICATION, PROGRAM_FINDING, with_declared
+from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING, with_declared
 from checkers.programs.observations import EVENTS, Observation
 from checkers.programs.recording import event_value
 from checkers.programs.result import ProgramFinding
@@ -56,6 +56,15 @@ class Reading:
     begun_ns: int
     ended_ns: int
     found: Mapping[str, Mapping[str, Sequence[tuple[str, int]]]]
+
+
+@dataclass(frozen=True, slots=True)
+class Handling:
+    """Figures of the consumers that a test has measured itself. One that it has not measured is None."""
+
+    never_handled: int
+    redelivered: int | None
+    stall_s: float | None  # their longest time without a key, if they went on
 
 
 def with_other_client(cluster_meta: Mapping[str, Any], guide: ProgramGuide, habits: Sequence[str]) -> dict[str, Any]:
@@ -153,6 +162,11 @@ def finding_event(finding: ProgramFinding, time_ns: int) -> Event:
     """Return the event of a finding that a test has made itself."""
     value = {"kind": finding.kind, "severity": finding.severity.value, "text": finding.text}
     return event(time_ns, LAB, "info", PROGRAM_FINDING, value)
+
+
+def handling_event(handling: Handling, time_ns: int) -> Event:
+    """Return the event with a test's own figures of its consumers."""
+    return event(time_ns, LAB, "info", PROGRAM_HANDLING, asdict(handling))
 
 
 def _phase(name: str) -> Event:

@@ -18,10 +18,12 @@ from checkers.safe_files import replace_file
 from checkers.text.passwords import masked_command
 from lab.programs.application_history import (
     Acknowledgement,
+    Handling,
     Reading,
     application_events,
     application_meta,
     finding_event,
+    handling_event,
     observation_events,
     with_other_client,
 )
@@ -54,7 +56,7 @@ class ApplicationRecording:
         self.named_topics: dict[str, str] = {}  # by program, where the test has said which topic it uses
         self.faults: list[FaultTimes] = []
         self.readings: list[Reading] = []
-        self.notes: list[Observation | ProgramFinding] = []
+        self.notes: list[Observation | ProgramFinding | Handling] = []
         self.sent_ns: dict[str, int] = {}  # when the messages of the test's own producers were acknowledged
         claims = answer["meta"]["claims"]
         self.recovery_s: float = claims.get("recovery_s", 0.0)
@@ -157,7 +159,8 @@ class ApplicationRecording:
         """Write all observations and findings about the programs into their journal, in the order of time."""
         now_ns = time.monotonic_ns() - self.start_ns
         findings = [finding_event(note, now_ns) for note in self.notes if isinstance(note, ProgramFinding)]
-        events = [*observation_events(self._observations(), self.start_ns), *findings]
+        figures = [handling_event(note, now_ns) for note in self.notes if isinstance(note, Handling)]
+        events = [*observation_events(self._observations(), self.start_ns), *findings, *figures]
         _write_journal(folder, PROGRAMS, sorted(events, key=lambda event: event["time"]))
 
     def _observations(self) -> list[Observation]:

@@ -227,6 +227,10 @@ class Messages:
         """The messages that the last call of `lost` has seen."""
         return self._last
 
+    def were_passed(self, keys: Collection[str], handled: Iterable[str]) -> bool:
+        """Return whether the last call of `lost` has seen each of these keys before a handled one of its partition."""
+        return self._last.were_passed(keys, handled)
+
     def last_keys(self) -> set[str]:
         """Return the keys of all messages that the last call of `lost` has seen."""
         return set(self._last)

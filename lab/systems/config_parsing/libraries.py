@@ -6,7 +6,7 @@ Each system has its `Library` values in its module ``libraries``, and `registry.
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from enum import StrEnum
-from typing import Any, Final, NamedTuple
+from typing import Any, ClassVar, Final, NamedTuple
 
 from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.config_parsing.mentions import NOTHING
@@ -92,6 +92,7 @@ class SourceRule:
     own_client: str = NOTHING  # a file with this pattern is excused only by an `unless` of its own
     meaning: str = ""  # as of an `Option`
     shows_default: bool = False  # the code only leaves the library's default in force
+    unless_in_file: ClassVar[str] = NOTHING  # release 0.5.0 has offered it; no rule has such a pattern
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
@@ -141,6 +142,10 @@ class Library:
                 default = inherited[option.setting][1]
             inherited[option.setting] = option, default
         return inherited
+
+    def defaults(self, version: Version = ()) -> dict[str, str]:
+        """Return what the audit assumes for a version, by setting. For other settings it assumes the lab's client."""
+        return {setting: default for setting, (_, default) in self.options_at(version).items() if default is not None}
 
 
 def version_by(versions: Mapping[Version, Version], version: Version) -> Version:

@@ -15,6 +15,7 @@ sets the clock. The clock may be set back, since events are sorted by their time
     load until 5 s every=0.5          a message now, and one every half second
     load until 9 s, each second status all    the lab asks all nodes of the Raft group beside it; also after `wait`
     inject kill broker-a-0            a fault that is proven and lasts until `heal kill`
+    inject kill id=second lasts=2     `heal second` ends it; its injection takes 2 s
     inject partition cut=a,b|rest     which hosts it separates; `cut=a>b` loses what a sends to b
     inject idle client-1              the load stops until `heal idle`
     promote broker-a-1                an operator makes it the master

@@ -42,7 +42,7 @@ def assumed_by_audit(library):
     version = tuple(map(int, library.version.partition("-")[0].split(".")))
     if library.version_of:
         version = known.by_boot[max(boot for boot in known.by_boot if boot <= version)]
-    settings = [(key, default) for key, (_, default) in known.options_at(version).items() if default is not None]
+    settings = known.defaults(version).items()
     return Defaults(*(next(filter(None, map(words.get, settings)), None) for words in (SENDS, STARTS, ACKNOWLEDGES)))
 
 

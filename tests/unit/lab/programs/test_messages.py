@@ -38,7 +38,7 @@ def test_a_key_is_found_as_key_or_as_body():
 def test_a_key_is_passed_if_a_later_one_of_its_partition_is_handled():
     stored = topic([("1", b""), ("2", b""), ("3", b"")])
     stored.lost(["1", "2", "3"])
-    assert [stored.last_stored.were_passed([key], ["2"]) for key in "134"] == [True, False, False]
+    assert [stored.were_passed([key], ["2"]) for key in "134"] == [True, False, False]
 
 
 def test_what_is_not_indexed_yet_is_not_lost():

@@ -12,10 +12,12 @@ from checkers.programs.result import ProgramFinding
 from checkers.verdict import Severity
 from lab.programs.application_history import (
     Acknowledgement,
+    Handling,
     Reading,
     application_events,
     application_meta,
     finding_event,
+    handling_event,
     with_other_client,
 )
 from lab.programs.application_report import ApplicationRecording
@@ -36,10 +38,11 @@ GUIDE = ProgramGuide(waits_for="acks=all", client_settings=["acks"])
 WEAK = "A program sent with acks=1."
 
 
-def judged(*, is_lost=False, kind="kill", habits=(), findings=()):
+def judged(*, is_lost=False, kind="kill", habits=(), findings=(), handlings=()):
     reading = Reading("orders", 9 * S, 10 * S, {"1": {"1": [] if is_lost else [("orders/p/0", 0)]}})
     events = list(application_events([Acknowledgement("1", "a", S)], [reading], ["a"], "orders", 0, 11 * S))
     events += [finding_event(finding, 11 * S) for finding in findings]
+    events += [handling_event(handling, 11 * S) for handling in handlings]
     value = {"id": "f1", "action": "inject", "kind": kind, "asked": "leader"}
     for step, one in enumerate((value, {**value, "targets": ["a"], "t_done": 3 * S, "done": "", "verified": True})):
         events += [
@@ -55,6 +58,10 @@ def test_the_stored_findings_of_an_earlier_release_give_their_verdict(severity, 
     verdict = judged(findings=[ProgramFinding("stored-twice", severity, "1 was stored twice")])
     assert verdict.valid.word == word
     assert "the cluster broke" not in " ".join(verdict.summary.why)
+
+
+def test_the_figures_that_a_test_has_noted_reach_the_summary():
+    assert judged(handlings=[Handling(never_handled=0, redelivered=7, stall_s=None)]).summary.redelivered == 7
 
 
 @pytest.mark.parametrize("kind", ["kill", "destroy"])
