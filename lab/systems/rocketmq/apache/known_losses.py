@@ -244,11 +244,10 @@ KNOWN_LOSSES: Final = (
     ),
     KnownLoss(
         "DLedger reuses queue offsets after a power cut.",
-        "power-loss --mode dledger --replicas 3 --rate 400 --system rocketmq --version 4.9.7 --time-limit 45s",
+        "rocketmq/dledger-power-cut",
         seen_in=("4.9.7", "5.5.1"),
         affects=UNBOUNDED,
         mode="dledger",
-        id="dledger-power-cut",
         released_id="power-loss",
         mitigation="#7355 reports that deleting `consumequeue` before the start repairs a member.",
         reports=("#1397", "#7355"),
