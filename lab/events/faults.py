@@ -177,10 +177,13 @@ def full_disk(target: Target) -> list[Step]:
 
 
 def killed_consumer(target: Target) -> list[Step]:
-    """A pause leaves the consumer a backlog, so that it is at work when it is killed."""
+    """A pause leaves the consumer a backlog, so that it is at work when it is killed.
+
+    Its first fetch after the pause may take half a second, and the backlog lasts for two, so the kill comes in between.
+    """
     if target.no_consumers:
         raise NotApplicableError(target.no_consumers)
-    kill = {"id": CONSUMER, "kind": "kill:consumer", "after": BACKLOG, "at": "300ms", "for": duration(BRIEF_S)}
+    kill = {"id": CONSUMER, "kind": "kill:consumer", "after": BACKLOG, "at": "700ms", "for": duration(BRIEF_S)}
     return [first_step(BACKLOG, "pause:consumer", **{"for": "2s"}), kill]
 
 
