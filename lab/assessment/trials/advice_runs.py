@@ -218,7 +218,8 @@ class AdviceRuns:
         """
         if not cell.variant.changes:
             return None
-        matching = (goal for goal, variant in self.steps.items() if variant.changes == cell.variant.changes)
+        steps = self.steps | self._predicted_steps_on_trial()
+        matching = (goal for goal, variant in steps.items() if variant.changes == cell.variant.changes)
         return next(matching, goal_of(cell.event))
 
     def required_client_settings(self, changes: Changes) -> list[str]:
@@ -297,6 +298,30 @@ class AdviceRuns:
             underlying = Goal.ONE_NODE if goal is Goal.SERVERS_ALONE else goal
             if self.steps[underlying].changes == self._claimed[underlying]:
                 yield from self._step_cells(goal)
+        yield from self._predicted_cost_cells()
+
+    def _predicted_cost_cells(self) -> Iterator[EventCell]:
+        """Yield the events that will show the cost of predicted changes, while those are still tried against a loss.
+
+        These runs are wasted if the changes do not help, so servers with a costly start get none.
+        """
+        if self._baseline.has_costly_start:
+            return
+        on_trial = self._predicted_steps_on_trial()
+        cost_events = self._expected_cost_events({*self.steps, *on_trial})
+        for goal, variant in on_trial.items():
+            yield from (self._cells.cell(event, variant) for event in self._events if event.name in cost_events[goal])
+
+    def _predicted_steps_on_trial(self) -> dict[Goal, Variant]:
+        """Return, by goal, the clusters that are being tried against a loss and have exactly the changes that the
+        system's guarantees suggest. Goals that have their advice are left out, and so is a mere change of placement."""
+        on_trial = {}
+        for cell in self._pending_attempts.values():
+            goal = goal_of(cell.event)
+            changes = cell.variant.changes
+            if goal not in self.steps and changes == self._claimed[goal] and changes != SPREAD:
+                on_trial[goal] = cell.variant
+        return on_trial
 
     def _advance_search(self, search: AdviceSearch, runs: TableRuns) -> EventCell | None:
         """Pass the runs that have ended to the search for advice against one event's loss. Return the event with the

@@ -119,6 +119,18 @@ def test_the_longest_row_starts_first_and_the_advice_does_not_wait_for_it(runs):
     assert seen[0].left_s > seen[-1].left_s == 0
 
 
+@pytest.mark.parametrize(("has_costly_start", "beside_trial"), [(False, {"slow-disk"}), (True, set())])
+def test_the_cost_of_advice_is_measured_beside_its_trial(runs, monkeypatch, has_costly_start, beside_trial):
+    monkeypatch.setattr(UsersFile, "has_costly_start", has_costly_start)
+    runs.outcome_of = in_sync_system
+    seen = []
+    request = Request(only=("isolate-leader", "slow-disk"))
+    carry_out_assessment(read_candidates([Path("now.toml")], None, None, [], None), request, Silent(), seen.append)
+    advised_events = ({row.event for row in progress.rows if row.with_advice} for progress in seen)
+    assert next(filter(None, advised_events)) == {"isolate-leader", *beside_trial}
+    assert [plan.broker["acks"] for plan in runs.plans if plan.name == "slow-disk"] == ["1", "all"]
+
+
 def test_a_trial_of_advice_starts_before_rows_for_which_no_other_run_waits(runs):
     runs.slots = 2
     runs.outcome_of = lambda plan: in_sync_system(plan) if plan.name == "isolate-leader" else SURVIVED
