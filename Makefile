@@ -6,6 +6,8 @@ BIN := .venv/bin
 PYTEST := PYTHONDONTWRITEBYTECODE= MAKEFLAGS= $(BIN)/python -m pytest
 CLUSTERS := tests/live tests/interop
 CLUSTER_JOBS := 4
+# each process collects all tests, so the quick ones, which hardly wait, get only one for each core
+OTHER_JOBS := 4
 OTHERS := $(addprefix --ignore=,$(CLUSTERS) tests/compiled)
 # collecting all tests would take longer than these do
 PARTITION_TESTS = $(filter-out %/test_partition_matrix.py,$(shell grep -rl --include='*.py' mark.partition tests))
@@ -15,8 +17,6 @@ LOW_PRIORITY := nice -n 19
 IN_PARALLEL := --no-print-directory --jobs=3 --output-sync=target
 # an expression of markers that narrows test-clusters and test-others
 MARKED :=
-# writing mypy's cache takes a third of its time, so only `make lint` makes one
-MYPY_CACHE := $(if $(wildcard .mypy_cache),,MYPY_OPTIONS=--cache-dir=/dev/null)
 
 .PHONY: model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
@@ -34,13 +34,13 @@ demo: ## a DLedger group under load loses its leader twice, and is judged (about
 	$(BIN)/lab run plans/demo.toml
 
 lint: tools ## ruff on everything, mypy strict on the source, import contracts
-	$(BIN)/ruff check . && $(BIN)/ruff format --check . && $(LOW_PRIORITY) $(BIN)/mypy $(MYPY_OPTIONS) && $(BIN)/lint-imports
+	$(BIN)/ruff check . && $(BIN)/ruff format --check . && $(LOW_PRIORITY) $(BIN)/mypy && $(BIN)/lint-imports
 
 unit: install ## the tests that need no namespaces and no Java
 	$(PYTEST) -n 4 -m "not live and not interop" --ignore=tests/compiled
 
 test: tools ## lint, the quick unit and simulated tests, and a sample of real runs; about six minutes on two cores
-	@$(MAKE) $(IN_PARALLEL) $(MYPY_CACHE) MARKED='not slow' CLUSTER_JOBS=2 test-clusters lint test-others
+	@$(MAKE) $(IN_PARALLEL) MARKED='not slow' CLUSTER_JOBS=2 OTHER_JOBS=$(shell nproc) test-clusters lint test-others
 
 test-slow: tools ## the tests marked slow: most real runs, other projects' clients, the browser and long simulations
 	@$(MAKE) $(IN_PARALLEL) MARKED=slow test-clusters test-others
@@ -53,7 +53,7 @@ test-clusters: bytecode
 	$(PYTEST) -n $(CLUSTER_JOBS) -m '$(MARKED)' $(CLUSTERS)
 
 test-others: bytecode
-	$(LOW_PRIORITY) env $(PYTEST) -n 4 -m '$(MARKED)' $(OTHERS)
+	$(LOW_PRIORITY) env $(PYTEST) -n $(OTHER_JOBS) -m '$(MARKED)' $(OTHERS)
 
 test-headlines: tools ## one real run each of NATS, Kafka, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut; four draws of make forecasts, and one pair of make track-record
 	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 -m headline $(CLUSTERS)
