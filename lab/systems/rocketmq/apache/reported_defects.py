@@ -63,7 +63,6 @@ REPORTED_DEFECTS: Final = (
         mechanism="The master finds no file at the slave's position, and sends it only heartbeats.",
         mitigation="Give the slave a copy of the master's store.",
         evidence=reported_evidence.slave_behind_retention,
-        symptom=_NO_PROGRESS,
         control=Control(ControlKind.REMEDY, "--set fileReservedTime=72"),
         frequency=Frequency(1, 1),
         loses_messages=False,
