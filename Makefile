@@ -133,7 +133,7 @@ libraries: install ## client libraries in a failover, with defaults and safe opt
 forecasts: install ## compare the audit's forecasts with real servers on drawn deployments (as root; an hour; goes on where it was)
 	$(BIN)/python -m lab.campaigns.forecasts $(ARGS)
 
-track-record: install ## run every known defect until it shows, and then its control (as root; an hour; goes on where it was); ARGS="--only nats" or --list
+track-record: install ## run every known defect until it shows, and then its control (as root; 90 minutes on two cores; goes on where it was); ARGS="--only nats" or --list
 	$(BIN)/python -m lab.campaigns.track_record $(ARGS)
 
 wheels: ## wheels with compiled nodes in dist/, one for each of Python 3.11 to 3.13 (PYTHONS="python3.12 ..." names others)

@@ -8,7 +8,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss
-from lab.systems.interface.reproductions import Symptom
+from lab.systems.interface.reproductions import Frequency, Symptom
 from lab.systems.kafka.reported_defects import REPORTED_DEFECTS
 
 
@@ -69,6 +69,7 @@ KNOWN_LOSSES: Final = (
         evidence=_torn_by_late_request,
         reports=("KAFKA-17754",),
         tries=4,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "the guarantee of a pipeline: after a late commit it processes inputs twice",
@@ -81,6 +82,7 @@ KNOWN_LOSSES: Final = (
         same_as="kafka-late-commit",
         symptom=Symptom(CheckCode.TRANSACTIONS_HOLD, figure="processed-twice"),
         tries=4,
+        frequency=Frequency(1, 1),
     ),
     *REPORTED_DEFECTS,
 )

@@ -38,7 +38,7 @@ REPORTED_DEFECTS: Final = (
         "folder without that file.",
         evidence=_log_without_topic_id,
         control=Control(ControlKind.RELEASE, "--version 4.1.0"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         loses_messages=False,
     ),
 )

@@ -113,7 +113,7 @@ KNOWN_LOSSES: Final = (
         reports=("#7567",),
         symptom=Symptom(CheckCode.READ_AS_WRITTEN, figure="inconsistent-offsets"),
         tries=6,
-        frequency=Frequency(2, 4),
+        frequency=Frequency(3, 5),
     ),
     KnownLoss(
         "the messages in the rest of a data file, after one flipped bit on one node",
@@ -124,6 +124,7 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.COPIED,
         evidence=_flip_on_one_node,
         found_by_search=True,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "the messages in the rest of a data file, when one node loses power while catching up",
@@ -135,7 +136,7 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.COPIED,
         evidence=_gap_while_catching_up,
         control=_ON_2_12_1,
-        frequency=Frequency(2, 2),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "A single server that is killed during a stream's update starts without that stream.",
@@ -149,6 +150,7 @@ KNOWN_LOSSES: Final = (
         evidence=_checksum_of_former_stream,
         loses_messages=False,
         found_by_search=True,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "the whole stream, when all servers are killed within a minute of its creation and after its update.",
@@ -164,6 +166,8 @@ KNOWN_LOSSES: Final = (
         needs_new_topic=True,
         reports=("#7540",),
         control=Control(ControlKind.RELEASE, "--version 2.15.4"),
+        found_by_search=True,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "the whole stream, after repeated kills",
@@ -176,6 +180,7 @@ KNOWN_LOSSES: Final = (
         symptom=_LOSS,
         control=_ON_2_12_1,
         tries=6,
+        frequency=Frequency(1, 2),
     ),
     KnownLoss(
         "the whole stream, after repeated kills",
@@ -190,7 +195,7 @@ KNOWN_LOSSES: Final = (
         symptom=_LOSS,
         control=_ON_2_12_1,
         tries=4,
-        frequency=Frequency(3, 4),
+        frequency=Frequency(4, 6),
     ),
     KnownLoss(
         "what a killed consumer held, with the ack policy `none`",

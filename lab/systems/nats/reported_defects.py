@@ -104,9 +104,10 @@ REPORTED_DEFECTS: Final = (
         "`meta.key`, while `meta.inf` stays encrypted with the old key.",
         breaks=Promise.WRITTEN,
         evidence=_key_replaced_after_crash,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         control=_WITH_ALL_FIXES,
         is_only_named=True,
+        found_by_search=True,
     ),
     KnownLoss(
         "new messages for a consumer, after a single server was killed during a purge",
@@ -119,9 +120,10 @@ REPORTED_DEFECTS: Final = (
         "starts again at 1, below the consumer's position.",
         breaks=Promise.STORED,
         evidence=_purge_reset_numbers,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         control=_WITH_ALL_FIXES,
         is_only_named=True,
+        found_by_search=False,
     ),
     KnownLoss(
         "all replicas on a server that is killed while it writes a snapshot of the metadata",
@@ -133,8 +135,9 @@ REPORTED_DEFECTS: Final = (
         mechanism="Its start takes the temporary file for the newest snapshot, and deletes the complete one. 30 s "
         "later it deletes its streams as orphans.",
         evidence=_temporary_snapshot_chosen,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         control=_WITH_ALL_FIXES,
         is_only_named=True,
+        found_by_search=False,
     ),
 )

@@ -37,7 +37,8 @@ KNOWN_LOSSES: Final = (
         reports=("redis #6062", "valkey #1291"),
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, cause="after-command"),
         control=Control(ControlKind.PROCEDURE, run="valkey-coordinated-failover"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
+        found_by_search=False,
     ),
     KnownLoss(
         "the last second, when a single node loses power",
@@ -91,6 +92,7 @@ KNOWN_LOSSES: Final = (
         reports=("valkey #3915",),
         symptom=Symptom(CheckCode.PROCESSES_HEALTHY, logged="Error in user declaration"),
         control=Control(ControlKind.NONE, reason="The lab fetches Valkey from conda-forge, which lacks 9.1.1."),
+        frequency=Frequency(1, 1),
     ),
     *REPORTED_DEFECTS,
 )

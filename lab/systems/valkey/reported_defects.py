@@ -49,7 +49,8 @@ REPORTED_DEFECTS: Final = (
         breaks=Promise.SYNCED,
         evidence=_transaction_left_open,
         control=Control(ControlKind.PROCEDURE, run="valkey-rewrite-after-truncation"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         is_only_named=True,
+        found_by_search=False,
     ),
 )

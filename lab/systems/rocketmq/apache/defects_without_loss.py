@@ -22,6 +22,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         mechanism="`EpochFileCache.appendEntry` refuses an epoch that begins at the offset of its predecessor.",
         loses_messages=False,
         symptom=_TWO_MASTERS_IN_ONE_EPOCH,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "With controllers, two masters write one epoch if no client had heard of the first one before it was killed.",
@@ -33,7 +34,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         loses_messages=False,
         same_as="controller-empty-topic",
         symptom=_TWO_MASTERS_IN_ONE_EPOCH,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
     ),
     KnownLoss(
         "With controllers, a paused master may retake the route when it wakes, or keep a slave.",
@@ -45,7 +46,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         loses_messages=False,
         symptom=_FORMER_LEADER_IN_ROUTE,
         tries=4,
-        frequency=Frequency(4, 5),
+        frequency=Frequency(5, 6),
         found_by_search=True,
     ),
     KnownLoss(
@@ -62,6 +63,8 @@ DEFECTS_WITHOUT_LOSS: Final = (
             CheckCode.RECOVERY_TIME, logged=r"ReputMessageService\], elapsed time: \d{5}ms", fails_check=False
         ),
         control=Control(ControlKind.RELEASE, "--version 5.5.1"),
+        tries=4,
+        frequency=Frequency(1, 2),
     ),
     KnownLoss(
         "A paused DLedger leader may take its successor's route when it wakes.",
@@ -74,8 +77,8 @@ DEFECTS_WITHOUT_LOSS: Final = (
         mitigation="A short `registerNameServerPeriod` limits the time without a route.",
         loses_messages=False,
         symptom=Symptom(CheckCode.ROUTES_LEAD_TO_LEADERS),
-        tries=6,
-        frequency=Frequency(1, 2),
+        tries=4,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "A deposed DLedger leader whose requests arrive late may take its successor's route.",
@@ -87,8 +90,8 @@ DEFECTS_WITHOUT_LOSS: Final = (
         loses_messages=False,
         same_as="dledger-woken-leader",
         symptom=Symptom(CheckCode.ROUTES_LEAD_TO_LEADERS),
-        tries=7,
-        frequency=Frequency(2, 5),
+        tries=4,
+        frequency=Frequency(1, 1),
         found_by_search=True,
     ),
     KnownLoss(
@@ -105,7 +108,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         reports=("#5077",),
         symptom=Symptom(CheckCode.ROUTES_LEAD_TO_LEADERS, figure="missing-topic"),
         control=Control(ControlKind.NONE, reason="No release has a fix, and no plan carries out the procedure."),
-        frequency=Frequency(2, 2),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "A slave deletes and restores all topics once a minute. Meanwhile consumers get `TOPIC_NOT_EXIST`.",
@@ -119,7 +122,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         loses_messages=False,
         reports=("#9984", "#10030"),
         symptom=Symptom(CheckCode.RECOVERY_TIME, logged="delete topic config OK.*topicName=lab,", fails_check=False),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
     ),
     KnownLoss(
         "Slaves refuse consumers while the master is down.",
@@ -132,7 +135,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         loses_messages=False,
         reports=("#4840", "#9879"),
         symptom=Symptom(CheckCode.RECOVERY_TIME, figure="consumer RTO f1 s", above=14, fails_check=False),
-        frequency=Frequency(4, 4),
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "A broker whose host goes silent stays in the routes for two minutes.",
@@ -143,7 +146,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         loses_messages=False,
         reports=("#2728",),
         symptom=Symptom(CheckCode.RECOVERY_TIME, figure="listed after silent s", above=90, fails_check=False),
-        frequency=Frequency(3, 3),
+        frequency=Frequency(4, 4),
     ),
     KnownLoss(
         "After a restart that turns on `enableLmq`, consumers get all messages again.",
@@ -156,5 +159,6 @@ DEFECTS_WITHOUT_LOSS: Final = (
         reports=("#7087",),
         symptom=Symptom("delivery", figure="redelivered-exceeded"),
         control=Control(ControlKind.PROCEDURE, "--set enableLmq=true"),
+        frequency=Frequency(1, 1),
     ),
 )

@@ -64,6 +64,7 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.SYNCED,
         reports=("#2706", "#5235", "#9713"),
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, logged="when force data to disk"),
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "A former master returns with its old file and serves beside the new one.",
@@ -91,6 +92,7 @@ KNOWN_LOSSES: Final = (
         reports=("#3015",),
         control=_WITH_COPIED_STORE,
         found_by_search=True,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "A slave that starts with an empty store never gets the older messages, and the next failover loses them, even "
@@ -108,6 +110,7 @@ KNOWN_LOSSES: Final = (
         reports=("#3661", "#9580"),
         control=_WITH_COPIED_STORE,
         found_by_search=True,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "With controllers, a master that loses its slaves' connections acknowledges and delivers messages alone, and a "
@@ -125,6 +128,7 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.ALL_IN_SYNC,
         evidence=controller_defects.unapproved_shrink,
         control=Control(ControlKind.RELEASE, "--version 5.3.3"),
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "With controllers, a master whose slaves have dropped out confirms the waiting sends alone in spite of "
@@ -144,6 +148,7 @@ KNOWN_LOSSES: Final = (
             reason="The remedy keeps the messages in the slave's log, but leaves the group without a master, so that "
             "its run is unknown.",
         ),
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "After a power cut, controllers may appoint a slave that had not synced, even with `SYNC_FLUSH`.",
@@ -154,7 +159,7 @@ KNOWN_LOSSES: Final = (
         source=UNREPORTED,
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE),
         tries=12,
-        frequency=Frequency(1, 5),
+        frequency=Frequency(2, 6),
     ),
     KnownLoss(
         "A master whose disk is suddenly full leaves messages out of its consume queues.",
@@ -169,6 +174,7 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.STORED,
         evidence=store_defects.skipped_queue_write,
         control=Control(ControlKind.RELEASE, "--version 5.1.4"),
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "A master whose ext4 volume is suddenly full acknowledges messages that never reach its commit log, and may "
@@ -183,6 +189,7 @@ KNOWN_LOSSES: Final = (
         mitigation=_AFTER_FULL_DISK,
         breaks=Promise.STORED,
         evidence=store_defects.faulted_mapped_write,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "After a power cut that leaves zeros at the end of a file, an entry of a consume queue does not point at its "
@@ -193,6 +200,7 @@ KNOWN_LOSSES: Final = (
         source=UNREPORTED,
         breaks=Promise.SYNCED,
         symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="index-mismatch"),
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "A killed DLedger member drops the newest messages from its consume queues, 9% of its log file with bodies of "
@@ -209,6 +217,7 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.WRITTEN,
         evidence=store_defects.miscounted_log,
         reports=("#9084",),
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "A killed DLedger member keeps uncommitted entries in its consume queues. Once it leads, consumers miss the "
@@ -227,6 +236,7 @@ KNOWN_LOSSES: Final = (
         evidence=store_defects.indexed_uncommitted,
         control=Control(ControlKind.RELEASE, "--version 5.1.4"),
         found_by_search=True,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "A DLedger member that is killed between creating a log file and sizing it does not start again. In a group "
@@ -241,6 +251,7 @@ KNOWN_LOSSES: Final = (
         evidence=store_defects.empty_log_file,
         loses_messages=False,
         found_by_search=True,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "DLedger reuses queue offsets after a power cut.",
@@ -252,6 +263,7 @@ KNOWN_LOSSES: Final = (
         mitigation="#7355 reports that deleting `consumequeue` before the start repairs a member.",
         reports=("#1397", "#7355"),
         symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="stranded"),
+        frequency=Frequency(1, 1),
     ),
     *UNSYNCED_FILE_DEFECTS,
     *DEFECTS_WITHOUT_LOSS,

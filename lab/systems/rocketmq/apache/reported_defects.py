@@ -31,7 +31,7 @@ REPORTED_DEFECTS: Final = (
         evidence=reported_evidence.reconfigured_slave,
         symptom=_LOSS,
         control=Control(ControlKind.PROCEDURE, run="rocketmq/restarted-slave"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         is_only_named=True,
     ),
     KnownLoss(
@@ -47,7 +47,7 @@ REPORTED_DEFECTS: Final = (
         evidence=reported_evidence.master_with_old_offsets,
         symptom=_REDELIVERIES,
         control=Control(ControlKind.PROCEDURE, run="rocketmq/promoted-slave-keeps-offsets"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         loses_messages=False,
     ),
     KnownLoss(
@@ -64,7 +64,7 @@ REPORTED_DEFECTS: Final = (
         mitigation="Give the slave a copy of the master's store.",
         evidence=reported_evidence.slave_behind_retention,
         control=Control(ControlKind.REMEDY, "--set fileReservedTime=72"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         loses_messages=False,
     ),
     KnownLoss(
@@ -80,7 +80,7 @@ REPORTED_DEFECTS: Final = (
         evidence=reported_evidence.offset_beyond_end,
         symptom=_REDELIVERIES,
         control=Control(ControlKind.RELEASE, "--version 4.9.7"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         loses_messages=False,
     ),
     KnownLoss(
@@ -98,7 +98,7 @@ REPORTED_DEFECTS: Final = (
         evidence=reported_evidence.read_only_route,
         symptom=_NO_PROGRESS,
         control=Control(ControlKind.RELEASE, "--version 5.3.3"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         loses_messages=False,
     ),
     KnownLoss(
@@ -113,7 +113,8 @@ REPORTED_DEFECTS: Final = (
         evidence=reported_evidence.empty_log_file,
         symptom=Symptom(CheckCode.PROCESSES_HEALTHY, after_crash=FAILED_START),
         control=Control(ControlKind.RELEASE, "--version 5.3.3 --set timerWheelEnable=false"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
         loses_messages=False,
+        found_by_search=True,
     ),
 )

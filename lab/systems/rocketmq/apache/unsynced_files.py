@@ -105,7 +105,7 @@ UNSYNCED_FILE_DEFECTS: Final = (
         mitigation="No message is destroyed: delete the empty file, and start the broker.",
         evidence=empty_epoch_file,
         loses_messages=False,
-        frequency=Frequency(2, 2),
+        frequency=Frequency(3, 3),
         found_by_search=True,
     ),
     KnownLoss(
