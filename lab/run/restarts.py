@@ -292,7 +292,7 @@ class NodeRestarts:
 
     def report_exit_during_recovery(self, ended: NodeExit) -> None:
         """Record a failed start if a node has exited with an error while it was recovering from a crash."""
-        if ended.expected or ended.code in CLEAN_EXITS or not self.is_recovering(ended.node):
+        if not self.is_recovering(ended.node) or ended.expected or ended.code in CLEAN_EXITS:
             return
         crash = self._crashed[ended.node]
         is_started_by_healing = ended.incarnation == crash.incarnation + 1

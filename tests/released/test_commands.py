@@ -78,7 +78,8 @@ def test_programs_run_from_their_old_places(module, is_own_process, monkeypatch,
         code, errors = done.returncode, done.stderr
     else:
         monkeypatch.setattr(sys, "argv", [module, NONE])
-        monkeypatch.delitem(sys.modules, module, raising=False)  # another test may have imported the old path
+        if module in sys.modules and sys.modules[module].__name__ != module:  # another test has imported the old path
+            monkeypatch.delitem(sys.modules, module)
         with pytest.raises(SystemExit) as end:
             runpy.run_module(module, run_name="__main__", alter_sys=True)
         code, errors = end.value.code, capsys.readouterr().err

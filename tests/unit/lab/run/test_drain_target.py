@@ -54,6 +54,7 @@ def test_a_node_that_cannot_be_restarted_is_told_and_the_drain_goes_on() -> None
     processes = Processes()
     system = SimpleNamespace(declaration=SimpleNamespace(patience=ProofTimeouts(start_s=0.0)))
     cluster = SimpleNamespace(supervisor=processes, system=system, clock=time, is_supervised=lambda node: False)
+    cluster.restarts = SimpleNamespace(is_recovering=lambda node: False)
     cluster.running_nodes = processes.running_pids
     target = DrainTarget(cast(TestCluster, cluster), cast(FaultScheduler, None), cast(LabJournal, None))
     kept, description = asyncio.run(target.restart_all())

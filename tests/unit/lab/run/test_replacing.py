@@ -83,6 +83,7 @@ def cluster_of(processes: Processes, elected: Elected | None = None) -> TestClus
         declaration=SimpleNamespace(words=Words(), patience=ProofTimeouts(start_s=0.0)),  # nodes are asked all the same
     )
     cluster: Any = SimpleNamespace(plan=Plan(), topology=topology, system=system, supervisor=processes, clock=time)
+    cluster.restarts = SimpleNamespace(is_recovering=lambda node: False)
     cluster.is_supervised = lambda node: False
     cluster.running_nodes = processes.running_pids
     cluster.roles = Roles(cluster)
