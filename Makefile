@@ -6,8 +6,6 @@ BIN := .venv/bin
 PYTEST := PYTHONDONTWRITEBYTECODE= MAKEFLAGS= $(BIN)/python -m pytest
 CLUSTERS := tests/live tests/interop
 CLUSTER_JOBS := 4
-# each process collects all tests, so the quick ones, which hardly wait, get only one for each core
-OTHER_JOBS := 4
 OTHERS := $(addprefix --ignore=,$(CLUSTERS) tests/compiled)
 # collecting all tests would take longer than these do
 PARTITION_TESTS = $(filter-out %/test_partition_matrix.py,$(shell grep -rl --include='*.py' mark.partition tests))
@@ -39,8 +37,8 @@ lint: tools ## ruff on everything, mypy strict on the source, import contracts
 unit: install ## the tests that need no namespaces and no Java
 	$(PYTEST) -n 4 -m "not live and not interop" --ignore=tests/compiled
 
-test: tools ## lint, the quick unit and simulated tests, and a sample of real runs; about six minutes on two cores
-	@$(MAKE) $(IN_PARALLEL) MARKED='not slow' CLUSTER_JOBS=2 OTHER_JOBS=$(shell nproc) test-clusters lint test-others
+test: tools ## lint, the quick unit and simulated tests, and a sample of real runs; about four minutes on two cores
+	@$(MAKE) $(IN_PARALLEL) MARKED='not slow' CLUSTER_JOBS=2 test-clusters lint test-others
 
 test-slow: tools ## the tests marked slow: most real runs, other projects' clients, the browser and long simulations
 	@$(MAKE) $(IN_PARALLEL) MARKED=slow test-clusters test-others
@@ -53,7 +51,7 @@ test-clusters: bytecode
 	$(PYTEST) -n $(CLUSTER_JOBS) -m '$(MARKED)' $(CLUSTERS)
 
 test-others: bytecode
-	$(LOW_PRIORITY) env $(PYTEST) -n $(OTHER_JOBS) -m '$(MARKED)' $(OTHERS)
+	$(LOW_PRIORITY) env $(PYTEST) -n 4 -m '$(MARKED)' $(OTHERS)
 
 test-headlines: tools ## one real run each of NATS, Kafka, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut; four draws of make forecasts, and one pair of make track-record
 	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 -m headline $(CLUSTERS)

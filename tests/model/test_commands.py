@@ -58,6 +58,7 @@ def test_a_run_with_broken_transactions_is_invalid(seed):
     assert (trial.answer.summary.verdict, trial.wrong) == ("invalid", ())
 
 
+@pytest.mark.slow
 def test_wrong_statements_that_are_planted_in_a_right_assessment_are_noticed(tmp_path):
     order = Order(replace(POWER_CUT, faults=()), ("power-all",))
     assessment, runs = assessed(order, tmp_path)

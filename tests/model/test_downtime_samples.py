@@ -10,6 +10,7 @@ from tests.model.scenario import STANDSTILL, Defect
 from tests.model.test_programs import SOUND, assessed_with
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("later_defects", "verdict"), [((), "valid"), ((Defect(STANDSTILL, 1.0, 12.0),), "invalid")])
 def test_a_stall_that_only_a_later_sample_has_exceeds_the_limit(tmp_path, later_defects, verdict):
     order = Order(SOUND, ("kill-leader",), downtime_s=8.0, later_defects=later_defects)
@@ -18,6 +19,7 @@ def test_a_stall_that_only_a_later_sample_has_exceeds_the_limit(tmp_path, later_
     assert assessment.rows[0].downtime_samples > 1
 
 
+@pytest.mark.slow
 def test_further_samples_share_a_run_and_wrong_numbers_of_them_are_noticed(tmp_path):
     order = Order(SOUND, ("kill-leader",), downtime_s=8.0, first_defects=(Defect(STANDSTILL, 1.0, 6.0),))
     assessment, runs = assessed(order, tmp_path)
@@ -32,6 +34,7 @@ def test_further_samples_share_a_run_and_wrong_numbers_of_them_are_noticed(tmp_p
     assert [noticed(samples) for samples in (1, 5, 6)] == [{"too few samples"}, set(), {"invented samples"}]
 
 
+@pytest.mark.slow
 def test_the_programs_pass_the_limit_only_with_two_samples(tmp_path):
     assessment, _ = assessed_with(tmp_path, ("kill-leader",), downtime=60.0)
     assert (assessment.rows[0].programs.downtime_samples, assessment.verdict) == (2, "valid")

@@ -76,6 +76,7 @@ def test_careful_programs_on_a_sound_broker_pass(tmp_path, event):
     assert assessment.verdict == "valid"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("event", "flaw"),
     [("kill-leader", REPORTS_FAILED_SENDS), pytest.param("kill-consumer", DROPS_AT_START, marks=pytest.mark.slow)],

@@ -52,6 +52,7 @@ def test_readers_must_get_nothing_of_a_transaction_that_is_aborted_later(defects
     assert (trial.answer.summary.verdict, trial.wrong) == (verdict, ())
 
 
+@pytest.mark.slow
 def test_late_requests_break_transactions_unless_the_advice_is_followed():
     fenced = replace(CORRECT, transactions=Transactions("transactions", True, 0.3), faults=HOLDS)
     trials = (trial_with(replace(fenced, seed=seed).with_settings({"fencing": "false"})) for seed in range(2, 20))

@@ -27,6 +27,7 @@ def test_a_bound_on_recovery_is_broken_undecided_or_kept(bound: float, expected:
     assert bounded(True, rto_s=bound)["C14"] is expected
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("synchronous", "bounds", "expected"),
     [

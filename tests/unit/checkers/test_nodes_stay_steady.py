@@ -201,6 +201,7 @@ def test_some_sends_that_take_ever_longer_are_found_though_most_do_not() -> None
     assert steady(took=lambda node, number: 2 + number % 10 * 4, clients=10).valid is Validity.VALID
 
 
+@pytest.mark.slow
 def test_a_pause_that_grows_is_found_and_a_machine_that_gets_busier_is_none() -> None:
     """A node stalls every half second, ever longer: few of its sends are late."""
 

@@ -149,6 +149,7 @@ INJECTED: list[tuple[str, Callable[[list[Event], random.Random], None]]] = [
 ]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(("checker", "inject"), INJECTED, ids=[inject.__name__ for _, inject in INJECTED])
 def test_each_injected_anomaly_is_caught_by_its_checker(
@@ -184,6 +185,7 @@ def test_what_is_not_recorded_is_never_valid(checker: str, keep: Callable[[list[
     assert verdict.valid is not Validity.VALID
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", ["C8", "C9", "C10", "C12", "C15"])
 def test_a_raft_run_judged_without_one_of_its_checkers_is_at_most_unknown(name: str) -> None:
     known = [record.checker for record in judge(events(1)).records]

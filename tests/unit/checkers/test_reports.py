@@ -54,6 +54,7 @@ def test_an_unproven_fault_shows_in_every_report() -> None:
     assert "unproven" in page
 
 
+@pytest.mark.slow
 def test_the_page_is_self_contained_and_complete(tmp_path: Path) -> None:
     events = simulate_run(SimulatedRun(synchronous=False))
     verdict = judge(events)

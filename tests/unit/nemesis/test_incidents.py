@@ -497,6 +497,7 @@ def test_a_line_is_mended_while_others_get_worse_and_better() -> None:
     assert healed.verified is Verified.TRUE, healed.evidence
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("silent", "proven"), [(5, Verified.TRUE), (10**9, Verified.FALSE)])
 def test_a_machine_that_stands_still_before_a_line_is_mended_is_no_line_that_lapsed(silent, proven):
     """Nothing arrives in time for a while there, and here never again."""

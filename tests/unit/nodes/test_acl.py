@@ -362,6 +362,7 @@ def test_the_vip_channel_is_guarded_and_still_yields_on_its_machine(tmp_path: Pa
     asyncio.run(story())
 
 
+@pytest.mark.slow
 def test_a_broker_without_access_control_loads_nothing_for_it() -> None:
     code = "import sys, nodes.broker.broker; sys.exit(bool({'yaml', 'nodes.acl'} & sys.modules.keys()))"
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0

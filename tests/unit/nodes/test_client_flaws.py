@@ -17,6 +17,7 @@ from nodes.client.route_queries import RouteQueries
 from tests.unit.nodes import fake_cluster, test_client_routes, test_client_send
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.flaws
 @pytest.mark.parametrize(
     ("owner", "name", "replacement", "failing_test"),

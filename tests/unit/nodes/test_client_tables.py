@@ -94,6 +94,7 @@ def test_retried_are_the_codes_of_rocketmq_5_and_what_the_network_did() -> None:
     assert LocalCode.TOO_LARGE not in RETRY_CODES
 
 
+@pytest.mark.slow
 @given(st.lists(st.sampled_from(list(Outcome)), min_size=1, max_size=5))
 def test_a_failure_is_certain_only_if_every_attempt_is(outcomes: list[Outcome]) -> None:
     attempts = [Attempt("a", "b", 0, outcome, 1, "r", 0.0, 0.0) for outcome in outcomes]

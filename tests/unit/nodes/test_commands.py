@@ -158,6 +158,7 @@ def test_the_programs_through_links_with_their_log_and_their_stop(programs: Prog
     assert "stop-asked" in log.read_text()
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("line", "words", "absent"),
     [
@@ -203,6 +204,7 @@ def test_a_port_in_use_is_named(programs: Programs) -> None:
     assert "Traceback" not in result.stderr
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("arguments", "code", "text"),
     [

@@ -94,6 +94,7 @@ def test_nodes_that_cannot_be_compiled_are_tried_once(compiling: ModuleType, mon
     assert len(tries) == 1
 
 
+@pytest.mark.slow
 def test_no_compiled_function_gives_one_name_to_errors_of_two_types() -> None:
     """mypyc keeps the first type for the name, and raises TypeError in the handler of the second."""
     clashes = []

@@ -35,6 +35,7 @@ def test_a_key_is_effective_only_if_some_code_reads_it(
     assert {field.name for field in dataclasses.fields(kind)} - read == set()
 
 
+@pytest.mark.slow
 def test_every_flaw_is_planted_somewhere() -> None:
     """If no code read a flaw, a test that plants it would test nothing."""
     planted = {

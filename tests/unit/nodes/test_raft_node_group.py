@@ -6,6 +6,8 @@ from collections.abc import Coroutine
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.replication.dledger.records import SYSTEM_TOPIC
 from nodes.replication.raft.ready import Role
@@ -116,6 +118,7 @@ def test_a_master_that_is_stopped_hands_over_first(tmp_path: Path) -> None:
     run(story())
 
 
+@pytest.mark.slow
 def test_everything_is_there_after_all_members_were_killed(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:
@@ -226,6 +229,7 @@ def test_what_a_deposed_master_had_not_committed_is_taken_back(tmp_path: Path) -
     run(story())
 
 
+@pytest.mark.slow
 def test_an_emptied_disk_is_filled_again(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:

@@ -102,6 +102,7 @@ def test_what_was_acknowledged_survives_the_power_loss_of_all_in_any_majority(se
     assert losses(frozenset(), seed) == 0, f"seed {seed}"
 
 
+@pytest.mark.slow
 @pytest.mark.flaws
 def test_planted_acknowledgement_before_fsync_loses_messages() -> None:
     """Within so many lives: whether one loses anything depends on how the syncs of three members fall together."""

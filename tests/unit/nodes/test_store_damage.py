@@ -75,6 +75,7 @@ def test_damage_that_is_found_while_a_sync_runs_ends_the_sync_and_is_no_defect()
         asyncio.run(store.sync())
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "byte",
     [0, 3, 5, 15, 27, 30, 95],

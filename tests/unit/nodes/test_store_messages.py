@@ -608,6 +608,7 @@ def test_what_fits_the_schedule_fits_any_topic() -> None:
         pytest.fail("nothing was too large")
 
 
+@pytest.mark.slow
 def test_many_queues_keep_little_in_memory():
     """Otherwise the memory of a broker grows until its queues are long, which looks like a leak."""
     store = open_store(ForgetfulDisk(), segment_size=1 << 24, queue_file_size=2000)

@@ -177,6 +177,7 @@ def test_offsets_given_twice_are_refused_unless_the_replica_has_the_flaw() -> No
     pump(primary, open_store(ForgetfulDisk(), segment_size=1 << 20, flaws=[Flaw.OFFSET_REUSE]))
 
 
+@pytest.mark.slow
 @pytest.mark.random
 def test_random_chunks_crashes_and_restarts() -> None:
     rng = random.Random(5)

@@ -19,6 +19,7 @@ HOSTILE = "orders\x1b[2J\x1b]0;title\x07\x9b31m\u202e\r"
 WRITTEN_OUT = r"orders\u001b[2J\u001b]0;title\u0007\u009b31m\u202e\u000d"
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("encoding", ["utf-8", "ascii"])
 @pytest.mark.parametrize(
     "write", ["click.echo(text)", "click.echo(text, err=True)", "print(text)", "sys.stderr.write(text + chr(10))"]
@@ -42,6 +43,7 @@ def test_pipes_get_what_earlier_releases_wrote() -> None:
     assert process.stdout.decode() == f"{HOSTILE}\n"
 
 
+@pytest.mark.slow
 def test_reports_and_terminals_write_the_same_characters_out() -> None:
     every = "".join(map(chr, range(0x110000)))
     assert terminal.visible(every) == escaping.visible(every)

@@ -58,6 +58,7 @@ def started(home, program, *arguments):
         assert process.wait() == 0, output.read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("extra")
 def test_a_broker_with_a_proxy_serves_clients_with_and_without_tls_on_one_port(tmp_path):
     namesrv_port, broker_port = free_ports(2)

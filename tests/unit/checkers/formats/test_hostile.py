@@ -290,6 +290,7 @@ def test_any_prefix_of_a_history_is_read_or_refused() -> None:
             assert fine
 
 
+@pytest.mark.slow
 @pytest.mark.random
 @pytest.mark.parametrize("seed", range(examples(2, 8)))
 def test_damage_by_chance_is_read_or_refused(seed: int) -> None:

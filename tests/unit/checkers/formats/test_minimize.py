@@ -52,6 +52,7 @@ def test_no_step_makes_a_legal_history_illegal(model: str) -> None:
     assert tried > ROUNDS
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("model", [model for model in MODELS if model != "mutex"])
 def test_what_remains_is_illegal_alone_and_smaller(model: str, tmp_path: Path) -> None:
     """In memory, and in the file that was written of it."""

@@ -48,6 +48,7 @@ def assert_legal(spec: oracle.Spec, init: Any, operations: list[Operation], own:
     assert oracle.replay(spec, init, [operations[place] for place in order], range(len(order)))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", KINDS)
 def test_orders_are_legal_and_end_where_the_history_stops_being_legal(name: str, seeds: Iterator[int]) -> None:
     kind, verdicts = KINDS[name], set()

@@ -108,6 +108,7 @@ def assert_classes(classes: set[str], hits: Counter[str]) -> None:
     assert classes <= set(hits) if HISTORIES >= ALL_CLASSES_FROM else classes & set(hits), classes - set(hits)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", KINDS)
 def test_the_engine_agrees_with_brute_force(name: str) -> None:
@@ -211,6 +212,7 @@ QUEUES = [("fifo" if model == "fifo-queue" else "bag", delivery) for model, deli
 REPEATED = [("bag-repeated", delivery) for delivery in ("exactly-once", "at-most-once", "at-least-once")]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize(("name", "delivery"), QUEUES + REPEATED)
 def test_queues_under_every_delivery_contract(name: str, delivery: str) -> None:

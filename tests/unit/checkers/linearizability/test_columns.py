@@ -151,6 +151,7 @@ def test_ranks_of_both_implementations() -> None:
         assert np.array_equal(np.sort(ranks.call), np.sort(np.flatnonzero(is_return == 0)))
 
 
+@pytest.mark.slow
 @pytest.mark.random
 def test_both_implementations_on_long_histories() -> None:
     """Thousands of operations with mistakes put in: equal counts of every class."""

@@ -47,6 +47,7 @@ def reads_only_after_a_failed_write(operations):
     )
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("level", LEVELS)
 def test_against_a_search_over_all_initial_states(level):
     verdicts = Counter()

@@ -60,6 +60,7 @@ def histories(draw: st.DrawFn, name: str) -> list[Operation]:
     return out
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["fifo", "bag", "log", "set", "register", "cas-register"])
 def test_any_operations(name: str) -> None:

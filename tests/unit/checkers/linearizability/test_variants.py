@@ -131,6 +131,7 @@ def started(kind: Kind, init: Any, state: Any) -> Kind:
     return replace(kind, init=state, start=lambda: begin)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize(("name", "init", "state"), INITIAL, ids=[one[0] for one in INITIAL])
 def test_an_initial_state_is_where_every_order_begins(name: str, init: Any, state: Any) -> None:
@@ -207,6 +208,7 @@ OWN: list[tuple[str, type[Own]]] = [
 ]  # fmt: skip
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.random
 @pytest.mark.parametrize(("name", "own"), OWN, ids=[f"{one[0]}-{one[1].__name__}" for one in OWN])
 def test_a_model_of_ones_own_says_what_the_specification_says(name: str, own: type[Own]) -> None:

@@ -93,6 +93,7 @@ def test_it_reads_what_spreadsheets_save(tmp_path, saved):
     assert result.comparison.partitions[1].first_lost is not None
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("sent", "seen", "why"),
     [

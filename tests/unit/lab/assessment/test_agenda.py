@@ -45,6 +45,7 @@ from tests.unit.lab.assessment.test_assess import (
 from tests.unit.lab.assessment.test_assess import runs as runs
 
 
+@pytest.mark.slow
 def test_each_step_runs_only_on_its_losing_rows_and_on_those_that_show_its_cost(runs):
     def outcome_of(plan):
         outcome = SURVIVED if plan.name == "kill-leader" else in_sync_system(plan)
@@ -66,6 +67,7 @@ def test_each_step_runs_only_on_its_losing_rows_and_on_those_that_show_its_cost(
     assert [each.finding for each in candidate.latency_cost.differences] == ["slower", "within the noise"]
 
 
+@pytest.mark.slow
 def test_the_first_estimate_has_the_rows_and_the_time_of_the_advice(runs):
     def progress_of(with_advice):
         seen = []
@@ -81,6 +83,7 @@ def test_the_first_estimate_has_the_rows_and_the_time_of_the_advice(runs):
     assert first.left_s > 2 * without_advice.left_s
 
 
+@pytest.mark.slow
 def test_a_row_that_still_loses_adds_to_the_advice_of_all(runs):
     def outcome_of(plan):
         lacks_flush = plan.name == "isolate-leader" and plan.broker["acks"] == "all" and "flush" not in plan.broker
@@ -100,6 +103,7 @@ def test_runs_that_did_not_take_turns_show_only_a_clear_cost(users, second, find
     assert Difference("", Spread((2.0,) * users), Spread(second), is_rough=True).finding == finding
 
 
+@pytest.mark.slow
 def test_the_longest_row_starts_first_and_the_advice_does_not_wait_for_it(runs):
     slow, submit, seen = Future(), runs.submit, []
 
@@ -119,6 +123,7 @@ def test_the_longest_row_starts_first_and_the_advice_does_not_wait_for_it(runs):
     assert seen[0].left_s > seen[-1].left_s == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("has_costly_start", "beside_trial"), [(False, {"slow-disk"}), (True, set())])
 def test_the_cost_of_advice_is_measured_beside_its_trial(runs, monkeypatch, has_costly_start, beside_trial):
     monkeypatch.setattr(UsersFile, "has_costly_start", has_costly_start)
@@ -131,6 +136,7 @@ def test_the_cost_of_advice_is_measured_beside_its_trial(runs, monkeypatch, has_
     assert [plan.broker["acks"] for plan in runs.plans if plan.name == "slow-disk"] == ["1", "all"]
 
 
+@pytest.mark.slow
 def test_a_trial_of_advice_starts_before_rows_for_which_no_other_run_waits(runs):
     runs.slots = 2
     runs.outcome_of = lambda plan: in_sync_system(plan) if plan.name == "isolate-leader" else SURVIVED
@@ -245,6 +251,7 @@ def test_early_acknowledgements_on_a_shared_cluster_are_the_evidence_of_their_ow
     assert (kill.is_at_risk, pause.result, pause.evidence.acknowledged) == (False, result, 3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("only", "jobs", "lost"),
     [("kill-leader,pause-leader", 1, [0, 3]), ("pause-leader", None, [3]), ("kill-leader", None, [0])],
@@ -338,6 +345,7 @@ def test_claims_that_name_no_remedy_give_no_advice():
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("known", "cause", "thorough", "is_repeated"),
     [

@@ -105,6 +105,7 @@ def advised(row):
     return [str(change) for change in row.advice.changes]
 
 
+@pytest.mark.slow
 def test_each_losing_row_gets_the_fewest_settings_and_the_second_table_all_of_them(runs):
     (candidate,) = assess(thorough=True).candidates
     rows = {row.event: row for row in candidate.rows}
@@ -136,6 +137,7 @@ def test_a_cluster_that_does_not_recover_gets_advice(runs):
     assert "With `min=2` the cluster recovered from this event and lost nothing." in text
 
 
+@pytest.mark.slow
 def test_a_change_after_which_the_cluster_does_not_recover_is_no_advice(runs):
     dead = replace(SURVIVED, verdict="invalid", why=("No.",), examined=SURVIVED.examined | {"never-recovered": True})
     runs.outcome_of = lambda plan: dead if "flush" in plan.broker else losing(50, {"flush": "true"})
@@ -144,6 +146,7 @@ def test_a_change_after_which_the_cluster_does_not_recover_is_no_advice(runs):
     assert "alone it did not recover" in candidate.rows[0].advice.text
 
 
+@pytest.mark.slow
 def test_a_change_that_still_loses_is_no_advice(runs):
     runs.outcome_of = lambda plan: losing(50, {"flush": "true"})
     (candidate,) = assess(only="power-all").candidates
@@ -153,6 +156,7 @@ def test_a_change_that_still_loses_is_no_advice(runs):
     assert advice.failures.endswith("it still lost 50.")
 
 
+@pytest.mark.slow
 def test_a_change_whose_run_is_undecided_is_not_confirmed(runs):
     unknown = replace(SURVIVED, verdict="unknown", why=("Too slow.",))
     runs.outcome_of = lambda plan: unknown if "flush" in plan.broker else losing(50, {"flush": "true"})
@@ -187,6 +191,7 @@ def test_an_operator_is_played_where_nobody_takes_over_and_then_a_copy_is_needed
     assert (kill.is_promised, power.is_promised) == (True, False)
 
 
+@pytest.mark.slow
 def test_candidates_get_the_same_load_and_their_own_roles(runs):
     runs.outcome_of = lambda plan: SURVIVED
     Path("pair.toml").write_text("[load]\nrate = 70\n")
@@ -206,6 +211,7 @@ def exit_code(*options):
     return code
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("options", "code"),
     [
@@ -249,6 +255,7 @@ def test_an_event_that_the_lab_cannot_build_is_unknown(runs, monkeypatch):
     assert exit_code("--only", "pause-leader,power-leader") == 3
 
 
+@pytest.mark.slow
 def test_an_event_that_this_machine_cannot_try_is_unknown(runs, monkeypatch):
     def refuse_power(plan):
         if plan.name == "power-leader":
@@ -271,6 +278,7 @@ def test_without_fuse_a_power_cut_shows_a_loss_but_confirms_no_promise(runs, mon
     assert assess("one.toml", only="power-all", advice=False).rows[0].verdict == verdict
 
 
+@pytest.mark.slow
 def test_a_cluster_that_does_not_start_is_not_started_for_every_event(runs):
     runs.outcome_of = lambda plan: Outcome(why=("broker-a-0 exited",))
     result = assess()
@@ -345,6 +353,7 @@ def test_a_dry_run_names_a_missing_server_the_upgrade_and_the_page(runs):
         assert part in text
 
 
+@pytest.mark.slow
 def test_the_first_lines_name_the_setting_that_the_lab_gave_its_new_consumer_group(runs):
     text = Path("mine.py").read_text().replace('"flush": "false"}', '"flush": "false", "start": "end"}', 1)
     text = text.replace("    def program(", "    def consumer(self, nodes, topic, group, name): ...\n    def program(")

@@ -49,6 +49,7 @@ def forms(*candidates):
     return [" ".join(text.split()) for text in texts]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("version", "of_first_step"), [("5.5.1", [SHRINK]), ("5.3.3", [])])
 def test_each_step_names_the_defects_that_break_the_promise_which_it_adds(assessed, version, of_first_step):
     steps = {Goal.ONE_NODE: ALL_IN_SYNC, Goal.POWER_CUT: ALL_IN_SYNC | {"flushDiskType": "SYNC_FLUSH"}}
@@ -63,12 +64,14 @@ def test_a_step_into_another_mode_names_the_defects_of_that_mode(assessed):
     assert {exposure.loss.mode for exposure in step.defects} == {"dledger"}
 
 
+@pytest.mark.slow
 def test_the_hint_at_another_mode_names_its_defects(assessed):
     candidate = assessed("master-slave", steps={Goal.ONE_NODE: {"slaveReadEnable": "true"}})
     assert SHRINK in [loss.id for loss in candidate.added_by_modes["controller"]]
     assert SHRINK in forms(candidate)[0]
 
 
+@pytest.mark.slow
 def test_a_comparison_names_what_a_move_adds_and_not_what_both_have(assessed):
     pair, controllers = assessed("master-slave"), assessed("controller")
     assert {loss.mode for loss in defects_added_by_move(controllers, pair)} == {"controller"}
@@ -88,6 +91,7 @@ def test_the_version_that_is_suggested_instead_of_an_upgrade_comes_with_its_own_
     assert ("But 5.3.4 adds" in terminal, shrink.drawback_of_sound_version in terminal) == (bool(added), True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["master-slave", "dledger", "controller"])
 def test_every_form_of_an_assessment_of_apache_recommends_a_mode_once(assessed, mode):
     candidate = assessed(mode)

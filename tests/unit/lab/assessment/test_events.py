@@ -78,6 +78,7 @@ def test_the_help_has_every_event():
     assert [entry.name for entry in CATALOGUE if f"{entry.name} {entry.help}" not in text] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("handover", [Handover.DONE, Handover.FAILED])
 def test_the_row_of_a_whole_run_has_its_handover_and_needs_its_evidence(handover, tmp_path, monkeypatch):
     async def refuse(*_):

@@ -64,6 +64,7 @@ def risk_of(result):
     return three_lines(result, result.candidates[0])[0].text
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("limit", "samples", "faults_of_runs", "code"),
     [
@@ -124,6 +125,7 @@ def test_an_event_that_stops_nothing_gets_one_sample(runs):
     assert [each.downtime_samples for each in assessed(6, only="pause-follower,slow-disk").rows] == [2, 1]
 
 
+@pytest.mark.slow
 def test_a_call_that_resumes_without_the_limit_keeps_the_samples(runs):
     answer_with(runs, 4.0, 9.0)
     taking = runs.outcome_of
@@ -139,6 +141,7 @@ def test_a_call_that_resumes_without_the_limit_keeps_the_samples(runs):
     assert (assessed(None).rows[0].producers_down_s[0], len(runs.plans)) == (9.0, 2)
 
 
+@pytest.mark.slow
 def test_every_event_has_plans_for_its_samples(runs):
     (configuration,) = read_candidates([Path("now.toml")], None, None, [f"{k}={v}" for k, v in TO_COPY.items()], None)
     own = CandidateRuns(configuration, "now", COMMON_LOAD, Path("out"), Gate(), is_local=False)
@@ -147,6 +150,7 @@ def test_every_event_has_plans_for_its_samples(runs):
         assert own.baseline.event_plan(run.event(event)).fault[0].at.s > 0
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("samples", "longest_s", "code"),
     [
@@ -175,6 +179,7 @@ def test_a_limit_that_only_waits_for_a_cpu_exceed_is_undecided(runs, for_cpu_s, 
     assert (result.exit_code, "lack of CPUs" in risk_of(result)) == (code, True)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("before_s", "after_s", "is_worse"), [(0.1, 3.8, False), (2.0, 11.0, False), (2.0, 40.0, True)]
 )
@@ -184,6 +189,7 @@ def test_an_outage_is_longer_with_the_advice_only_beyond_the_spread_of_the_timer
     assert bool(assess(only="kill-leader").candidates[0].worse) is is_worse
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("only", "expected"), [("power-all", [Service.DEGRADED]), ("power-all,slow-disk", [])])
 def test_the_cost_has_the_forecast_of_an_event_that_was_not_run(runs, only, expected):
     result = assess(only=only)

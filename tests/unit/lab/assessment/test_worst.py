@@ -20,6 +20,7 @@ runs = test_assess.runs
 UNKNOWN = replace(SURVIVED, verdict="unknown", why=("The first reason.",))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("first", "code"),
     [
@@ -74,6 +75,7 @@ def test_a_limit_is_no_defect_of_the_system(runs, cause, is_unavoidable):
     assert is_unavoidable or not losing.against_forecast
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_rebuilt", [False, True])
 def test_an_interrupted_assessment_keeps_only_the_rows_of_the_same_programs(runs, is_rebuilt):
     def interrupt(plan):

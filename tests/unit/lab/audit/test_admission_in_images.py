@@ -40,6 +40,7 @@ PASSWORD_IN = {  # each has %s for a password that must be hunter22
 }
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", PASSWORD_IN)
 @pytest.mark.parametrize(("password", "expected"), [("hunter22", set()), ("hunter23", {"not-admitted"})])
 def test_a_password_in_a_mounted_file_is_compared_with_the_variables(name, password, expected, tmp_path):
@@ -70,6 +71,7 @@ def test_passwords_that_cannot_be_compared_are_named(files, weight, tmp_path):
     assert [omission.weight for omission in audit.omissions if "not judged" in omission.what] == [weight]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("more", "is_error", "weights"),
     [

@@ -51,6 +51,7 @@ def profile(name, acks):
     return KAFKA.with_files(application | {f"application-{name}.yml": f"spring.kafka.producer.acks: {acks}\n"})
 
 
+@pytest.mark.slow
 def test_only_a_changed_omission_is_not_compared(answer):
     old, new = profile("prod", "all"), profile("prod", 0)
     assert answer(old, new) == answer(KAFKA, new) == answer(old, KAFKA) == ("not-compared", {"not-read"})
@@ -60,6 +61,7 @@ def test_only_a_changed_omission_is_not_compared(answer):
     assert answer(old, replaced("topics.txt", "Factor: 3", "Factor: 1")(new))[0] == "less"
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("project", "change"),
     [
@@ -131,6 +133,7 @@ def test_the_servers_are_compared_although_every_topic_is_renamed(answer):
     assert answer(NATS, NO_FSYNC(new))[0] == "less"
 
 
+@pytest.mark.slow
 def test_a_weak_node_excuses_no_second_one(answer):
     first, second = (
         replaced(f"broker-{number}*", "topic.replication.factor=3", "topic.replication.factor=1") for number in "12"
@@ -139,6 +142,7 @@ def test_a_weak_node_excuses_no_second_one(answer):
     assert answer(second(first(KAFKA)), first(KAFKA))[0] == "no-less"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("sound", "weak"),
     [
@@ -182,6 +186,7 @@ NACK = "apiVersion: jetstream.nats.io/v1beta2\nkind: Stream\nmetadata: {name: b}
 QUEUE = "apiVersion: rabbitmq.com/v1beta1\nkind: Queue\nmetadata: {name: b}\nspec: {name: b, durable: true, %s}\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("project", "resource", "keeps"),
     [
@@ -197,6 +202,7 @@ def test_a_removed_topic_fails_if_an_operator_deletes_it(project, resource, keep
     assert answer(kept, project) == ("no-less", {"topic-removed"})
 
 
+@pytest.mark.slow
 def test_both_sides_have_the_same_number_of_sentinels(answer):
     higher = replaced("sentinel.conf", "6379 2", "6379 3")(VALKEY)
     assert (answer(VALKEY, higher)[0], answer(higher, VALKEY)[0]) == ("less", "no-less")
@@ -215,6 +221,7 @@ def test_a_baseline_without_the_cluster_is_not_compared(kind, answer):
     )
 
 
+@pytest.mark.slow
 def test_the_change_may_add_what_the_options_name(answer):
     new = added("b.json", {"name": "B", "num_replicas": 3})(NATS)
     assert answer(NATS, new, "--topic", "B") == ("no-less", set())
@@ -223,6 +230,7 @@ def test_the_change_may_add_what_the_options_name(answer):
     assert answer(old, below(live=NO_FSYNC(NATS)), "--cluster", "live")[0] == "less"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["folder", "revision"])
 def test_each_cluster_is_compared_with_itself(kind, answer):
     old = below(orders=NATS, metrics=NO_FSYNC(NATS), cache=VALKEY)
@@ -241,6 +249,7 @@ def test_a_removed_client_is_named(answer):
     assert answer(NATS, removed("billing.json")(NATS)) == ("no-less", {"client-removed"})
 
 
+@pytest.mark.slow
 def test_a_submodule_is_compared_with_its_former_commit(tmp_path):
     def commit(folder):
         for words in (["init"], ["add", "."], ["-c", "user.name=a", "-c", "user.email=a@b", "commit", "-m", "."]):
@@ -301,6 +310,7 @@ def test_a_changed_start_script_is_not_compared(name, answer):
     assert answer(old, moved(added(name, SCRIPTS[name].replace("team: a", "team: b"))(old)))[0] == "no-less"
 
 
+@pytest.mark.slow
 def test_a_weak_group_excuses_no_other_weakness_of_another(answer):
     old = replaced("broker-a-0*", "=SYNC_MASTER", "=ASYNC_MASTER")(example("rocketmq"))
     new = replaced("broker-b*", "inSyncReplicas=2", "inSyncReplicas=1")(old)

@@ -56,6 +56,7 @@ CHANGES = {  # the files, in which %s is first the one text and then the other, 
 }  # fmt: skip
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", CHANGES)
 def test_a_changed_line_gives_the_exit_code(name, tmp_path):
     files, *texts, code = CHANGES[name]

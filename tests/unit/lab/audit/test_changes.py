@@ -52,6 +52,7 @@ def kinds_after(files: dict[str, dict[str, str]], changes: str, folder: Path, re
     )
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [

@@ -43,6 +43,7 @@ def test_all_topics_are_grouped_and_the_worst_come_first(tmp_path):
     assert max(map(len, text.splitlines())) <= 80
 
 
+@pytest.mark.slow
 def test_a_topic_that_joins_a_weak_group_is_named_with_its_own_line(tmp_path):
     old, new = edited(tmp_path / "old", "kafka", topics(7)), edited(tmp_path / "new", "kafka", topics(7, 120))
     (regression,) = audited(new, "--baseline", old)[1]["regressions"]
@@ -67,6 +68,7 @@ def test_a_forecast_has_its_bound_and_its_condition():
     assert forecast(audited(EXAMPLES / "valkey", "--set", "wait=2")[1], "kill-leader")["service"] == "stops"
 
 
+@pytest.mark.slow
 def test_a_revision_is_a_baseline_and_a_removed_line_is_named(tmp_path):
     folder = edited(tmp_path / "conf", "nats", ALWAYS)
     (folder / "orders.json").rename(tmp_path / "orders.json")

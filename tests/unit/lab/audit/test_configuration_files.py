@@ -60,6 +60,7 @@ def test_a_group_with_controllers_has_no_three_masters(tmp_path: Path) -> None:
     assert read_cluster(tmp_path / "saved.toml") == cluster
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("controllers", "more", "kind"),
     [
@@ -171,6 +172,7 @@ def test_the_same_mistake_in_many_files_is_one_finding(tmp_path: Path) -> None:
     assert doubt.where == "b0.conf:2, b1.conf:2, b2.conf:2, b3.conf:2, and 2 more"
 
 
+@pytest.mark.slow
 def test_the_examples_of_a_release_are_clusters_of_their_own(tmp_path: Path) -> None:
     """For the conf/ folder of a release, the audit once reported seven masters that nobody runs."""
     for name in ("2m-2s-sync", "2m-2s-async", "dledger"):

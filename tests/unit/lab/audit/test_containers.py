@@ -41,6 +41,7 @@ def kinds(cluster: DeployedCluster) -> str:
     return " ".join(sorted(finding.kind for finding in findings(cluster)))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("image", "user", "volume", "more", "expected"),
     [

@@ -68,6 +68,7 @@ PAIRS = {
 }
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", PAIRS)
 def test_nodes_that_cannot_start_or_join_are_a_mistake(name, tmp_path):
     mistaken, sound = (audit_of_text(tmp_path / str(number), text) for number, text in enumerate(PAIRS[name]))

@@ -29,6 +29,7 @@ def errors_in(folder):
     return {finding.kind for finding in audit_of_folder(folder).findings if finding.is_error or finding.is_undecided}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "files",
     [

@@ -37,6 +37,7 @@ def errors(*arguments):
     return {rule for rule, severity in answer(*arguments)[1] if severity == "error"}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("system", "edits", "options"), REPEATED)
 def test_an_option_that_repeats_the_files_changes_nothing(system, edits, options, tmp_path):
     folder = edited(tmp_path / "conf", system, *edits)
@@ -55,6 +56,7 @@ SERVICES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("system", SERVICES)
 def test_an_override_file_and_variables_are_part_of_the_compose_file(system, tmp_path):
     image, start, store = SERVICES[system]
@@ -111,6 +113,7 @@ def test_either_id_accepts_a_rule_that_replaces_another(tmp_path):
     assert audited(folder, "--accept", "unsynced,failover-loses")[0] == 0
 
 
+@pytest.mark.slow
 def test_the_options_are_applied_before_the_rules_about_nodes(tmp_path):
     folder = edited(tmp_path / "conf", "rocketmq", ASYNC_MASTER, ("*", "slaveReadEnable=true", ""))
     assert errors(folder) == {"async-master", "async-flush", "slave-refuses-reads"}

@@ -34,6 +34,7 @@ def kafka(folder, *partitions, healthy_topics=0):
     return written(folder, files | {"topics.txt": "\n".join(lines)})
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("healthy_topics", [1, 101])
 @pytest.mark.parametrize(
     ("partition", "kind", "event", "forecast"),
@@ -88,6 +89,7 @@ GROUP = '"cluster": {{"leader": "depot-0", "replicas": [{{"name": "depot-1"}}, {
 OFFLINE = '"replicas": [{"name": "depot-2", "offline": true}], "cluster_size"'
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "edit",
     [
@@ -261,6 +263,7 @@ DLX, KEYED = {"exchange": "dlx"}, {"exchange": "dlx", "routing-key": "a.b"}
 SOUND = (DLX, ["dlx fanout"], ["dlx - queue dead"])
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("as_policy", [False, True])
 @pytest.mark.parametrize(
     ("routes", "arrives"),
@@ -288,6 +291,7 @@ def test_a_dead_letter_exchange_counts_only_if_it_leads_to_a_queue(tmp_path, rou
     assert (levels["age-limit"], levels.get("dead-letters-dropped")) == ((N, None) if arrives else (E, W))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("as_policy", [False, True])
 def test_weaker_dead_lettering_promises_less(tmp_path, as_policy):
     old = definitions(tmp_path / "old", DLX | {"strategy": "at-least-once"}, *SOUND[1:], as_policy=as_policy)

@@ -28,6 +28,7 @@ def levels_in(folder):
 PER_POD = [{"name": "conf", "mountPath": "/etc/nats"}, {"name": "data", "mountPath": "/data", "subPathExpr": "$(POD)"}]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "options", "finding"),
     [
@@ -98,6 +99,7 @@ def spread(**more):
     return {"topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": ZONE, "labelSelector": selector, **more}]}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("weaker", "sound", "findings"),
     [
@@ -152,6 +154,7 @@ def rabbits(pod):
     return [resource("RabbitmqCluster", api="rabbitmq.com/v1beta1", spec={"replicas": 3, **pod})]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("resources", "labels"),
     [

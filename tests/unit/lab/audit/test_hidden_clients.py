@@ -44,6 +44,7 @@ CASES = {  # the finding, the language with the import, code that makes a client
 }  # fmt: skip
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", CASES)
 def test_a_safe_option_reaches_the_users_of_its_client_and_no_other_client(name, tmp_path):
     kind, (extension, library), makes, safe, uses = CASES[name]
@@ -111,6 +112,7 @@ def test_a_lock_file_gives_the_version(build, lock, text, version, is_weak, tmp_
 IN_NPM = '{\n  "packages": {\n    "node_modules/kafkajs": {\n      "version": "2.2.4"}}}'
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "name", "text", "line"),
     [

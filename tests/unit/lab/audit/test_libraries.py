@@ -106,6 +106,7 @@ CASES = {  # the system, the files of its application, and the findings in them
 }  # fmt: skip
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", CASES)
 def test_the_findings_of_an_application_are_warnings(name, tmp_path):
     system, files, expected = CASES[name]
@@ -211,6 +212,7 @@ def test_a_weak_library_hides_no_error_of_the_cluster(tmp_path):
     assert levels == {Basis.STATED: "error", Basis.LIBRARY_DEFAULT: "warning"}
 
 
+@pytest.mark.slow
 def test_a_patch_edits_springs_file_and_no_build_file(tmp_path):
     folder = beside_cluster(tmp_path / "in", "kafka", {"other/go.mod": SARAMA["shop/go.mod"], **CASES["Boot 2.5"][1]})
     audited(folder, "--patch", tmp_path / "fixes.patch")
@@ -293,6 +295,7 @@ def test_rocketmq_springs_retries_reach_the_lab(tmp_path):
     assert (audit.omissions, DUPLICATES in of_clients(audit)) == ((), False)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("files", "code", "kinds"),
     [

@@ -39,6 +39,7 @@ def combined_cases(system: str):
     return dict.fromkeys([*of_harmful, *((case[0], case[2], case[1], *case[3:]) for case in of_harmless)])
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("case", [case for system in SYSTEMS for case in combined_cases(system)], ids=" ".join)
 def test_a_harmful_change_never_passes(case, tmp_path):
     system, harmful, harmless, moment, kind = case
@@ -49,6 +50,7 @@ def test_a_harmful_change_never_passes(case, tmp_path):
     assert code == 3 or not all(map(is_of_addition, result["regressions"]))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "case", [case for system in SYSTEMS for case in drawn(system, HARMLESS[system], KINDS)], ids=" ".join
 )
@@ -58,6 +60,7 @@ def test_a_harmless_change_passes(case, tmp_path):
     assert (code, result["regressions"]) == (0, [])
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "case", [case for system in SYSTEMS for case in drawn(system, FAULTY[system], KINDS)], ids=" ".join
 )
@@ -86,6 +89,7 @@ def program_cases(*choices):
     return [(name, *rest) for name in PROGRAMS for rest in drawn_for[name]]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("case", program_cases(FORMS), ids=" ".join)
 def test_a_weakened_client_never_passes(case, tmp_path):
     program, form = PROGRAMS[case[0]], case[1]
@@ -94,6 +98,7 @@ def test_a_weakened_client_never_passes(case, tmp_path):
     assert code == (1 if program.has_rule and form == "literal" else 3)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("case", program_cases(HARMLESS_EDITS), ids=" ".join)
 def test_a_harmless_edit_of_a_program_passes(case, tmp_path):
     program, chance = PROGRAMS[case[0]], random.Random(str(case))

@@ -139,6 +139,7 @@ def recommended():
     return {folder.name: audit(folder) for folder in EXAMPLES.iterdir() if folder.is_dir()}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("case", WEAKER, ids=lambda case: "-".join(case[:4]))
 def test_a_weaker_setting_is_found_with_its_line(case, recommended, tmp_path):
     system, kind, level, line, *edits = case
@@ -156,6 +157,7 @@ def test_a_weaker_setting_is_found_with_its_line(case, recommended, tmp_path):
         assert [one.kind for one in regressions(old, new)] == ([kind] if kind == "left-out" else [])
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("case", NO_WEAKER, ids=lambda case: "-".join(case[:2]))
 def test_a_stronger_or_equal_setting_passes(case, recommended, tmp_path):
     system, kind, *edits = case

@@ -257,6 +257,7 @@ def test_a_spread_constraint_must_select_its_own_pods(tmp_path, label, is_idle):
     assert ("idle-selector" in entries_in(folder)) is is_idle
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("manifest", [POOL, POOL + TOPIC, NATS])
 @pytest.mark.parametrize("nodes", [1, 2])
 def test_a_cluster_that_is_cut_below_its_replicas_fails_and_is_not_refused(tmp_path, manifest, nodes):

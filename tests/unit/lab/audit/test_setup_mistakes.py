@@ -290,6 +290,7 @@ def forecast_in(audit, event, group=0):
     return next(forecast for forecast in audit.groups[group].judged.forecasts if forecast.event == event)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", CASES)
 def test_a_mistake_is_found_and_its_neighbour_passes(name, tmp_path):
     rule, mistaken, sound, _ = CASES[name]

@@ -138,6 +138,7 @@ def test_every_rule_has_a_case():
     assert names == CASES.keys()
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", CASES)
 def test_a_rule_tells_its_two_snippets_apart(name, tmp_path):
     system, kind, (extension, _), *_ = CASES[name]
@@ -151,6 +152,7 @@ def test_a_rule_tells_its_two_snippets_apart(name, tmp_path):
     assert kind not in of_clients(safe)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "event"), [("amqp-go-auto-ack", "kill-consumer"), ("rocketmq-status-ignored", "isolate-leader")]
 )

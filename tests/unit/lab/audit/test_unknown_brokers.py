@@ -24,6 +24,7 @@ def brokers_named(result):
     return [one["weight"] for one in result["not_judged"] if one["id"] == "unknown-broker"]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", SYSTEMS)
 @pytest.mark.parametrize("image", ["emqx/emqx:5.8", "redpandadata/redpanda"])
 def test_beside_a_judged_cluster_it_keeps_the_exit_code(system, image, top):

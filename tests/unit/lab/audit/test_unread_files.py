@@ -107,6 +107,7 @@ UNREAD = {
 }  # fmt: skip
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("case", UNREAD)
 def test_what_is_not_read_is_named_and_never_passes(case: str, tmp_path: Path) -> None:
     assert CliRunner().invoke(main, ["audit", str(written(tmp_path, UNREAD[case]))]).exit_code in (1, 2)

@@ -139,6 +139,7 @@ def test_the_use_of_earlier_runs_of_the_same_cluster_replaces_the_estimate():
     assert expected_demand(cell, [msgspec.structs.replace(ended[0], outcome=Outcome())]) == RUN
 
 
+@pytest.mark.slow
 def test_a_phase_has_the_cpu_time_of_children_that_have_ended_in_it(tmp_path):
     meter = PhaseMeter(time.monotonic())
     subprocess.run([sys.executable, "-c", "import time\nwhile time.process_time() < 0.3: pass"], check=True)

@@ -140,6 +140,7 @@ def test_a_loss_is_announced_repeated_shrunk_and_written_up(played, search):
     assert result["tried"]["runs"] == 3
 
 
+@pytest.mark.slow
 def test_a_known_defect_is_a_finding_of_its_own_with_its_lines(played, search):
     symptoms = {1: LOSS, 2: replace(LOSS, known_loss="lost-tail")}
     played.rule = lambda plan: symptoms.get(plan.seed, "valid")
@@ -316,6 +317,7 @@ def test_faults_that_the_machine_cannot_make_are_left_out_and_named(played, sear
     assert ("kill" in drawn, "power" in drawn) == (True, False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flush", ["ASYNC_FLUSH", "SYNC_FLUSH"])
 def test_a_run_is_examined_and_only_a_failed_one_keeps_its_folder(tmp_path, flush):
     faults = [{"kind": "power:all", "at": "3s", "for": "1s"}]

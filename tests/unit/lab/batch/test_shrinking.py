@@ -218,6 +218,7 @@ def failed_run(tmp_path, monkeypatch):
     return folder
 
 
+@pytest.mark.slow
 def test_the_smallest_plan_is_told_with_its_rate_and_runs_are_not_made_twice(failed_run):
     code, text = shrink(failed_run.path, None, None, 3, Duration.seconds(600), Silent())
     assert code == 0

@@ -163,6 +163,7 @@ def test_a_group_of_five_may_be_asked_in_its_own_way():
     assert {name: len(faults) for name, faults in struck.items()} == {"dledger3": 3, "dledger5": 5}
 
 
+@pytest.mark.slow
 def test_the_documents_show_what_is_expected():
     """Every scenario, and in bold where messages must be lost."""
     scenarios = read_scenarios(SHIPPED)

@@ -95,6 +95,7 @@ def test_the_newer_line_is_asked_to_wait_for_its_slave() -> None:
     assert promised == {"ours": None, "4.9.7": None, "5.3.3": "2"}
 
 
+@pytest.mark.slow
 def test_the_command_of_a_cell_asks_for_the_same_run(monkeypatch: pytest.MonkeyPatch) -> None:
     """What the page prints is what the comparison ran."""
     asked: list[tuple[Path | None, RunOptions]] = []

@@ -33,6 +33,7 @@ def lose_master(cluster):
     cluster.do("stop-load")
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("role", "valid"), [("ASYNC_MASTER", Validity.INVALID), ("SYNC_MASTER", Validity.VALID)])
 def test_a_driven_run_and_its_plan_have_the_same_verdict_and_cause(tmp_path, role, valid):
     with driven_cluster(pair(role), tmp_path) as cluster:
@@ -46,6 +47,7 @@ def test_a_driven_run_and_its_plan_have_the_same_verdict_and_cause(tmp_path, rol
     assert bool(verdict.causes) == (valid is Validity.INVALID)
 
 
+@pytest.mark.slow
 def test_a_fault_that_is_healed_at_once_still_meets_enough_sends(tmp_path):
     with driven_cluster(SMALL, tmp_path) as cluster:
         cluster.do("load", rate=50)
@@ -62,6 +64,7 @@ def test_a_fault_that_is_healed_at_once_still_meets_enough_sends(tmp_path):
     assert (plan.load.rate, [step.await_recovery for step in plan.fault]) == (50, [False, True])
 
 
+@pytest.mark.slow
 def test_an_armed_fault_strikes_at_its_moment_and_names_its_node(tmp_path):
     with driven_cluster(SMALL, tmp_path) as cluster:
         cluster.do("load")
@@ -78,6 +81,7 @@ def test_an_armed_fault_strikes_at_its_moment_and_names_its_node(tmp_path):
     assert verdict.valid, verdict.why
 
 
+@pytest.mark.slow
 def test_an_armed_fault_whose_moment_never_comes_leaves_the_run_unknown(tmp_path):
     skipping = {**SMALL, "nemesis": {"faults": ["kill:one"], "skip_missed": True}}  # that is for the plan's own faults
     with driven_cluster(skipping, tmp_path) as cluster:
@@ -89,6 +93,7 @@ def test_an_armed_fault_whose_moment_never_comes_leaves_the_run_unknown(tmp_path
         assert cluster.judge().valid is Validity.UNKNOWN
 
 
+@pytest.mark.slow
 def test_faults_before_the_load_become_a_plan_that_begins_idle(tmp_path):
     with driven_cluster(SMALL, tmp_path) as cluster:
         cluster.do("hurt", fault="kill:leader")
@@ -103,6 +108,7 @@ def test_faults_before_the_load_become_a_plan_that_begins_idle(tmp_path):
     assert (verdict.valid, replayed.valid) == (Validity.VALID, Validity.VALID), (verdict.why, replayed.why)
 
 
+@pytest.mark.slow
 def test_a_load_has_one_rate_and_sends_nothing_while_it_is_stopped(tmp_path):
     with driven_cluster(SMALL, tmp_path) as cluster:
         cluster.do("load", idle=True)
@@ -119,6 +125,7 @@ def test_a_load_has_one_rate_and_sends_nothing_while_it_is_stopped(tmp_path):
             cluster.do("load", rate=31)
 
 
+@pytest.mark.slow
 def test_a_run_that_no_plan_can_say_is_judged_and_not_replayed(tmp_path):
     with driven_cluster(pair("ASYNC_MASTER"), tmp_path) as cluster:
         lose_master(cluster)
@@ -128,6 +135,7 @@ def test_a_run_that_no_plan_can_say_is_judged_and_not_replayed(tmp_path):
         tables_to_replay(cluster.folder.path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", [(), ("stop-load",)])
 def test_a_fault_that_is_open_at_the_end_still_meets_enough_sends(tmp_path, ending):
     with driven_cluster(SMALL, tmp_path) as cluster:
@@ -139,6 +147,7 @@ def test_a_fault_that_is_open_at_the_end_still_meets_enough_sends(tmp_path, endi
     assert verdict.valid, verdict.why
 
 
+@pytest.mark.slow
 def test_a_fault_from_idle_time_meets_enough_sends_of_the_resumed_load(tmp_path):
     with driven_cluster(SMALL, tmp_path) as cluster:
         cluster.do("load")
@@ -188,6 +197,7 @@ def test_no_load_begins_if_the_nodes_promise_other_than_the_plan(tmp_path, is_in
             cluster.do("load")
 
 
+@pytest.mark.slow
 def test_the_plan_of_the_cluster_does_not_pass_for_that_of_the_experiment(tmp_path):
     tables = {**SMALL, "fault": [{"kind": "kill:leader", "at": "2s", "for": "1s"}], "judge": {"expect": "valid"}}
     with driven_cluster(tables, tmp_path) as cluster:
@@ -208,6 +218,7 @@ def test_a_reason_against_replaying_has_no_secret(tmp_path):
     assert "hunter2" not in folder.unplanned.read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("argv", "ending", "is_repeated"),
     [

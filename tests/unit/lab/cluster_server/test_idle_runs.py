@@ -19,6 +19,7 @@ from tests.simulated import SMALL, simulate
 IDLE = {"kind": "idle", "at": "0s", "for": "20s"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("until", "seen"), [("failover", {"failover": True}), ("service", {})])
 def test_a_fault_before_the_first_message_ends_with_the_election(until, seen, tmp_path):
     kill = {"kind": "kill:leader", "at": "1s", "await_service": "60s", "until": until, "for": "60s"}
@@ -35,6 +36,7 @@ def test_a_fault_before_the_first_message_ends_with_the_election(until, seen, tm
     assert result.verdict.summary.sentences_of(SentenceKind.IDLE)
 
 
+@pytest.mark.slow
 def test_a_power_cut_in_idle_time_loses_the_unsynced_messages(tmp_path):
     faults = [IDLE | {"at": "5s"}, {"kind": "power:all", "at": "5010ms", "for": "1s"}]
     broker = {"flushDiskType": "ASYNC_FLUSH", "flushIntervalCommitLog": 60_000}

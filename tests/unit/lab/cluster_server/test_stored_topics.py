@@ -109,6 +109,7 @@ def test_keys_that_are_there_need_no_healthy_cluster(monkeypatch):
     assert (cluster.lost(), cluster.now) == ([], 0)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("damage", "reason"),
     [

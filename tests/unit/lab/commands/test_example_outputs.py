@@ -90,6 +90,7 @@ def apply(patch):
     assert changed == {Path(name).name for name in patch["files"]}
 
 
+@pytest.mark.slow_after_first
 def test_each_output_of_an_audit_has_its_findings(example):
     code, text = printed("audit", "conf", "--json", "--sarif", "a.sarif", "--patch", "a.patch")
     result = json.loads(text)
@@ -113,6 +114,7 @@ def test_each_output_of_an_audit_has_its_findings(example):
     assert json.loads(printed("audit", "conf", "--baseline", "old", "--json")[1])["answer"] == "no-less"
 
 
+@pytest.mark.slow
 def test_each_output_of_an_assessment_has_its_rows(example, stand_in_runs):
     command = ("assess", "conf", "--only", "kill-leader,power-all", "--no-latency")
     assert json.loads(printed(*command, "--dry-run", "--json")[1])["only"] == ["kill-leader", "power-all"]

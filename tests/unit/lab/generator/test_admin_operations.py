@@ -105,6 +105,7 @@ def test_any_four_seeds_of_a_synchronous_pair_have_both_returns_and_the_failure_
             assert kinds == [["partition", "kill", "idle", "promote"], ["destroy", "promote"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tables", [APACHE_PAIR, DLEDGER], ids=["pair", "dledger"])
 def test_operations_change_nothing_else_of_a_seed_and_leave_runs_to_every_kind_of_fault(tables):
     base = build_plan(tables, "test")

@@ -72,6 +72,7 @@ def findings_of(result):
     return {(anomaly.type, anomaly.severity.value) for record in result.verdict.records for anomaly in record.anomalies}
 
 
+@pytest.mark.slow
 def test_faults_wait_for_the_aging_and_the_restarted_node_leads_in_the_drain(tmp_path):
     result = simulate({**SMALL, "aging": {"messages": 400}, "fault": [CRASH, LEAD_AGAIN]}, tmp_path)
     assert result.verdict.valid is Validity.VALID
@@ -90,6 +91,7 @@ def test_faults_wait_for_the_aging_and_the_restarted_node_leads_in_the_drain(tmp
     assert len(set(leaders)) > 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("aging", [{"messages": 5000, "within": "3s"}, {"messages": 60, "until": CHECKPOINT}])
 def test_a_run_whose_stores_are_not_seen_to_age_is_unknown(aging, tmp_path):
     result = simulate({**SMALL, "aging": aging, "fault": [CRASH]}, tmp_path)
@@ -97,6 +99,7 @@ def test_a_run_whose_stores_are_not_seen_to_age_is_unknown(aging, tmp_path):
     assert ("stores-not-aged", "undecided") in findings_of(result)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("messages", "faults", "ending"),
     [
@@ -113,6 +116,7 @@ def test_a_valid_run_that_left_out_a_part_of_its_plan_clears_no_release(messages
     assert (outcome.verdict, ending_of(outcome, Failure(frozenset({SURVIVAL})))) == ("valid", ending), outcome.why
 
 
+@pytest.mark.slow
 def test_an_adaptive_run_ages_its_stores_and_its_schedule_repeats_that(tmp_path):
     nemesis = {"adaptive": True, "faults": ["kill:leader"], "lasting": "2s", "restarted_leads": True}
     result = simulate({**SMALL, "aging": {"messages": 100}, "nemesis": nemesis}, tmp_path)

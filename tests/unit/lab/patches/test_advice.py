@@ -180,6 +180,7 @@ def test_a_patch_names_the_other_topic_that_it_harms(version, replicas, topic, k
     assert not [one for one in of_kind(patch, StepKind.PREREQUISITE) if "for orders" in one.text]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("manifest", [RABBIT_PODS, RABBIT_OPERATOR], ids=["pods", "operator"])
 @pytest.mark.parametrize(("size", "limit"), [("2Gi", "60MB"), ("3Gi", "1GB"), ("50G", "4GB")])
 def test_the_limit_of_free_space_fits_the_volume(manifest, size, limit):

@@ -70,6 +70,7 @@ def failures(lines):
     return failed
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("page", sorted(set(PAGES) - set(TRANSLATIONS)), ids=lambda path: path.name)
 def test_the_commands_of_a_chapter_pass_as_dry_runs(page: Path, readers_folder):
     lines = list(typed(page.read_text()))
@@ -79,6 +80,7 @@ def test_the_commands_of_a_chapter_pass_as_dry_runs(page: Path, readers_folder):
     assert failures(lines) == []
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", ENTRIES)
 def test_the_commands_of_the_known_losses_pass_as_dry_runs(system, readers_folder):
     losses = product_named(system).known_losses()

@@ -117,6 +117,7 @@ def test_the_reference_of_system_files_has_every_method_that_the_lab_calls():
     assert [call for call in calls if call not in page] == []
 
 
+@pytest.mark.slow
 def test_the_reference_of_system_files_explains_every_name_that_users_import():
     page = render_page("system-files.md")
     missing = [name for name in brokerlab.system.__all__ if f"## {name}\n" not in page and f"| `{name}` |" not in page]

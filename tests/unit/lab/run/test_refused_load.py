@@ -60,12 +60,14 @@ def test_a_load_that_begins_idle_ends_as_well_if_all_its_sends_are_refused(tmp_p
         simulate({**REFUSING, "fault": [{"kind": "idle", "at": "0s", "for": "1s"}]}, tmp_path)
 
 
+@pytest.mark.slow
 def test_refusals_after_the_beginning_of_a_fault_are_judged(tmp_path):
     result = simulate({**REFUSING, "fault": [{"kind": "pause:follower", "at": "0s", "for": "1s"}]}, tmp_path)
     assert not result.verdict
     assert len(result.verdict.faults) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("at", "verdict"), [("4s", "valid"), ("600ms", "unknown")])
 def test_a_cluster_that_refuses_only_its_first_sends_gets_its_fault_and_is_judged(at, verdict, tmp_path, monkeypatch):
     """The early fault is due during the refusals, and too few acknowledgements precede it."""

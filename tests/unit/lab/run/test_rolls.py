@@ -74,6 +74,7 @@ def test_a_roll_takes_the_leader_last_after_a_handover_and_waits_for_a_fault_dur
     assert not history.meta.claims.synced, "the run is judged by the weaker promise"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "sent"), [("roll:follower", "SIGUSR2"), ("roll:follower,wait=port", "SIGTERM")])
 def test_only_a_patient_roll_drains_a_node(tmp_path, monkeypatch, kind, sent):
     spec = SimulatedProcesses.spec

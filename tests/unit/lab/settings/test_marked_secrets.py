@@ -85,6 +85,7 @@ def test_no_dry_run_and_no_error_shows_a_secret_in_any_spelling(system, lab, run
         assert lab("run", "--dry-run", write_plan(system, fault=[roll | {"target": "nobody"}]))[0] == 2
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", SERVER_SECRETS)
 def test_a_mistyped_secret_is_not_quoted(system, lab):
     """These mistakes show before the system is known, so the name alone must tell the secret."""

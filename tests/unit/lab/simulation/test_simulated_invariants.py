@@ -89,6 +89,7 @@ def test_a_vote_that_leaves_before_it_is_synced_is_recorded_and_explained(monkey
     assert "but its disk has synced term 0" in result.verdict.summary.why[1]
 
 
+@pytest.mark.slow
 def test_a_leader_must_not_count_its_unsynced_log(monkeypatch):
     def position(leading, now):
         return held_by_majority([leading._state.log.end, *(peer.match for peer in leading.peers.values())])
@@ -127,6 +128,7 @@ def test_a_start_syncs_the_vote_that_a_killed_process_has_only_renamed(monkeypat
     assert broken(judged()) == {"vote-not-synced"}
 
 
+@pytest.mark.slow
 def test_a_master_must_not_answer_before_its_slave_has_the_message():
     verdict = judged(cluster={}, master={"brokerRole": "SYNC_MASTER"}, flaws=["reply-before-replica"], simulation={})
     assert broken(verdict) == {"acknowledged-too-early"}

@@ -44,6 +44,7 @@ def test_a_correct_cluster_survives_proven_faults(result):
     assert list((result.folder.node("broker-a-0") / "store" / "commitlog").iterdir())
 
 
+@pytest.mark.slow
 def test_every_answer_says_that_it_was_simulated_and_what_was_not_judged(result):
     text = result_text(result.verdict, result.folder, verbose=True)
     assert text.startswith("valid (simulated): ")
@@ -75,6 +76,7 @@ def test_slower_polls_make_fewer_status_requests_and_leave_the_invariants_on(res
     assert slower.verdict.record("invariants-hold").counts["answers SEND_OK"] > 100
 
 
+@pytest.mark.slow
 def test_a_power_cut_loses_what_an_asynchronous_master_has_acknowledged():
     tables = {**SMALL, "simulated": True, "cluster": {"replicas": 1}, "broker": {"flushIntervalCommitLog": 2000}}
     fault = {"kind": "power:master", "at": "3s", "for": "1s"}

@@ -56,6 +56,7 @@ def source_of(name):
     return re.sub(r"(?<![.\w])cluster\.system", "found.system", text) if name.startswith("lab/discovery/") else text
 
 
+@pytest.mark.slow
 def test_only_the_systems_and_the_reading_of_plans_ask_which_kind_of_system_it_is():
     files = [path.relative_to(ROOT) for package in ("lab", "brokerlab") for path in (ROOT / package).rglob("*.py")]
     others = [name for name in map(str, files) if not name.startswith(MAY_ASK)]
@@ -94,6 +95,7 @@ def test_each_folder_with_a_download_is_in_the_registry():
     assert {path.parent.name for path in (ROOT / "lab" / "systems").glob("*/download.py")} == set(SHIPPED_SYSTEMS)
 
 
+@pytest.mark.slow
 def test_a_new_entry_is_in_every_help_that_lists_systems():
     program = """
 from lab.plans import system_names as registry

@@ -117,6 +117,7 @@ def test_services_are_what_an_engine_would_run(write):
     assert project.remarks == ("compose.override.yml is laid over it, as Compose does",)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("variables", "hostname"),
     [
@@ -230,6 +231,7 @@ def test_all_that_cannot_work_is_refused_by_name(write):
     ]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("text", "words"),
     [
@@ -398,6 +400,7 @@ def test_a_plan_that_contradicts_the_file_is_refused(surveyed, options, words):
         checked(surveyed, **options)
 
 
+@pytest.mark.slow
 def test_the_result_says_which_topic_was_tested_and_what_was_not(surveyed):
     findings, remark = cached_findings(project := read_project(surveyed)), "The lab's topic has 3 replicas."
     survey = replace(findings.survey, topic_remark=remark)
@@ -409,6 +412,7 @@ def test_the_result_says_which_topic_was_tested_and_what_was_not(surveyed):
     assert remark not in check_plan(replace_fields(plan, broker={"topic.replicas": 1})).about_services
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("service", "found", "sentence"),
     [
@@ -454,6 +458,7 @@ def test_a_service_with_a_published_port_is_needed_if_it_belongs_to_a_product(na
     assert is_needed(service, [*shipped_drivers().values()], {"ours"}) is is_part
 
 
+@pytest.mark.slow
 def test_a_stored_plan_says_that_its_file_has_changed(surveyed):
     stored, findings = checked(surveyed).plan, cached_findings(read_project(surveyed))
     assert render_before_batch(stored)[1].startswith("shop.yml runs the image x")

@@ -50,6 +50,7 @@ def test_neither_apaches_modules_nor_the_base_import_the_adapter_of_our_nodes():
     assert {name: imports for name, imports in found.items() if imports} == {}
 
 
+@pytest.mark.slow
 def test_apaches_modules_do_not_load_it_through_other_modules():
     modules = ", ".join(f"{apache.__name__}.{file.stem}" for file in APACHE_FILES if file.stem != "__init__")
     program = f"import sys, {modules}; print(*sys.modules)"

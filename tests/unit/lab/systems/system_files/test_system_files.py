@@ -139,6 +139,7 @@ def servers(tmp_path, monkeypatch):
         (tmp_path / "cache" / "brokerlab" / "kafka" / version).mkdir(parents=True)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", [name for name in shipped_plans() if name.partition("-")[0] in SHIPPED_SYSTEMS])
 def test_every_shipped_file_takes_its_plans_and_its_own_advice(name, servers, tmp_path):
     plan = check_tables(*tables_of(Path(name), RunOptions())).plan
