@@ -53,7 +53,7 @@ def at(share: float, values: list[float]) -> float:
 @pytest.mark.parametrize("voters", [3, 5])
 @pytest.mark.parametrize(("fault", "median", "p95"), [("kill", 0.15, 0.4), ("blackhole", 1.0, 1.5)])
 def test_a_new_leader_within(fault: str, voters: int, median: float, p95: float) -> None:
-    """The client's own time to notice comes on top; docs/measured/performance.md has the figures of more seeds."""
+    """The client's own time to notice comes on top; the Raft core's README has the figures of more seeds."""
     found = times(fault, voters, 60)
     assert at(0.5, found) < median
     assert at(0.95, found) < p95
