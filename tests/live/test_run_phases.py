@@ -7,7 +7,7 @@ from lab.recording.phases import Phase
 
 pytestmark = pytest.mark.live
 
-PLAN = """time_limit = "3s"
+PLAN = """time_limit = "10s"
 load = {rate = 20, clients = 4, hosts = 1}
 fault = [{kind = "pause:slave", at = "1s", for = "1s"}]
 """
