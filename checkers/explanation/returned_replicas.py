@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
@@ -28,9 +29,9 @@ def explain_by_follower_ahead(facts: Facts, loss: Loss, group: GroupMeta) -> Los
     fit.
 
     The follower ran with that log while the messages were sent, never shortened it, and took over after a fault of the
-    leader.
+    leader. It copies again once the leader's log is as long as its own, so later messages may have survived.
     """
-    fault = None if loss.is_anonymous else fatal_fault(facts, loss)
+    fault = None if loss.is_anonymous else fatal_fault(facts, replace(loss, gone_by=loss.missing_by))
     if fault is None:
         return None
     statuses = _statuses_with_log_bounds(facts, loss.group)
@@ -54,6 +55,8 @@ def explain_by_follower_ahead(facts: Facts, loss: Loss, group: GroupMeta) -> Los
     if shorter is None or _log_end(shorter) >= _log_end(first):
         return None
     if any(_log_end(status) < _log_end(first) for status in (*follower_reports, successor)):
+        return None
+    if any(_log_end(status) >= _log_end(first) for status in leader_reports if status.time <= loss.sent):
         return None
     words = facts.history.meta.words
     node = successor.node

@@ -27,8 +27,8 @@ def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
     None.
 
     A slave reported more than the master's log held even afterwards, and the master began to acknowledge the lost
-    messages before its log was as long. If the history proves that the slave was ahead, the master's last report is
-    enough, since it may have failed right after the slave had connected.
+    messages before its log was as long. If the history proves that the slave was ahead, the master's last report before
+    the sends is enough, since it may have failed or caught up before its next one.
     """
     if trace.outcome != LOST or trace.cause not in (FOLLOWER_AHEAD, UNKNOWN) or trace.claims.copies < 2:
         return None
@@ -37,10 +37,11 @@ def slave_ahead(trace: LossTrace) -> Sequence[LogEntry] | None:
         in_force = [report for report in reports if report[0] <= trace.first_sent][-1:]
         awaited = [report for report in reports if trace.first_sent < report[0] <= trace.first_sent + _WAITING_NS]
         for time, match, entry in (*in_force, *awaited):
-            later = _first_bounds_after(trace, master, max(time + RESOLUTION_NS, trace.first_sent))
-            if later is None and trace.cause == FOLLOWER_AHEAD:
-                later = next(reversed(trace.bounds.get(master, ())), None)
-            if later is not None and later.end < int(match["end"]):
+            since = max(time + RESOLUTION_NS, trace.first_sent)
+            compared = [_first_bounds_after(trace, master, since)]
+            if trace.cause == FOLLOWER_AHEAD:
+                compared += [_last_bounds_until(trace, master, until) for until in (trace.first_sent, since)]
+            if any(bounds is not None and bounds.end < int(match["end"]) for bounds in compared):
                 return (entry,)
     return None
 
@@ -71,14 +72,19 @@ def _first_bounds_after(trace: LossTrace, node: str, time: int) -> LogBounds | N
     return next((bounds for bounds in trace.bounds.get(node, ()) if bounds.time >= time), None)
 
 
+def _last_bounds_until(trace: LossTrace, node: str, time: int) -> LogBounds | None:
+    """Return the last report of where a node's log begins and ends, up to a time; None if there is none."""
+    return next((bounds for bounds in reversed(trace.bounds.get(node, ())) if bounds.time <= time), None)
+
+
 def _may_lie_before(trace: LossTrace, position: int) -> bool:
     """Return whether the lost messages can lie before a position of the log.
 
     They can if a node that acknowledged them had not reported a log up to that position before the first was sent.
     """
     for node in trace.acknowledgers:
-        earlier = [bounds for bounds in trace.bounds.get(node, ()) if bounds.time <= trace.first_sent]
-        if not earlier or earlier[-1].end < position:
+        earlier = _last_bounds_until(trace, node, trace.first_sent)
+        if earlier is None or earlier.end < position:
             return True
     return False
 

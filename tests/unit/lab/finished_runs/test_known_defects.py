@@ -352,6 +352,10 @@ EMPTIED = loss(logs=logs(a=[SENT_LAST_FILE]), bounds={"a": bounds((19, 0, 100)),
         (replace(AHEAD, cause="disks-gone"), []),
         (replace(AHEAD, bounds={"a": bounds((19, 0, 2000))}), []),  # it may have grown before the slave reported
         (replace(AHEAD, bounds={"a": bounds((19, 0, 2000))}, cause="follower-ahead"), ["returning-slave-ahead"]),
+        (
+            replace(AHEAD, bounds={"a": bounds((18, 0, 2000), (21, 0, 9500))}, cause="follower-ahead"),
+            ["returning-slave-ahead"],
+        ),
         (replace(AHEAD, cause="follower-ahead"), ["returning-slave-ahead"]),
         (replace(EMPTIED, cause="beginning-not-copied"), ["emptied-slave-lacks-files"]),
         (EMPTIED, ["emptied-slave-lacks-files"]),
