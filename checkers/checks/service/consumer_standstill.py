@@ -56,13 +56,28 @@ class Standstills:
         return fault_periods(self._facts.windows, self._facts.span.load_end)
 
     def of(self, scope: Scope) -> list[Outage]:
-        """Return the outages of a scope, without those during which every member was there and busy."""
+        """Return the outages of a scope, without those during which every member was there and busy, and without a
+        last wait for a redelivery."""
         load = (self._facts.span.load_begin, self._facts.span.load_end)
         return [
             outage
             for outage in outages(scope, self._facts.windows, load)
             if scope.may_wait or self._not_busy_ns(*outage.certain) >= _least_asking_ns(outage)
+            if not self._is_last_wait_for_redelivery(scope, outage)
         ]
+
+    def _is_last_wait_for_redelivery(self, scope: Scope, outage: Outage) -> bool:
+        """Tell whether an outage only shows that the producers stopped a moment before the load ended.
+
+        All faults were over, and the group had handled the newest message. An older one that waits for its redelivery
+        would not have counted while newer ones came.
+        """
+        if scope.due is None:
+            return False
+        begin, load_end = outage.certain[0], self._facts.span.load_end
+        newest_handled = int(scope.end[scope.due == scope.due.max()].max())
+        is_at_end = load_end - HOLD_NS < begin and load_end < outage.possible[1]
+        return is_at_end and newest_handled <= begin and all(period.end < begin for period in self._periods)
 
     def _not_busy_ns(self, begin: int, end: int) -> int:
         """Return for how much of a span one member asked for messages, or was away. A paused one only seems busy."""
@@ -180,4 +195,4 @@ def message_waits(name: str, ready: Int, done: Int) -> Scope:
     first_ready = np.minimum.accumulate(ready[::-1])[::-1]
     previous = np.concatenate([[0], done])[: len(done)]
     begin = np.where(done < NEVER, np.clip(first_ready, previous, done), ready)
-    return Scope(name, begin, done, np.full(len(done), PROMISED), is_complete=True)
+    return Scope(name, begin, done, np.full(len(done), PROMISED), is_complete=True, due=ready)
