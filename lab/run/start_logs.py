@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.cluster.privileges.permissions import open_below, regular_files
-from lab.cluster.processes.log_causes import cause_line, last_line
+from lab.cluster.processes.log_causes import cause_line, is_message, last_failure, last_line
 
 READ_MOST: Final = 1 << 20  # bytes of one file before the start, and after it
 _NUMBER: Final = re.compile(r"[0-9a-f]*\d[0-9a-f]*")
@@ -44,12 +44,13 @@ def cause_since(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int]
     cause = cause_line("\n".join(new))
     if not cause:
         cause = _cause_of_exit(fresh, known) if has_exited else cause_line("\n".join(fresh))
-    return _PREFIX.sub("", cause)
+    return " | ".join(_PREFIX.sub("", line) for line in cause.split(" | "))
 
 
 def _cause_of_exit(fresh: Sequence[str], known: Counter[str]) -> str:
     """Earlier starts may have failed in the same way. What was logged more often than their last line is harmless."""
     last = last_line("\n".join(fresh))
-    counts = {line: known[_NUMBER.sub("", line)] for line in fresh if line.strip()}
+    counts = {line: known[_NUMBER.sub("", line)] for line in fresh if is_message(line)}
     failures = next((counts[line] for line in reversed(fresh) if line in counts), 0)
-    return cause_line("\n".join(line for line in fresh if counts.get(line, 0) <= failures)) or last
+    unusual = "\n".join(line for line in fresh if counts.get(line, 0) <= failures)
+    return cause_line(unusual) or last_failure(unusual) or last

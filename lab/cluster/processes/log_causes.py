@@ -14,6 +14,8 @@ _FRAME: Final = re.compile(
     r"|goroutine \d+ |Traceback |\s*[\w']+:[\w'/-]+/\d+[ ,].*line \d+"
 )
 _HARMLESS: Final = re.compile(r"\b(WARN|WARNING|WRN|INFO|INF|DEBUG|DBG|TRACE)\b|\[(warning|info|notice|debug)\]")
+_WARNING: Final = re.compile(r"\b(WARN|WARNING|WRN)\b|\[warning\]")
+_JVM_BANNER: Final = re.compile(r"(NOTE: )?Picked up \w*JAVA\w*_OPTIONS: ")
 _HEADING_ENDS: Final = (":", "***", "BOOT FAILED")
 _EXCEPTION: Final = re.compile(r"[\w$]+(\.[\w$]+)+(Exception|Error): \S")
 _ROOT_CAUSE: Final = re.compile(r"\s*Caused by: ")
@@ -60,9 +62,29 @@ def last_line(output: str) -> str:
     return _joined(_telling_lines(output)[-1:])
 
 
+def last_failure(output: str) -> str:
+    """Return the last line that speaks of a failure at any log level, after the warning that directly precedes it.
+
+    It serves for a server that logs no error and then shuts down in order. So it is empty unless the output ends
+    with a line of a lower level.
+    """
+    lines = _telling_lines(output)
+    failures = [number for number, line in enumerate(lines) if any(sign.search(line) for sign in _SIGNS)]
+    if not failures or not _HARMLESS.search(lines[-1]):
+        return ""
+    last = failures[-1]
+    first = last - 1 if last and _WARNING.search(lines[last - 1]) else last
+    return _joined(lines[first : last + 1])
+
+
+def is_message(line: str) -> bool:
+    """Return whether a line is a message of the server: not blank, no frame of a stack trace, and no JVM's banner."""
+    return bool(re.search(r"\w", line)) and not _FRAME.match(line) and not _JVM_BANNER.match(line)
+
+
 def _telling_lines(output: str, most: int = LINES_READ) -> list[str]:
     last_lines = _COLOUR.sub("", output).splitlines()[-most:]
-    return [line.strip() for line in last_lines if re.search(r"\w", line) and not _FRAME.match(line)]
+    return [line.strip() for line in last_lines if is_message(line)]
 
 
 def _cause_number(lines: list[str]) -> int | None:

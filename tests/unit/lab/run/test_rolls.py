@@ -286,6 +286,25 @@ def test_a_complaint_of_every_start_is_not_the_cause_of_an_exit(tmp_path, earlie
     assert cause_since(tmp_path, ["stderr"], sizes, has_exited=True) == ending.splitlines()[0]
 
 
+@pytest.mark.parametrize("earlier_failures", [0, 1])
+@pytest.mark.parametrize("banner", ["NOTE: Picked up JDK_JAVA_OPTIONS: -Da=b", "Picked up JAVA_TOOL_OPTIONS: -Da=b"])
+def test_a_server_may_log_its_failure_below_the_level_of_errors(tmp_path, earlier_failures, banner):
+    start = "WARN failed to read an optional file\n"
+    ending = "WARN file 7 is empty\nINFO loading has failed\nWARN interrupted\nINFO a thread has ended\n"
+    files = ["stderr", "server.log"]
+
+    def log_start(lines):
+        for name, text in zip(files, [f"{banner}\n", start + lines], strict=True):
+            with (tmp_path / name).open("a") as log:
+                log.write(text)
+
+    for lines in ["INFO ready\n", *earlier_failures * [ending]]:
+        log_start(lines)
+    sizes = log_sizes(tmp_path, files)
+    log_start(ending)
+    assert cause_since(tmp_path, files, sizes, has_exited=True) == "WARN file 7 is empty | INFO loading has failed"
+
+
 @pytest.mark.parametrize(
     ("node", "version", "image"),
     [
