@@ -6,7 +6,7 @@ Each system has its `Library` values in its module ``libraries``, and `registry.
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from enum import StrEnum
-from typing import Any, ClassVar, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from lab.settings.formats.dependencies import Ecosystem
 from lab.systems.config_parsing.mentions import NOTHING
@@ -92,7 +92,7 @@ class SourceRule:
     own_client: str = NOTHING  # a file with this pattern is excused only by an `unless` of its own
     meaning: str = ""  # as of an `Option`
     shows_default: bool = False  # the code only leaves the library's default in force
-    unless_in_file: ClassVar[str] = NOTHING  # release 0.5.0 has offered it; no rule has such a pattern
+    unless_in_file: str = NOTHING  # a pattern that excuses only the code of its own file
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
