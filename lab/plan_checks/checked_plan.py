@@ -130,6 +130,7 @@ def _checked(
         plan = with_adaptive_defaults(plan)
     remarks = [f"setting {key} is genuine and has no effect here" for key in (*without_effect, *review.without_effect)]
     remarks += roll_remarks(plan)
+    remarks += product.remarks(plan)
     return CheckedPlan(
         _CHECKER, plan, [*bare_times, *_doubts(plan), *idle_bounds(plan), *remarks], about_services, origins
     )

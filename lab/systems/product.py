@@ -214,6 +214,10 @@ class PlanChecking(Protocol):
         and SetupError if something is not on this machine."""
         return Review()
 
+    def remarks(self, plan: Plan) -> Iterator[str]:
+        """Yield a sentence for each value of a correct plan that may not do what its author expects."""
+        return iter(())
+
     def with_versions(self, plan: Plan) -> Plan:
         """Return the plan whose table [versions] has just what identifies the servers and their clients. Raises
         SetupError if one of them is missing."""

@@ -20,13 +20,12 @@ from lab.systems.rocketmq.node_calls import (
     RocketMQNodes,
     answer_or_none,
 )
-from lab.systems.rocketmq.own_releases import CODE_FILE, code_folder, node_command
+from lab.systems.rocketmq.own_releases import CODE_FILE, code_folder, node_command, running_version
 from lab.systems.rocketmq.setting_values import (
     name_server_settings,
     resolved,
     settings_of,
 )
-from lab.version import VERSION
 from nemesis.world import LeverError, ProofTimeouts
 from nodes.client.results import CommandFailed
 from nodes.config import write_properties
@@ -66,7 +65,7 @@ class PythonSystem(RocketMQNodes):
 
     def version_of(self, node: str) -> str:
         """Return the version with which the node is prepared."""
-        return self.plan_of(node).cluster.version or VERSION
+        return running_version(self.plan_of(node).cluster.version)
 
     def prepare(self, node: str) -> NodeSpec:
         """Write the node's property file with its present role; the store is not changed."""

@@ -8,9 +8,12 @@ from lab.plans.mistakes import SYSTEM, Mistake
 from lab.plans.plan import Plan, names_folder
 from lab.settings.declared import Declarations
 from lab.systems.product import Review
-from lab.systems.rocketmq.own_releases import code_folder
+from lab.systems.rocketmq.own_releases import FORMER_VERSIONS, code_folder, running_version
 from lab.systems.rocketmq.own_settings import DECLARED
 from lab.systems.rocketmq.product import RocketMQProduct
+from nemesis.restarting import Change
+
+_NAME_FOLDER: Final = "to run an earlier release, give the folder of its checkout as the version"
 
 
 class OwnNodes(RocketMQProduct):
@@ -23,9 +26,20 @@ class OwnNodes(RocketMQProduct):
         return "brokerlab's own nodes"
 
     def version(self, plan: Plan) -> str:
-        from lab.version import VERSION  # under this system's name, a plan has the version of the interpreter
+        return running_version(plan.cluster.version)  # the plan's table [versions] has that of the interpreter
 
-        return plan.cluster.version or VERSION
+    def remarks(self, plan: Plan) -> Iterator[str]:
+        from lab.systems.interface.changes import changes_of
+
+        named = {plan.cluster.version, *(change.version for _, change in changes_of(plan))}
+        for version in sorted(named.intersection(FORMER_VERSIONS)):
+            yield f"version {version} runs the installed nodes, which are {running_version(version)}; {_NAME_FOLDER}"
+
+    def change_refusal(self, plan: Plan, change: Change) -> str:
+        before, after = plan.cluster.version, change.version
+        if before and after and before != after and running_version(before) == running_version(after):
+            return f"{before} and {after} both run the installed nodes; {_NAME_FOLDER}"
+        return super().change_refusal(plan, change)
 
     def declared_settings(self) -> Declarations:
         return DECLARED

@@ -9,11 +9,18 @@ from lab.version import VERSION
 
 CODE_FILE: Final = "code"
 """In the folder of a node whose plan names a version: the folder from which its process has imported its code."""
+FORMER_VERSIONS: Final = ("0.3.0", "0.4.0", "0.5.0")
+"""In each of these releases, a plan named the installed nodes by its number. Such a plan keeps that meaning."""
+
+
+def running_version(version: str) -> str:
+    """Return the version that the nodes really have if a plan names this one, or none."""
+    return VERSION if version in ("", *FORMER_VERSIONS) else version
 
 
 def code_folder(version: str) -> Path | None:
     """Return the folder that has the package ``nodes`` of a version; None if the version names no such folder."""
-    if version in ("", VERSION):
+    if running_version(version) == VERSION:
         return Path(ROOT)
     return Path(version).resolve() if Path(version, "nodes", "__main__.py").is_file() else None
 
