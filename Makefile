@@ -45,7 +45,7 @@ test-slow: tools ## the tests marked slow: most real runs, other projects' clien
 
 # collecting writes the bytecode of the tests and of their libraries, which each process would otherwise make for itself
 bytecode: tools
-	@$(PYTEST) --collect-only -qqq >/dev/null || true
+	@[ .venv/.collected -nt .venv/.installed ] || { $(PYTEST) --collect-only -qqq >/dev/null; touch .venv/.collected; }
 
 test-clusters: bytecode
 	$(PYTEST) -n $(CLUSTER_JOBS) -m '$(MARKED)' $(CLUSTERS)

@@ -3,6 +3,7 @@
 A wrong value is replaced by its default, so that the other values can be checked as well.
 """
 
+import functools
 import typing
 from collections.abc import Iterator, Mapping
 from typing import Annotated, Any, Final
@@ -67,7 +68,7 @@ def _durations(value: Any, given: Any, place: Place) -> Iterator[tuple[Place, An
             yield from _durations(*pair, (*place, number))
     elif isinstance(value, msgspec.Struct | dict) and isinstance(given, Mapping):
         if isinstance(value, msgspec.Struct):
-            value = {field.encode_name: getattr(value, field.name) for field in msgspec.structs.fields(value)}
+            value = {key: getattr(value, field.name) for key, field in _fields_by_key(type(value)).items()}
         for key in (key for key in given if key in value):
             yield from _durations(value[key], given[key], (*place, key))
 
@@ -98,13 +99,19 @@ def _by_mode(tables: Mapping[str, Any]) -> Mapping[str, Any]:
     return {**tables, "cluster": {**sizes.get(str(cluster.get("mode")), {}), **cluster}}
 
 
+@functools.cache
+def _fields_by_key(kind: type[msgspec.Struct]) -> Mapping[str, msgspec.structs.FieldInfo]:
+    """Return the fields of a table by their keys in a plan. It is cached, since msgspec evaluates all annotations."""
+    return {field.encode_name: field for field in msgspec.structs.fields(kind)}
+
+
 def _read_struct(kind: type[msgspec.Struct], table: Any, place: Place, mistakes: list[Mistake]) -> msgspec.Struct:
     if not isinstance(table, Mapping):
         mistakes.append(Mistake(f"{place_text(place)} = {_value_text(table)}: a table of keys is expected here", place))
         table = PLACEHOLDERS if kind is FaultStep else {}
     if kind is FaultStep and (table.get("after") or table.get("during")):
         table = {"at": "0s", **table}
-    fields = {field.encode_name: field for field in msgspec.structs.fields(kind)}
+    fields = _fields_by_key(kind)
     good = {}
     for key, value in table.items():
         if key not in fields:
