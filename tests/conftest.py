@@ -6,6 +6,7 @@ one process runs from first to last, so that they can share a cluster.
 
 import gc
 import os
+import zlib
 from collections import Counter
 from collections.abc import Generator, Iterator
 
@@ -50,7 +51,9 @@ FIRST = (
     "tests/live/test_own_application.py",
     "tests/live/test_assess.py",
     "tests/model/test_seeds.py",
-    "tests/unit/nodes/test_raft_",
+    "tests/unit/nodes/test_raft_node_async_flush.py",
+    "tests/unit/nodes/test_raft_node_storm.py",
+    *(("tests/unit/nodes/test_raft_",) if THOROUGH else ()),
     "tests/browser/",
     "tests/released/",
     "tests/unit/checkers/log_comparison/",
@@ -76,10 +79,15 @@ def _group(nodeid: str) -> str:
     return nodeid if file in SPLIT else JOINED.get(file, file)
 
 
-def _place(nodeid: str) -> int:
-    group = _group(nodeid)
+def _place(group: str) -> tuple[int, int]:
+    """Return the key by which groups are sorted: `FIRST`, all others, and `LAST`.
+
+    A checksum of the name mixes the folders. Otherwise all processes would reach the tests of the nodes together,
+    which mostly wait, and leave the cores idle.
+    """
     other = len(FIRST) + group.startswith(LAST)
-    return next((place for place, start in enumerate(FIRST) if group.startswith(start)), other)
+    place = next((place for place, start in enumerate(FIRST) if group.startswith(start)), other)
+    return place, 0 if group.startswith(CLUSTERS) else zlib.crc32(group.encode())
 
 
 class SideBySide(LoadScopeScheduling):  # type: ignore[misc] # pytest-xdist has no types
@@ -130,7 +138,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if not THOROUGH:
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("thorough")])
         items[:] = [item for item in items if not item.get_closest_marker("thorough")]
-    items.sort(key=lambda item: _place(item.nodeid))
+    items.sort(key=lambda item: _place(_group(item.nodeid)))
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
