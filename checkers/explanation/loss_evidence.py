@@ -126,16 +126,20 @@ def copies_in_logs(facts: Facts, loss: Loss) -> dict[str, int]:
 def share_queue_offset(facts: Facts, group: str) -> Mask:
     """Return a mask of the values whose offset in their queue also belongs to another record of the same log.
 
-    A broker assigns offsets twice if it continues from an index that is shorter than its log.
+    A broker assigns offsets twice if it continues from an index that is shorter than its log. It has not done so if
+    its own log has the offset once: then a follower has kept a record that the broker lost.
     """
     mask = np.zeros(len(facts.history.values), dtype=bool)
+    is_assigned_once = mask.copy()
     for dump in facts.replicas.final.get(group, ()):
         rows = np.flatnonzero((dump.queue >= 0) & (dump.queue_offset >= 0))
         order = rows[np.lexsort((dump.queue_offset[rows], dump.queue[rows]))]
         same = (np.diff(dump.queue[order]) == 0) & (np.diff(dump.queue_offset[order]) == 0)
         values = dump.value[np.concatenate([order[1:][same], order[:-1][same]])]
         mask[values[values >= 0]] = True
-    return mask
+        answered = facts.history.sends.value[_answered_by(facts, dump.node)]
+        is_assigned_once[np.setdiff1d(np.intersect1d(answered, dump.value[rows]), values)] = True
+    return mask & ~is_assigned_once
 
 
 def node_of(facts: Facts, number: int) -> str:
