@@ -28,8 +28,8 @@ overlap it. All times are nanoseconds. docs/reference/verdicts.md publishes thes
 * With a system file, with `load.handling` and with faults of clients, consumers instead count as stalled if a message
   waits for half a second while nothing in its queue is handled. With gRPC, all queues count as one. Such a stall
   belongs to a fault only if it began with that fault.
-* A wait for a redelivery is no stall if it begins in the last five seconds of the load, after all faults, and after the
-  newest message was handled, and ends during the drain.
+* If all faults are over and the newest message is handled in the last second of the load, an older one that is
+  delivered during the drain shows no stall. It may have waited for its redelivery.
 """
 
 from __future__ import annotations

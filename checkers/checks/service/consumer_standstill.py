@@ -76,7 +76,7 @@ class Standstills:
             return False
         begin, load_end = outage.certain[0], self._facts.span.load_end
         newest_handled = int(scope.end[scope.due == scope.due.max()].max())
-        is_at_end = load_end - HOLD_NS < begin and load_end < outage.possible[1]
+        is_at_end = load_end - STANDSTILL_NS < begin and load_end < outage.possible[1]
         return is_at_end and newest_handled <= begin and all(period.end < begin for period in self._periods)
 
     def _not_busy_ns(self, begin: int, end: int) -> int:
