@@ -74,6 +74,7 @@ def test_a_planted_wrong_statement_is_noticed(kind):
     assert kind in {found for compare in COMPARISONS for found, _ in compare(trial.truth, answer)}
 
 
+@pytest.mark.slow
 def test_each_fault_of_a_work_queue_has_its_backlog():
     shape = replace(POWER_CUT.shape, has_positions=False, is_work_queue=True, consumers=1, readers=0)
     faults = (Fault("pause:consumer", 2.0, 3.0), Fault("power:all", 4.0, 2.0))

@@ -41,6 +41,7 @@ def length_s(folder):
     return load_history(folder.history).events.time[-1] / 1e9
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("defect", "replicas", "finding"),
     [
@@ -60,6 +61,7 @@ def test_the_damage_by_a_kill_is_a_finding(defect, replicas, finding, tmp_path):
         assert length_s(folder) < PROMPT_S
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("defect", [NO_START, FORGET_GROUP])
 def test_a_power_cut_is_a_finding_only_if_the_settings_promise_a_sync(defect, tmp_path):
     synced, _ = tried(crashed(defect, "power:all"), tmp_path / "synced")
@@ -68,6 +70,7 @@ def test_a_power_cut_is_a_finding_only_if_the_settings_promise_a_sync(defect, tm
     assert defect != NO_START or unsynced.verdict == "unknown"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loading_s", [1.0, 8.0], ids=["under load", "in the drain"])
 def test_a_node_that_opens_its_port_and_then_cannot_load_its_store_has_failed_to_start(loading_s, tmp_path):
     killed, _ = tried(crashed(NO_START, loading_s=loading_s), tmp_path / "killed")
@@ -77,12 +80,14 @@ def test_a_node_that_opens_its_port_and_then_cannot_load_its_store_has_failed_to
     assert excused.verdict == "unknown"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("defect", "replicas"), [(HIDE_TOPIC, 3), (HIDE_GROUP, 3), (HIDE_GROUP, 1), (None, 1)])
 def test_what_returns_in_time_has_not_vanished(defect, replicas, tmp_path):
     summary, _ = tried(crashed(defect, replicas=replicas, lasting_s=18.0), tmp_path)
     assert (summary.verdict, summary.crashes) == ("valid", ())
 
 
+@pytest.mark.slow
 def test_search_and_shrink_tell_the_findings_apart(tmp_path):
     _, not_started = tried(crashed(NO_START), tmp_path / "start")
     _, without_group = tried(crashed(FORGET_GROUP), tmp_path / "group")

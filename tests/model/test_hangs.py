@@ -47,6 +47,7 @@ def test_a_hang_stays_invalid_and_its_messages_are_judged_after_the_restart(tmp_
     assert searched.symptom.category is Category.STALL
 
 
+@pytest.mark.slow
 def test_a_hang_that_outlasts_the_restart_leaves_the_messages_undecided(tmp_path):
     scenario = replace(HUNG, shape=replace(HUNG.shape, readers=0), defects=(replace(CURABLE, ends_at_restart=False),))
     trial, _, facts = tried(scenario, tmp_path)
@@ -54,6 +55,7 @@ def test_a_hang_that_outlasts_the_restart_leaves_the_messages_undecided(tmp_path
     assert (facts.restart.cured, len(trial.answer.undecided)) == (set(), trial.answer.summary.acknowledged)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_replica_method", [False, True])
 def test_the_restart_hides_no_loss(has_replica_method, tmp_path):
     behaviour = replace(HUNG.behaviour, has_replica_method=has_replica_method)
@@ -62,6 +64,7 @@ def test_the_restart_hides_no_loss(has_replica_method, tmp_path):
     assert "never-recovered" in findings(trial)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_replica_method", [False, True])
 def test_messages_that_the_restart_removes_are_not_called_lost(has_replica_method, tmp_path, monkeypatch):
     stop = Broker.stop

@@ -19,6 +19,7 @@ def test_a_broker_must_take_sends_after_a_fault_on_an_empty_topic(defects, verdi
     assert (trial.answer.summary.verdict, trial.wrong) == (verdict, ())
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("change", "kind"),
     [

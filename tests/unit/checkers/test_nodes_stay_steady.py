@@ -184,6 +184,7 @@ NO_GROWTH: dict[str, Callable[[float], float]] = {
 }
 
 
+@pytest.mark.slow
 def test_clients_may_each_connect_once_more() -> None:
     """Who has to wait for a name server turns to the next, and keeps the connection."""
     assert steady(sockets=lambda ops: 20 + ops // 400, clients=20).valid is Validity.VALID
@@ -333,6 +334,7 @@ def test_polls_without_an_answer_are_found_though_their_host_has_no_other_reader
     assert record.counts["unanswered"] == 4
 
 
+@pytest.mark.slow
 def test_timeouts_of_a_node_that_answers_nobody_are_no_forgotten_answers() -> None:
     """It is overloaded, or stalls; other checks ask for how long."""
 

@@ -176,6 +176,7 @@ MISSING: list[tuple[str, Callable[[list[Event]], list[Event]]]] = [
 ]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("checker", "keep"), MISSING, ids=range(len(MISSING)))
 def test_what_is_not_recorded_is_never_valid(checker: str, keep: Callable[[list[Event]], list[Event]]) -> None:
     verdict = judge(renumbered(keep(events(1))))
@@ -221,6 +222,7 @@ def plain(verdict: Verdict) -> dict[str, Any]:
     return decoded
 
 
+@pytest.mark.slow
 def test_a_stored_run_gives_the_same_verdict(tmp_path: Any) -> None:
     made = events(2)
     write_lines(tmp_path / "history.jsonl.zst", made)
@@ -228,6 +230,7 @@ def test_a_stored_run_gives_the_same_verdict(tmp_path: Any) -> None:
     assert plain(judge(stored)) == plain(judge(made))
 
 
+@pytest.mark.slow
 def test_the_reports_show_terms_promises_obligations_and_latency() -> None:
     made = events(0)
     verdict = judge(made)
@@ -236,6 +239,7 @@ def test_the_reports_show_terms_promises_obligations_and_latency() -> None:
             assert expected in shown, expected
 
 
+@pytest.mark.slow
 def test_the_page_tells_in_words_what_nodes_said() -> None:
     made = events(1)
     commit_goes_back(made, random.Random(1))

@@ -44,6 +44,7 @@ def test_the_made_up_run_ends_as_its_configuration_says(synchronous: bool, word:
         assert re.search(r"destroy.*\d+ SEND_OK, 2\.\d\d–3\.\d\d s", text)
 
 
+@pytest.mark.slow
 def test_an_unproven_fault_shows_in_every_report() -> None:
     events = simulate_run(SimulatedRun(verified=False))
     verdict = judge(events)

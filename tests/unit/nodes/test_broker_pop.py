@@ -157,6 +157,7 @@ def test_an_ordered_queue_gives_no_message_while_an_earlier_one_is_invisible(fai
     run_virtually(story())
 
 
+@pytest.mark.slow_after_first
 @every_failover
 def test_a_message_becomes_a_dead_letter_after_its_last_retry(failover):
     async def story():
@@ -369,6 +370,7 @@ def test_requests_that_cannot_be_served_are_refused():
     run_virtually(story())
 
 
+@pytest.mark.slow
 @every_failover
 @pytest.mark.parametrize("seed", range(examples(1, 30)))
 def test_random_consumers_get_every_message_and_none_after_its_acknowledgement(failover, seed, monkeypatch):

@@ -117,6 +117,7 @@ class RecordWithoutParts(msgspec.Struct, array_like=True):
     events: list[Event]
 
 
+@pytest.mark.slow
 def test_pop_progress_that_is_larger_than_a_file_is_written_in_parts(records_read, monkeypatch, logged):
     monkeypatch.setattr(pop_table, "_REPLAY_MIN", 400)
 
@@ -139,6 +140,7 @@ def test_pop_progress_that_is_larger_than_a_file_is_written_in_parts(records_rea
     run_virtually(story())
 
 
+@pytest.mark.slow
 def test_a_rewrite_that_fails_halfway_loses_nothing_and_is_not_repeated_at_once(monkeypatch, logged):
     monkeypatch.setattr(pop_table, "_REPLAY_MIN", 400)
     append, parts = journal.Journal.append, []

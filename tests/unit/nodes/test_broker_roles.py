@@ -46,6 +46,7 @@ async def change_role(node: Node, role: BrokerRole, broker_id: int) -> tuple[int
     return answer.code, answer.remark or ""
 
 
+@pytest.mark.slow
 def test_every_start_as_master_begins_a_new_epoch(tmp_path: Path) -> None:
     async def story() -> None:
         epochs = []

@@ -359,6 +359,7 @@ def test_another_message_at_that_place_is_not_given_back_instead(tmp_path: Path)
     asyncio.run(story())
 
 
+@pytest.mark.slow
 def test_giving_back_needs_the_full_promise(tmp_path: Path) -> None:
     async def story() -> None:
         async with running(settings(tmp_path, broker_role=SYNC)) as node:

@@ -98,6 +98,7 @@ def test_the_next_master_asks_about_open_transactions_only(failover):
     run_virtually(story())
 
 
+@pytest.mark.slow_after_first
 @every_failover
 def test_a_message_is_given_up_after_15_checks_that_a_producer_got(failover):
     async def story():

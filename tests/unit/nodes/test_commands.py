@@ -177,6 +177,7 @@ def test_settings_are_printed(programs: Programs, line: str, words: str, absent:
     assert absent not in printed.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_nodes_stop_cleanly(programs: Programs, number: signal.Signals) -> None:
     log = programs.folder / "log.jsonl"
@@ -192,6 +193,7 @@ def test_nodes_stop_cleanly(programs: Programs, number: signal.Signals) -> None:
     assert "stop-asked" in events
 
 
+@pytest.mark.slow
 def test_a_port_in_use_is_named(programs: Programs) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
@@ -204,7 +206,7 @@ def test_a_port_in_use_is_named(programs: Programs) -> None:
     assert "Traceback" not in result.stderr
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "code", "text"),
     [
@@ -224,6 +226,7 @@ def test_bad_input_gets_one_clear_message(programs: Programs, arguments: list[st
     )
 
 
+@pytest.mark.slow
 def test_a_store_that_is_in_use_names_the_way_out(programs: Programs, tmp_path: Path) -> None:
     """A second broker under the same home, as a slave beside its master on one machine would be."""
     store = tmp_path / "store"

@@ -79,6 +79,7 @@ def test_stalls_that_cause_no_election(stalled: str, stall_s: float) -> None:
     assert elections_by_stalls(USUAL, stalled, stall_s) == 0
 
 
+@pytest.mark.slow
 def test_timers_for_a_faster_recovery_depose_leaders_that_only_stall() -> None:
     """By silence alone followers cannot tell a leader that stalls from one that is gone; see `leader_probe`."""
     assert at(0.5, times("blackhole", 3, 20, HASTY)) < 0.4 < at(0.5, times("blackhole", 3, 20))

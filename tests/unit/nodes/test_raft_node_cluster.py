@@ -196,6 +196,7 @@ def test_who_makes_a_topic_is_answered_when_name_servers_know_it(elects: bool, t
     run(story())
 
 
+@pytest.mark.slow
 def test_delayed_messages_are_delivered_by_whoever_leads(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path, message_delay_level=(1500, 60_000)) as cluster:
@@ -216,6 +217,7 @@ def test_delayed_messages_are_delivered_by_whoever_leads(tmp_path: Path) -> None
     run(story())
 
 
+@pytest.mark.slow
 def test_mqadmin_shows_a_group_and_changes_it(tmp_path: Path) -> None:
     async def story() -> None:
         async with cluster_with_names(tmp_path, 1) as (cluster, _, addresses):

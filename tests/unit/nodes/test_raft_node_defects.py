@@ -73,6 +73,7 @@ def test_a_leader_that_was_killed_comes_back_as_a_slave(tmp_path: Path) -> None:
     run(story())
 
 
+@pytest.mark.slow
 def test_disks_slower_than_the_timers_cost_no_leader() -> None:
     """A sync of the log may take longer than an election timeout; heartbeats do not wait for it."""
     for seed in range(5):

@@ -173,6 +173,7 @@ def test_topics_groups_and_offsets_are_there_at_once_after_a_failover(tmp_path: 
     run(story())
 
 
+@pytest.mark.slow
 def test_what_no_majority_has_is_neither_acknowledged_nor_read_and_goes_away(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path, max_wait_ack_time_ms=300_000) as cluster:
@@ -277,6 +278,7 @@ def test_a_group_of_one_serves(tmp_path: Path) -> None:
     run(story())
 
 
+@pytest.mark.slow
 def test_a_deleted_topic_is_gone_everywhere_and_its_offsets_are_not_given_again(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:

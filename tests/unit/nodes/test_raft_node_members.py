@@ -107,6 +107,7 @@ def test_the_leadership_goes_to_whom_it_is_handed(tmp_path: Path) -> None:
     run(story())
 
 
+@pytest.mark.slow
 def test_the_preferred_leader_leads_when_it_can(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path, preferred_leader_ids=("n2",)) as cluster:
@@ -154,6 +155,7 @@ def _with(hello: Hello, **changes: object) -> Hello:
     return Hello(**{**values, **changes})
 
 
+@pytest.mark.slow
 def test_a_master_whose_disk_fails_hands_over_and_stops_answering_for_it(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path, started=False) as cluster:
@@ -270,6 +272,7 @@ def test_a_member_behind_the_first_file_gets_the_tables_and_the_rest(tmp_path: P
     run(story())
 
 
+@pytest.mark.slow
 def test_a_snapshot_that_a_crash_interrupted_begins_again(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(
@@ -309,6 +312,7 @@ def test_a_snapshot_that_a_crash_interrupted_begins_again(tmp_path: Path) -> Non
     run(story())
 
 
+@pytest.mark.slow
 def test_a_member_that_has_not_joined_deletes_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A crash between the note and the deletion would look like a snapshot that was installed in part, and cost the
     whole log."""

@@ -4,6 +4,8 @@ import asyncio
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
+
 from nodes.namesrv.service import NameServer
 from nodes.remoting.codes import RequestCode, ResponseCode
 from tests.unit.nodes.broker_support import FakeNameServer, until
@@ -82,6 +84,7 @@ def test_a_removed_member_serves_nobody_and_is_in_no_route_until_it_is_added_aga
     run(story())
 
 
+@pytest.mark.slow
 def test_a_member_that_was_removed_while_nobody_reached_it_is_told(tmp_path: Path) -> None:
     async def story() -> None:
         async with cluster_with_names(tmp_path, 1) as (cluster, names, _):
@@ -127,6 +130,7 @@ def test_a_leader_that_is_removed_serves_nobody_when_another_one_leads(tmp_path:
     run(story())
 
 
+@pytest.mark.slow
 def test_a_new_node_is_in_no_route_before_it_is_added(tmp_path: Path) -> None:
     async def story() -> None:
         names = await FakeNameServer().start()

@@ -25,6 +25,7 @@ def test_strict_json_is_read_as_json(value: object) -> None:
     assert loads(json.dumps(value, ensure_ascii=False).encode()) == value
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(60, 300), deadline=None, derandomize=True)
 @given(VALUES)
 def test_the_tolerant_parser_agrees_with_json(value: object) -> None:

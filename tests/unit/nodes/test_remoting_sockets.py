@@ -326,6 +326,7 @@ def test_a_request_that_arrives_too_slowly_is_refused_and_its_connection_closed(
     run(body)
 
 
+@pytest.mark.slow
 def test_what_waits_for_peers_that_do_not_read_is_bounded_for_all_together() -> None:
     async def body() -> None:
         async with World(unread_max=8_000_000) as world:

@@ -267,6 +267,7 @@ def _histories(draw: st.DrawFn) -> list[tuple[EpochTable, list[tuple[int, str, i
     return list(zip(tables, logs, strict=True))
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(60, 600), deadline=None, derandomize=True)
 @given(_histories(), st.sampled_from([(0, 1), (1, 2), (2, 0), (1, 0)]))
 def test_agreement_is_the_largest_common_prefix(

@@ -154,6 +154,7 @@ def test_random_lives_find_each_planted_flaw(flaw: Flaw) -> None:
 lives = st.lists(st.tuples(st.sampled_from(ACTS), st.integers(0, 11), st.integers(0, 11)), min_size=5, max_size=90)
 
 
+@pytest.mark.slow
 @pytest.mark.random
 @settings(max_examples=examples(60, 500), deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))
 @given(lives, st.sampled_from(["AB", "ABC"]), st.integers(0, 1000), st.sampled_from([40, 1 << 20]))

@@ -111,6 +111,7 @@ def test_a_leader_that_cannot_read_its_log_for_a_follower_hands_over(tmp_path, b
     assert unhandled == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [136, 159], ids=["odd records", "records of 256 bytes"])
 def test_a_flipped_bit_in_a_queue_serves_nothing_wrong_and_is_mended_by_a_start(size):
     """The log has every message, so none is lost permanently, and no other message is delivered in place of the damaged

@@ -62,6 +62,7 @@ async def promised(node: Node, prefix: str, stop: asyncio.Event) -> list[bytes]:
     return acknowledged
 
 
+@pytest.mark.slow
 def test_a_planned_switch_under_load_loses_and_repeats_nothing(tmp_path: Path) -> None:
     async def story() -> None:
         async with name_server(tmp_path) as (names, _):

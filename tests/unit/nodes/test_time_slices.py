@@ -55,6 +55,7 @@ def test_other_work_goes_on_between_the_slices_of_a_long_computation() -> None:
     asyncio.run(story())
 
 
+@pytest.mark.slow
 def test_a_short_computation_overtakes_long_ones() -> None:
     async def story() -> None:
         done: list[str] = []

@@ -24,6 +24,7 @@ def test_a_long_poll_lasts_from_five_to_twenty_seconds():
     assert [strict().checked_poll_s("g", asked_s, asked_s + 2.9) for asked_s in (3, 7, 30)] == [5, 7, 20]
 
 
+@pytest.mark.slow
 def test_each_send_and_check_back_allows_one_decision_within_thirty_seconds():
     now_s = 0.0
     proxy = strict(lambda: now_s)

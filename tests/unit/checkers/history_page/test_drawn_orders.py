@@ -92,6 +92,7 @@ def test_transactions_get_an_order_only_where_their_level_has_one(model: str, le
             assert_legal(transaction_histories._serial_step, first, operations, list(range(len(operations))), order)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("model", "delivery"), delivery_histories.CONTRACTS)
 def test_the_order_of_a_valid_queue_is_complete_under_each_contract(
     model: str, delivery: str, seeds: Iterator[int]

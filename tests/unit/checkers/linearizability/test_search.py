@@ -110,6 +110,7 @@ def hard(n: int) -> list[Operation]:
     return ops
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("engine", ["core", "fallback"])
 def test_budgets_end_in_unknown_with_coverage(engine: Any) -> None:
     for budget, word in (

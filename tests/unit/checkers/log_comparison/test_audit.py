@@ -119,6 +119,7 @@ def test_what_the_logs_leave_open_is_never_called_safe(tmp_path, sent, seen, why
     assert result.why
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("seen", "options", "verdict"),
     [
@@ -135,6 +136,7 @@ def test_one_group_is_judged_at_a_time(tmp_path, seen, options, verdict):
     assert any("one group at a time" in one for one in result.why) is ("1,h" in seen)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("seen", "verdict"),
     [
@@ -180,6 +182,7 @@ def test_a_message_that_two_queues_may_hold_shows_of_neither_how_far_it_was_read
     assert (result.validity.word, dict(result.comparison.undecided)) == ("unknown", {"in-flight": 2})
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("seen", "verdict"), [("0,g 1,g 2,g 0,h 2,h", "unknown"), ("0,g 1,h 2,g", "valid")])
 @pytest.mark.parametrize("groups", ["p p p", "g h g"])
 def test_producers_may_have_groups_too(tmp_path, groups, seen, verdict):
@@ -271,6 +274,7 @@ def test_a_damaged_log_is_refused_with_the_way_on(tmp_path, sent, seen, told):
         judged(tmp_path, sent, seen)
 
 
+@pytest.mark.slow
 def test_a_date_that_can_be_two_is_not_guessed(tmp_path):
     sent = SENT.replace("2026-12-20T", "02/01/2026 ").replace("Z", "")
     result = judged(tmp_path, sent, lines(SEEN))
@@ -280,6 +284,7 @@ def test_a_date_that_can_be_two_is_not_guessed(tmp_path):
     assert answered_command.to_json()["partitions"][1]["lost_since"] == "2026-01-02 23:00:03"
 
 
+@pytest.mark.slow
 def test_a_send_that_was_not_acknowledged_is_not_lost(tmp_path):
     sent = "id,status\n1,SEND_OK\n2,FLUSH_SLAVE_TIMEOUT\n3,SEND_OK\n"
     result = judged(tmp_path, sent, lines([(1, 1.0), (3, 2.0)]))
@@ -313,6 +318,7 @@ def test_a_status_counts_for_what_it_says(tmp_path, column, words, verdict):
     assert result.validity.word == verdict
 
 
+@pytest.mark.slow
 def test_a_status_counts_also_if_it_is_a_failure_for_thousands_of_lines(tmp_path):
     """A producer's log that begins while the brokers are away."""
     sent = "".join(f"{number},{'TIMEOUT' if number < 2500 else 'SEND_OK'}\n" for number in range(3000))
@@ -330,6 +336,7 @@ def test_one_log_for_both_is_refused(tmp_path):
     assert audit(log, log, AuditOptions(keys=("sent=seen",), drained=True)).comparison.undecided == {"nameless": 1}
 
 
+@pytest.mark.slow
 def test_swapped_logs_are_not_called_safe(tmp_path):
     """What was lost is then only "seen"; if clocks differ by more than a message takes it looks the same."""
     ours = "id,time\n" + "".join(f"{key},2026-12-20T23:00:0{at}Z\n" for key, at in SEEN)
@@ -342,6 +349,7 @@ def test_swapped_logs_are_not_called_safe(tmp_path):
     assert judged(tmp_path, ours, sent, resends=True, tolerance_us=int(apart * 1e6)).validity.word == "valid"
 
 
+@pytest.mark.slow
 def test_swapped_logs_are_told_though_some_messages_took_no_time(tmp_path):
     sent = table("id,ts", "1,1790000001 2,1790000002 3,1790000003 4,1790000004")
     seen = table("id,ts", "1,1790000001 2,1790000003 4,1790000004")
@@ -414,11 +422,13 @@ def test_a_log_that_is_not_understood_is_refused_and_proves_no_loss(tmp_path, te
         judged(tmp_path, "id\nA1\n", text, drained=True)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(("text", "lost"), [("", 1), ("[ ]\n", 1), ("id\n", 1), ("[exported today]\nid\nA1\n", 0)])
 def test_a_log_that_holds_nothing_is_empty_and_a_title_may_begin_with_a_bracket(tmp_path, text, lost):
     assert judged(tmp_path, "id\nA1\n", text, drained=True).comparison.lost == lost
 
 
+@pytest.mark.slow
 def test_clocks_that_may_be_apart_excuse_an_order_that_they_cannot_tell(tmp_path):
     assert judged(tmp_path, SENT, lines(SEEN), tolerance_us=2_000_000).comparison.out_of_order == 0
     assert judged(tmp_path, SENT, lines(SEEN), in_order=True, tolerance_us=50_000).comparison.out_of_order == 1
@@ -452,6 +462,7 @@ def test_random_logs_are_judged_as_by_a_plain_comparison(tmp_path):
         assert counted == (lost if first else 0, missing - (lost if first else 0), len(seen) - len(first), late), number
 
 
+@pytest.mark.slow
 def test_the_command_answers_with_the_codes_of_every_judge(tmp_path):
     (tmp_path / "sent.csv").write_text(SENT)
     (tmp_path / "seen.jsonl").write_text(lines(SEEN))

@@ -145,6 +145,7 @@ def test_a_trial_of_advice_starts_before_rows_for_which_no_other_run_waits(runs)
     assert started.index(("isolate-leader", "all")) < started.index(("pause-follower", "1"))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("jobs", "lost", "down_s"), [(2, (0, 0), 4.0), (2, (7, 0), 4.0), (2, (0, 7), 4.0), (1, (0,), 9.0)]
 )
@@ -162,6 +163,7 @@ def test_a_row_that_waited_for_a_cpu_beside_others_is_repeated_alone_and_keeps_i
     )
 
 
+@pytest.mark.slow
 def test_a_long_run_is_not_repeated_for_a_downtime_that_nobody_judges(runs, monkeypatch):
     monkeypatch.setattr("lab.assessment.trials.row_runs.LONGEST_REPETITION_S", 1.0)
     waited = {"faults": {"leader": FAULT | {"processor_wait": {"node": "broker-a-1", "s": 5.0}}}}
@@ -207,11 +209,13 @@ def test_promised_events_share_a_cluster_and_one_without_its_proofs_is_repeated(
     assert [(step.after, step.await_recovery) for step in runs.plans[0].fault] == [("", False), ("kill-leader", True)]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("options", [{"settings": {}}, {"thorough": True}, {"jobs": 1}])
 def test_when_no_cluster_is_shared(sharing, options):
     assert sharing({}, **options)[1] == ["kill-leader", "pause-leader"]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("again", "lost"),
     [({}, [0, 3]), ({"pause-leader": losing(1, {})}, [0, 1]), ({"kill-leader": losing(1, {})}, [1, 3])],
@@ -228,11 +232,13 @@ def test_no_event_that_has_lost_on_a_shared_cluster_is_green(sharing, again):
     assert [row.result for row in rows] == [Result.LOSS] * 2
 
 
+@pytest.mark.slow
 def test_a_standstill_on_a_shared_cluster_counts_even_if_it_does_not_recur(sharing):
     rows, _ = sharing({BOTH: replace(SURVIVED, consumer_standstill_s=(40.0, 40.1))}, downtime=30)
     assert [row.exceeds_downtime for row in rows] == [True, False]
 
 
+@pytest.mark.slow
 def test_a_gap_of_the_producers_on_a_shared_cluster_counts_even_if_it_does_not_recur(sharing):
     rows, _ = sharing({BOTH: replace(SURVIVED, records=(Check(RECOVERY, metrics={"largest gap s": 40.0}),))})
     assert [row.producers_down_s[1] for row in rows] == [40.0, 4.2]
@@ -278,6 +284,7 @@ def test_a_repetition_does_not_hide_early_acknowledgements(runs):
     assert (row.result, row.is_promised) == (Result.AT_RISK, False)
 
 
+@pytest.mark.slow
 def test_advice_that_this_machine_cannot_try_is_still_named(runs, monkeypatch):
     def refuse_lacking(plan):
         if "window=fsync" in plan.fault[0].kind:

@@ -170,6 +170,7 @@ def test_a_loss_against_the_promise_is_called_a_defect(runs):
     assert len(runs.plans) == 1
 
 
+@pytest.mark.slow
 def test_the_command_of_a_row_names_the_plan_that_ran(runs):
     runs.outcome_of = lambda plan: SURVIVED if plan.seed == 2 else replace(SURVIVED, verdict="unknown")
     (row,) = assess(only="pause-leader").rows
@@ -178,6 +179,7 @@ def test_the_command_of_a_row_names_the_plan_that_ran(runs):
     assert build_plan(read_plan(Path(file)) | {"seed": 2}, file) == runs.plans[-1]
 
 
+@pytest.mark.slow
 def test_an_operator_is_played_where_nobody_takes_over_and_then_a_copy_is_needed(runs):
     runs.outcome_of = lambda plan: SURVIVED
     only = "kill-leader,power-all"
@@ -211,7 +213,7 @@ def exit_code(*options):
     return code
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "code"),
     [
@@ -235,17 +237,20 @@ def test_sends_that_only_the_healing_brings_back_exceed_every_downtime(runs):
     assert exit_code("--only", "pause-leader", "--downtime", "1h") == 1
 
 
+@pytest.mark.slow
 def test_consumers_that_still_waited_at_the_healing_leave_the_downtime_open(runs):
     waiting = FAULT | {"reaction": {"failover": True, "producers": True, "consumers": False}}
     runs.outcome_of = lambda plan: replace(SURVIVED, examined={"faults": {"leader": waiting}})
     assert exit_code("--only", "pause-leader", "--downtime", "1h") == 3
 
 
+@pytest.mark.slow
 def test_a_standstill_that_was_not_measured_passes_no_downtime(runs):
     runs.outcome_of = lambda plan: replace(SURVIVED, rto_s=None)
     assert exit_code("--only", "pause-leader", "--downtime", "1h") == 3
 
 
+@pytest.mark.slow
 def test_an_event_that_the_lab_cannot_build_is_unknown(runs, monkeypatch):
     def refuse_power(plan):
         if plan.name == "power-leader":
@@ -302,6 +307,7 @@ def test_an_interrupted_assessment_continues_without_repeating_a_run(runs):
     assert len(runs.plans) == len({(plan.name, *plan.broker.items()) for plan in runs.plans}) == 7
 
 
+@pytest.mark.slow
 def test_no_event_is_excused_before_it_has_run(runs, monkeypatch):
     def interrupted(_):
         raise KeyboardInterrupt
@@ -365,6 +371,7 @@ def test_the_first_lines_name_the_setting_that_the_lab_gave_its_new_consumer_gro
     assert not having.configuration.conditions
 
 
+@pytest.mark.slow
 def test_a_loss_that_another_client_avoids_is_not_called_unavoidable(runs):
     runs.outcome_of = lambda plan: losing(50, Remedy(client="java").to_table())
     advice = assess(only="late-requests").rows[0].advice

@@ -92,6 +92,7 @@ def test_only_dledger_is_called_deprecated(candidate, mode):
     assert any("deprecated" in note for note in result.notes) == result.is_deprecated == (mode == "dledger")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("copies", [1, 2])
 def test_advice_that_waits_for_the_only_slave_needs_all_replicas(candidate, copies):
     runs = candidate(mode="master-slave")

@@ -59,6 +59,7 @@ def test_each_step_names_the_defects_that_break_the_promise_which_it_adds(assess
     assert [SHRINK in forms(candidate)[0]] == [bool(of_first_step)]
 
 
+@pytest.mark.slow
 def test_a_step_into_another_mode_names_the_defects_of_that_mode(assessed):
     (step,) = assessed("master-slave", steps={Goal.ONE_NODE: {"--mode": "dledger", "--replicas": "3"}}).steps
     assert {exposure.loss.mode for exposure in step.defects} == {"dledger"}
@@ -81,6 +82,7 @@ def test_a_comparison_names_what_a_move_adds_and_not_what_both_have(assessed):
     assert all("A move to “master-slave” adds" in text and of_pairs[0] in text for text in forms(controllers, pair))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "added"), [("5.3.0", ["full-disk"]), ("5.3.3", [])])
 def test_the_version_that_is_suggested_instead_of_an_upgrade_comes_with_its_own_defects(assessed, version, added):
     candidate = assessed("controller", version, upgrade_to="5.5.1")

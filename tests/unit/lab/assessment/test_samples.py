@@ -88,6 +88,7 @@ def test_the_longest_sample_decides(runs, limit, samples, faults_of_runs, code):
     assert not limit or (words in render_markdown(result) and words in render_html(result).decode())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settings", [TO_COPY, {}])
 def test_the_samples_fall_into_different_phases_and_share_a_cluster_only_with_a_promise(runs, settings):
     answer_with(runs, *[4.0] * 5)
@@ -107,6 +108,7 @@ def test_a_loss_in_a_further_sample_counts(runs):
     assert (assessed(6).rows[0].lost, left) == (3, [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("further", "code", "taken"), [([4.0], 0, 5), ([7.0], 1, 5), ([UNDECIDED] * 2, 3, 4)])
 def test_a_fault_without_a_result_is_no_sample(runs, further, code, taken):
     left = answer_with(runs, 4.0, 4.0, UNDECIDED, 4.0, 4.0, *further)
@@ -120,6 +122,7 @@ def test_a_row_that_no_sample_could_pass_gets_no_further_one(runs, first):
     assert (assessed(60).exit_code, len(runs.plans)) == (1, 1)
 
 
+@pytest.mark.slow
 def test_an_event_that_stops_nothing_gets_one_sample(runs):
     answer_with(runs)
     assert [each.downtime_samples for each in assessed(6, only="pause-follower,slow-disk").rows] == [2, 1]
@@ -150,7 +153,7 @@ def test_every_event_has_plans_for_its_samples(runs):
         assert own.baseline.event_plan(run.event(event)).fault[0].at.s > 0
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("samples", "longest_s", "code"),
     [
@@ -179,7 +182,7 @@ def test_a_limit_that_only_waits_for_a_cpu_exceed_is_undecided(runs, for_cpu_s, 
     assert (result.exit_code, "lack of CPUs" in risk_of(result)) == (code, True)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("before_s", "after_s", "is_worse"), [(0.1, 3.8, False), (2.0, 11.0, False), (2.0, 40.0, True)]
 )

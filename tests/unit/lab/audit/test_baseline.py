@@ -89,17 +89,20 @@ def test_each_client_has_its_own_findings(tmp_path):
     assert any(kind == "failover-loses" and "b-producer.properties:1" in where for kind, where in errors)
 
 
+@pytest.mark.slow
 def test_an_application_that_stops_asking_for_confirms_promises_less(answer):
     old = RABBITMQ.with_files({"shop/application.yml": SPRING_RABBIT.format(confirms="simple", mode="auto")})
     assert answer(old, replaced("shop/*", "    publisher-confirm-type: simple\n", "")(old))[0] == "less"
 
 
+@pytest.mark.slow
 def test_a_setting_that_is_left_out_is_not_compared_once_it_changes(answer):
     old, new = (replaced("orders.json", '"name"', f'"sources": [{{"name": "{name}"}}], "name"')(NATS) for name in "AB")
     assert answer(old, new) == ("not-compared", {"left-out"})
     assert answer(old, old)[0] == "no-less"
 
 
+@pytest.mark.slow
 def test_a_binding_may_be_added_and_not_changed(answer):
     def bound(*keys):
         bindings = [{"source": "e", "vhost": "/", "destination": "orders", "routing_key": key} for key in keys]
@@ -109,6 +112,7 @@ def test_a_binding_may_be_added_and_not_changed(answer):
     assert answer(bound("a"), bound("b"))[0] == "not-compared"
 
 
+@pytest.mark.slow
 def test_a_queue_stays_itself_beside_a_new_namesake(answer):
     queue = {"name": "orders", "vhost": "shop", "durable": True, "arguments": {"x-queue-type": "quorum"}}
     new = added("shop.json", {"queues": [queue]})(RABBITMQ)
@@ -116,6 +120,7 @@ def test_a_queue_stays_itself_beside_a_new_namesake(answer):
     assert answer(RABBITMQ, replaced("def*", '"x-queue', '"x-max-length": 9, "x-queue')(new))[0] == "less"
 
 
+@pytest.mark.slow
 def test_an_old_error_excuses_no_new_topic_that_has_it(answer):
     old = replaced("orders.json", ": 3", ": 1")(NATS)
     assert answer(old, added("b.json", {"name": "B", "num_replicas": 1})(old)) == ("less", {"single-copy"})
@@ -127,6 +132,7 @@ def test_an_error_of_the_servers_fails_no_new_topic(answer):
     assert answer(old, added("b.json", {"name": "B", "num_replicas": 3})(old))[0] == "no-less"
 
 
+@pytest.mark.slow
 def test_the_servers_are_compared_although_every_topic_is_renamed(answer):
     new = replaced("*.json", "ORDERS", "SALES")(NATS)
     assert answer(NATS, new) == ("no-less", {"topic-removed"})
@@ -162,16 +168,19 @@ def test_each_group_of_rocketmq_is_compared_with_itself(sound, weak, answer):
     assert answer(first, weakened())[0] == "no-less"
 
 
+@pytest.mark.slow
 def test_a_new_cluster_counts_beside_one_that_decides_the_audit(answer):
     rocketmq, in_tmp = example("rocketmq"), replaced("*nats.conf", "/var/lib", "/tmp")(NATS)
     answers = [answer(below(mq=rocketmq), below(mq=rocketmq, events=nats))[0] for nats in (NATS, in_tmp)]
     assert answers == ["no-less", "less"]
 
 
+@pytest.mark.slow
 def test_a_cluster_that_moves_into_a_folder_for_development_is_not_compared(answer):
     assert answer(below(a=NATS, b=KAFKA), below(demo=NO_FSYNC(NATS), b=KAFKA))[0] == "not-compared"
 
 
+@pytest.mark.slow
 def test_a_renamed_cluster_in_kubernetes_has_other_volumes(answer):
     resource = (
         "apiVersion: rabbitmq.com/v1beta1\nkind: RabbitmqCluster\nmetadata: {name: %s}\n"
@@ -210,6 +219,7 @@ def test_both_sides_have_the_same_number_of_sentinels(answer):
     assert answer(three, VALKEY) == ("not-compared", {"not-compared"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["folder", "revision"])
 def test_a_baseline_without_the_cluster_is_not_compared(kind, answer):
     empty = Project({"README.md": "soon\n"})
@@ -240,6 +250,7 @@ def test_each_cluster_is_compared_with_itself(kind, answer):
     assert answer(below(orders=NATS), below(orders=NATS, log=KAFKA), kind=kind) == ("no-less", set())
 
 
+@pytest.mark.slow
 def test_a_cluster_is_followed_into_the_source(answer):
     old = below(log=KAFKA).with_files({f"../bus/{name}": text for name, text in NATS.files.items()})
     assert answer(old, below(log=KAFKA, bus=NO_FSYNC(NATS)), kind="revision")[0] == "less"
@@ -279,6 +290,7 @@ def test_only_what_the_source_refers_to_is_copied(tmp_path):
     assert {path.name for path in copy.parent.rglob("*") if path.is_file()} == {"compose.yaml", "a.conf", "b.conf"}
 
 
+@pytest.mark.slow
 def test_a_changed_profile_hides_no_regression_in_its_file(answer):
     text = (
         "spring.kafka.producer.acks: {0}\n---\nspring.config.activate.on-profile: eu\nspring.kafka.producer.acks: {0}\n"
@@ -303,6 +315,7 @@ SCRIPTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SCRIPTS)
 def test_a_changed_start_script_is_not_compared(name, answer):
     old = added(name, SCRIPTS[name])(VALKEY if name == "start.sh" else Project({}))

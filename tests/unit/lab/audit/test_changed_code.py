@@ -80,6 +80,7 @@ def test_an_option_that_is_not_resolved_does_not_get_the_default(tmp_path):
     assert WEAK not in of_clients(audit)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("more", "loses"), [("", True), ("data.getFuture().get();", False)])
 def test_confirms_that_no_code_reads_lose_messages(more, loses, tmp_path):
     code = FRAMES["java"].format("org.springframework.amqp.*", f"RabbitTemplate t; t.convertAndSend(q, m); {more}")

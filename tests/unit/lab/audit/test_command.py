@@ -114,6 +114,7 @@ def row_of(folder, name, **measured):
     return rows.add_forecast(Row(name, event.title, "valid", is_promised=True, **measured), event, {})
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("event", "kind", "edits"),
     [
@@ -166,6 +167,7 @@ def errors_in(source):
     return {one["id"]: one for one in audited(source)[1]["findings"] if one["severity"] == "error"}
 
 
+@pytest.mark.slow
 def test_clusters_that_only_run_as_containers_are_judged_too(tmp_path):
     (tmp_path / "replica.conf").write_text("replicaof 192.0.2.1 6379\nappendonly yes\n")
     assert errors_in(tmp_path / "replica.conf").keys() == {"failover-loses", "manual-failover"}

@@ -83,6 +83,7 @@ def test_a_severity_does_not_depend_on_other_findings(tmp_path):
 CONTROLLED = "*.enableControllerMode=true | *.allAckInSyncStateSet=true | *.minInSyncReplicas=2 | *.controllerAddr="
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "changes",
     [
@@ -106,6 +107,7 @@ def test_groups_of_different_sizes_are_judged(line, code, tmp_path):
     assert (exit_code, len(result["groups"]), [one["id"] for one in result["not_judged"]]) == (code, 1, ["not-audited"])
 
 
+@pytest.mark.slow
 def test_either_id_accepts_a_rule_that_replaces_another(tmp_path):
     folder = edited(tmp_path / "conf", "rocketmq", ASYNC_MASTER)
     assert audited(folder, "--accept", "async-flush")[0] == 1

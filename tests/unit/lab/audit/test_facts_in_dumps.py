@@ -168,6 +168,7 @@ def interest_dump(folder, consumers=0):
     return written(folder, {"jsz.json": (folder / "jsz.json").read_text().replace('"limits"', '"interest"')})
 
 
+@pytest.mark.slow
 def test_an_interest_stream_without_a_consumer_loses_everything(tmp_path):
     new = interest_dump(tmp_path / "new")
     assert added_by(new, interest_dump(tmp_path / "old", 1)) == {("no-consumer", E)}
@@ -217,11 +218,13 @@ def test_the_filters_must_match_all_subjects_of_an_interest_stream(tmp_path, sub
     } == found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("new", "old"), [(["a.x"], ["a.>"]), (["a.x"], ["a.x", "a.y"])])
 def test_narrower_filters_do_not_pass_a_comparison(tmp_path, new, old):
     added_by(filtered(tmp_path / "new", "a.>", *new), filtered(tmp_path / "old", "a.>", *old))
 
 
+@pytest.mark.slow
 def test_a_consumer_inherits_the_idle_limit_of_its_stream(tmp_path):
     interest, limit = ("ord*", "limits", "interest"), stream('"consumer_limits": {"inactive_threshold": 30000000000}')
     new, old = edited(tmp_path / "new", "nats", interest, limit), edited(tmp_path / "old", "nats", interest)
@@ -335,6 +338,7 @@ def test_partition_handling_matters_little_with_khepri(tmp_path, version, level)
 # --- Valkey
 
 
+@pytest.mark.slow
 def test_only_a_rule_for_one_change_bounds_the_time_until_a_snapshot(tmp_path):
     new, old = (
         edited(tmp_path / name, "valkey", ("val*", "appendonly yes", f"save {rules}"))

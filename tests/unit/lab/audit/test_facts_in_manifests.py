@@ -154,7 +154,7 @@ def rabbits(pod):
     return [resource("RabbitmqCluster", api="rabbitmq.com/v1beta1", spec={"replicas": 3, **pod})]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("resources", "labels"),
     [
@@ -199,6 +199,7 @@ def budgeted(folder, app="bus", **amount):
     return manifest(stateful_set(folder), resource("PodDisruptionBudget", api="policy/v1", spec=spec), name="pdb.yaml")
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("options", "findings"),
     [
@@ -220,6 +221,7 @@ def test_strimzi_has_a_budget_of_its_own(tmp_path):
 # --- the settings that images and operators really apply
 
 
+@pytest.mark.slow
 def test_spotahomes_custom_config_does_not_make_a_server_start_with_its_append_only_file(tmp_path):
     redis = {"replicas": 1, "customConfig": ["appendonly yes", "appendfsync always"]}
     new = manifest(tmp_path / "new", *failover(**redis))
@@ -252,6 +254,7 @@ def test_bitnamis_rabbitmq_takes_its_disk_limit_from_a_variable(tmp_path, limit,
     assert ("late-disk-alarm" in kinds_in(manifest(tmp_path, workload(server, replicas=1)))) is is_late
 
 
+@pytest.mark.slow
 def test_nack_passes_the_consumer_limits_of_a_stream_on(tmp_path):
     def streams(folder, **more):
         spec = {"name": "S", "replicas": 3, "storage": "file", "retention": "interest", **more}

@@ -88,6 +88,7 @@ def test_the_name_of_an_application_is_no_environment(tmp_path, name, counts):
     assert ("single-copy" in kinds_in(folder)) is counts
 
 
+@pytest.mark.slow
 def test_topics_in_a_linked_folder_count_also_in_the_baseline(tmp_path):
     folder = edited(tmp_path / "conf", "nats")
     written(tmp_path, {"streams/s.json": '{"name": "S", "num_replicas": 3}'})

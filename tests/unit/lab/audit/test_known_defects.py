@@ -110,12 +110,14 @@ def test_the_advice_of_a_version_names_the_defects_that_only_that_version_has(mo
     assert "`planted`" in finding_of(audit_of_folder(EXAMPLES / "nats", "2.15.3"), kind).change
 
 
+@pytest.mark.slow
 def test_a_patch_names_the_defects_that_break_its_new_promise(tmp_path):
     audit = audit_of_folder(edited(tmp_path / "conf", "rocketmq"), "5.5.1")
     steps = " ".join(step.text for step in write_audit_patch(audit, tmp_path / "fixes.patch").steps)
     assert ("known-defect-failed-sync" in steps, "known-defect-full-disk" in steps) == (True, False)
 
 
+@pytest.mark.slow
 def test_a_patch_has_the_setting_against_a_broken_promise_unless_that_is_accepted(tmp_path):
     (folder := tmp_path / "conf").mkdir()
     audit = audit_of_folder(three_brokers(folder, DLEDGER), "5.5.1")

@@ -195,6 +195,7 @@ def test_each_match_of_a_pattern_has_one_of_its_required_words(pattern, words):
     assert required_words(pattern) == words
 
 
+@pytest.mark.slow
 def test_a_default_has_its_line_its_basis_and_the_librarys_own_fix(tmp_path):
     folder = beside_cluster(tmp_path, "kafka", SARAMA)
     audit = audit_of(folder)
@@ -295,7 +296,7 @@ def test_rocketmq_springs_retries_reach_the_lab(tmp_path):
     assert (audit.omissions, DUPLICATES in of_clients(audit)) == ((), False)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "code", "kinds"),
     [
@@ -317,6 +318,7 @@ def test_an_application_without_a_cluster_gets_only_its_own_findings(files, code
     assert audited(folder, "--patch", tmp_path / "fixes.patch")[0] == code
 
 
+@pytest.mark.slow
 def test_the_library_of_another_system_does_not_decide(tmp_path):
     folder = beside_cluster(tmp_path, "nats", SARAMA)
     code, result = audited(folder)

@@ -60,7 +60,7 @@ def test_a_harmless_change_passes(case, tmp_path):
     assert (code, result["regressions"]) == (0, [])
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "case", [case for system in SYSTEMS for case in drawn(system, FAULTY[system], KINDS)], ids=" ".join
 )
@@ -71,6 +71,7 @@ def test_an_addition_fails_only_by_its_own_error(case, tmp_path):
     assert all(is_of_addition(finding) and finding["id"] != "promises-less" for finding in result["regressions"])
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "case",
     [case for system in SYSTEMS for case in drawn(system, ["revision"], unrelated(system))],
@@ -89,7 +90,7 @@ def program_cases(*choices):
     return [(name, *rest) for name in PROGRAMS for rest in drawn_for[name]]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("case", program_cases(FORMS), ids=" ".join)
 def test_a_weakened_client_never_passes(case, tmp_path):
     program, form = PROGRAMS[case[0]], case[1]
@@ -98,7 +99,7 @@ def test_a_weakened_client_never_passes(case, tmp_path):
     assert code == (1 if program.has_rule and form == "literal" else 3)
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("case", program_cases(HARMLESS_EDITS), ids=" ".join)
 def test_a_harmless_edit_of_a_program_passes(case, tmp_path):
     program, chance = PROGRAMS[case[0]], random.Random(str(case))

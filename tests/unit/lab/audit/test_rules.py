@@ -191,6 +191,7 @@ def test_only_master_and_slave_need_an_operator(recommended):
     assert "manual-failover" not in kinds(audit(EXAMPLES.parents[1] / "docs/audited/three-rooms"))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "remains"),
     [("kafka", ""), ("nats", ""), ("rabbitmq", ""), ("valkey", "failover-loses"), ("rocketmq", "async-flush")],

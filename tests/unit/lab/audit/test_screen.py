@@ -135,6 +135,7 @@ def test_a_finding_has_its_line_with_the_value_marked(tmp_path):
     assert 'fix: "num_replicas": 3' in text
 
 
+@pytest.mark.slow
 def test_defaults_assumed_clients_and_the_start_of_a_new_group_are_folded(tmp_path):
     folder = written(tmp_path / "conf", {"k.yaml": POOL})
     general = {"unsynced", "early-acknowledgement", "new-group-skips", "shared-zone"}
@@ -163,6 +164,7 @@ def test_one_cause_is_one_entry_for_all_roles(tmp_path):
     assert "persistent-claim" in entries["ephemeral-store"].first.change
 
 
+@pytest.mark.slow
 def test_an_assumed_error_keeps_its_assumption_and_the_option_that_excuses_it(tmp_path):
     folder = written(tmp_path, {"mq.yaml": OPERATED_RABBIT})
     (entry,) = (entry for entry in entries_in(folder).values() if entry.level == "error")
@@ -257,7 +259,7 @@ def test_a_spread_constraint_must_select_its_own_pods(tmp_path, label, is_idle):
     assert ("idle-selector" in entries_in(folder)) is is_idle
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("manifest", [POOL, POOL + TOPIC, NATS])
 @pytest.mark.parametrize("nodes", [1, 2])
 def test_a_cluster_that_is_cut_below_its_replicas_fails_and_is_not_refused(tmp_path, manifest, nodes):
@@ -328,6 +330,7 @@ def test_the_lines_of_passwords_that_differ_are_not_quoted(tmp_path):
     assert not {"123", "456"} & {*screen(folder, "--all").split()}
 
 
+@pytest.mark.slow
 def test_caches_share_one_line_among_several_clusters(tmp_path):
     services = (REDIS.replace("NAME", name).replace("OPTIONS", EVICTS).removeprefix("services:\n") for name in "ab")
     compose = "services:\n" + "".join(services).replace("data:", "./a:", 1) + "  mq: {image: 'rabbitmq:4.1'}\n"

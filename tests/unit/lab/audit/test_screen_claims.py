@@ -153,6 +153,7 @@ def test_the_default_flush_is_folded_even_if_it_is_the_only_error():
     assert "--accept async-flush" in screen(EXAMPLES / "rocketmq")
 
 
+@pytest.mark.slow
 def test_one_host_is_described_once_with_an_option_that_excuses_all_its_errors(tmp_path):
     variables = "KAFKA_ZOOKEEPER_CONNECT: 'zk:2181', KAFKA_DEFAULT_REPLICATION_FACTOR: 3, KAFKA_MIN_INSYNC_REPLICAS: 2"
     services = "".join(
@@ -175,6 +176,7 @@ def test_a_defect_that_was_seen_only_in_later_series_is_folded(tmp_path, version
     assert "nats-kills (fixed in 2.10.23)" in flat(screen(folder))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("above", "is_shown"),
     [

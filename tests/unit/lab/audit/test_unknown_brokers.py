@@ -33,6 +33,7 @@ def test_beside_a_judged_cluster_it_keeps_the_exit_code(system, image, top):
     assert (code, brokers_named(result)) == (alone, ["minor"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("image", "code", "weight"), [("emqx", 0, "minor"), ("redpandadata/redpanda", 3, "deciding")])
 def test_beside_topics_without_servers_it_decides_if_it_can_hold_them(image, code, weight, top):
     new = beside(WITHOUT_SERVERS, image)
@@ -47,6 +48,7 @@ def test_alone_it_is_refused(options, top):
     assert (result.exit_code, "EMQX" in result.output) == (2, True)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("old", "new"),
     [
@@ -61,6 +63,7 @@ def test_its_change_promises_no_less(old, new, top):
     assert (code, result["not_compared"]) == (0, [])
 
 
+@pytest.mark.slow
 def test_in_the_place_of_a_cluster_it_is_not_compared(top):
     both = KAFKA.with_files({f"bus/{name}": text for name, text in example("nats").files.items()})
     code, result = compared(top / "a", both, beside(KAFKA, "apachepulsar/pulsar"), "folder")

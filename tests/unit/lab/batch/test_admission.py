@@ -107,6 +107,7 @@ def test_without_a_cgroup_the_wait_for_a_cpu_is_that_of_the_slowest_thread_in_ea
     assert totals == [None, 50, 80]
 
 
+@pytest.mark.slow
 def test_the_cpu_time_of_a_node_is_that_of_its_cgroup_or_else_of_its_process_and_unknown_after_its_end(tmp_path):
     code = "import time\nwhile time.process_time() < 0.2: pass\nprint(flush=True)\ninput()"
     with subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:

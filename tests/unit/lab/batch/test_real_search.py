@@ -118,6 +118,7 @@ def test_an_aging_that_no_run_could_see_is_refused(played, search):
     assert not played.seeds
 
 
+@pytest.mark.slow
 def test_a_loss_is_announced_repeated_shrunk_and_written_up(played, search):
     played.rule = lambda plan: LOSS if plan.seed == 3 and has(plan, "kill:all") else "valid"
     called = search("--json")
@@ -250,6 +251,7 @@ def test_a_loss_while_a_stall_is_repeated_is_a_finding_of_its_own(played, search
     assert "does not serve in time" in Path(stall["markdown"]).read_text()
 
 
+@pytest.mark.slow
 def test_a_continued_search_keeps_the_loss_of_a_repetition(played, search):
     def rule(plan):
         if played.repeated:

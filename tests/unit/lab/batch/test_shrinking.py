@@ -118,6 +118,7 @@ def test_overlapping_faults_keep_their_distance():
     assert trimmed(plan).time_limit == Duration.seconds(46)
 
 
+@pytest.mark.slow
 def test_a_failure_that_comes_now_and_then_takes_several_passes_to_rule_out():
     """Every other run fails. One pass of a plan that was kept shows that, and no single pass decides any more."""
     turns = cycle([FAILS, PASSES])
@@ -154,6 +155,7 @@ def test_a_run_that_does_not_fail_again_is_told_soon():
     assert len(runs.made) == 5
 
 
+@pytest.mark.slow
 def test_another_failure_and_an_unknown_run_are_not_the_one_that_is_looked_for():
     """And neither shows that the plan passes, so that it is run again."""
     plan = six()

@@ -89,6 +89,7 @@ def test_samples_are_one_json_line_for_each_running_node(tmp_path: Path) -> None
     assert [row["t_ns"] for row in rows] == sorted(row["t_ns"] for row in rows)
 
 
+@pytest.mark.slow
 def test_files_of_a_store_are_told_from_descriptors_that_leak(tmp_path: Path) -> None:
     sampler = Sampler(lambda: {"node-1": os.getpid()}, tmp_path / "metrics.jsonl")
 

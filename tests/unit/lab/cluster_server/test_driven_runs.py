@@ -33,7 +33,7 @@ def lose_master(cluster):
     cluster.do("stop-load")
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(("role", "valid"), [("ASYNC_MASTER", Validity.INVALID), ("SYNC_MASTER", Validity.VALID)])
 def test_a_driven_run_and_its_plan_have_the_same_verdict_and_cause(tmp_path, role, valid):
     with driven_cluster(pair(role), tmp_path) as cluster:
@@ -179,6 +179,7 @@ def test_a_load_that_could_not_begin_is_not_taken_for_one_that_runs(tmp_path, mo
 WEAKENING = "roll,set=brokerRole=ASYNC_MASTER"
 
 
+@pytest.mark.slow
 def test_a_roll_cannot_weaken_the_promise_by_which_the_load_is_judged(tmp_path):
     with driven_cluster(pair("SYNC_MASTER"), tmp_path) as cluster:
         cluster.do("load", idle=True)

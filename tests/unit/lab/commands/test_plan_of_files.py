@@ -68,6 +68,7 @@ def in_force(settings):
     return {(one.role, one.key): one.text for one in settings.listed()}
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_each_example_gives_a_plan_with_its_settings_that_run_and_up_accept(system):
     configuration = read_configuration(example(system))
@@ -82,6 +83,7 @@ def test_each_example_gives_a_plan_with_its_settings_that_run_and_up_accept(syst
     assert (plan.fault[0].until, plan.load.consumes) == ("failover", True)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_settings_topology_and_fault_are_those_of_the_assessment(system, as_if_fetched):
     configuration = read_configuration(example(system))
@@ -135,6 +137,7 @@ def test_the_comments_have_the_sentences_of_the_assessment_and_the_origins():
     assert 'acks = "all"  # producer.properties:2' in lines
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("system", "file", "lines"),
     [

@@ -105,6 +105,7 @@ def search(tmp_path):
     )
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("outcome", "shows", "words"),
     [

@@ -30,6 +30,7 @@ def test_the_help_imports_no_command():
     }
 
 
+@pytest.mark.slow
 def test_checking_a_small_history_imports_nothing_of_clusters(tmp_path):
     history = tmp_path / "history.jsonl"
     history.write_text(
@@ -41,6 +42,7 @@ def test_checking_a_small_history_imports_nothing_of_clusters(tmp_path):
     assert modules.isdisjoint(HEAVY)
 
 
+@pytest.mark.slow
 def test_a_command_on_a_running_cluster_imports_nothing_of_plans_and_faults():
     program = "import sys, lab.commands.background_cluster; print(*sys.modules)"
     modules = set(subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stdout.split())
@@ -48,6 +50,7 @@ def test_a_command_on_a_running_cluster_imports_nothing_of_plans_and_faults():
     assert modules.isdisjoint({*HEAVY, "nemesis", "lab.plans.plan"})
 
 
+@pytest.mark.slow
 def test_the_effects_of_a_fault_and_the_name_of_a_check_need_no_other_declarations():
     program = "import sys, checkers.verdict, nemesis.vocabulary as v; v.effects_of('idle'); print(*sys.modules)"
     modules = set(subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stdout.split())

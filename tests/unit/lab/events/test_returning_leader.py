@@ -52,6 +52,7 @@ def test_a_loss_without_the_procedure_is_told_and_changes_no_exit_code(pair):
     assert row.without_procedure.text in " ".join(" ".join(events_table([row], 80, folds=True)).split())
 
 
+@pytest.mark.slow
 def test_a_whole_assessment_names_the_known_defects_in_place_of_a_run_without_the_procedure(pair):
     assessment, row, plans = pair(lambda _: SURVIVED, only=())
     assert ([plan.name for plan in plans], row.without_procedure.verdict) == ([NAME], "not tried")
@@ -60,17 +61,20 @@ def test_a_whole_assessment_names_the_known_defects_in_place_of_a_run_without_th
     assert "Without the manual's procedure" in risk.text
 
 
+@pytest.mark.slow
 def test_a_loss_with_the_procedure_fails_and_gets_no_further_run(pair):
     assessment, row, plans = pair(lambda plan: losing(3, {}) if plan.name == NAME else SURVIVED, only=())
     assert (assessment.exit_code, row.gate, len(plans)) == (1, "invalid", 1)
     assert row.without_procedure.verdict == "not tried"
 
 
+@pytest.mark.slow
 def test_an_undecided_run_is_excused(pair):
     _, row, _ = pair(lambda plan: replace(SURVIVED, verdict="unknown") if plan.name == NAME else SURVIVED, only=())
     assert (row.verdict, row.gate) == ("unknown", "valid")
 
 
+@pytest.mark.slow
 def test_an_asynchronous_pair_gets_one_run_with_the_advice_and_is_accepted_with_the_same_loss(pair):
     def outcome_of(plan):
         is_synchronous = "SYNC_MASTER" in (plan.broker.get("brokerRole"), plan.master.get("brokerRole"))

@@ -65,6 +65,7 @@ def test_a_plan_of_an_older_release_has_todays_defaults() -> None:
     }
 
 
+@pytest.mark.slow
 def test_a_run_beside_itself_differs_in_nothing(runs: Path) -> None:
     text = comparison_text(compare(runs / "valid", runs / "valid"))
     assert "the same settings and the same seed" in text
@@ -82,6 +83,7 @@ def test_what_a_run_lacks_is_told_and_hides_nothing_of_the_other(runs: Path) -> 
     assert all(note in comparison_text(found) for note in found.notes)
 
 
+@pytest.mark.slow
 def test_values_on_a_narrow_screen_stay_in_their_columns(runs: Path) -> None:
     found = compare(runs / "valid", runs / "invalid")
     wide, narrow = comparison_text(found), comparison_text(found, 60)
@@ -107,6 +109,7 @@ def test_the_page_keeps_users_text_as_text_and_replaces_no_page_of_others(runs: 
     assert lab("compare", "valid", "invalid", "--page", "nowhere/two.html").exit_code == ExitCode.SETUP_FAILED
 
 
+@pytest.mark.slow
 def test_without_names_the_latest_run_is_beside_the_one_before_it(runs: Path) -> None:
     shutil.copytree(runs / "valid", runs / "demo" / "20260301T120000Z")
     shutil.copytree(runs / "valid", runs / "demo" / "20260301T120001Z")

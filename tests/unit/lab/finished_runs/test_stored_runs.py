@@ -214,6 +214,7 @@ def test_the_page_of_a_run_stands_for_it(runs: Path) -> None:
         assert found.exit_code == ExitCode.VALID, found.output
 
 
+@pytest.mark.slow
 def test_commands_take_runs_by_name(runs: Path) -> None:
     """A path that is there means itself."""
     folder = stored(runs, "demo")

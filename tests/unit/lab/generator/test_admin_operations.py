@@ -91,6 +91,7 @@ def test_the_assumptions_have_the_rule_of_each_operation_or_the_reason_against_i
     assert "Promotions are not tried: the promoted follower may lack acknowledged messages." in asynchronous
 
 
+@pytest.mark.slow
 def test_any_four_seeds_of_a_synchronous_pair_have_both_returns_and_the_failure_that_tests_them():
     plans = searched(APACHE_PAIR, range(204))
     for first in range(200):

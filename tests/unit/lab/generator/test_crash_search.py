@@ -111,6 +111,7 @@ def crashing(played):  # noqa: F811
     return plans
 
 
+@pytest.mark.slow
 def test_later_runs_leave_out_what_was_tried_and_the_result_lists_the_rest(crashing, search):  # noqa: F811
     coverage = json.loads(search("--seeds 9 --json").stdout)["tried"]["file_operations"]
     assert [len(plan.nemesis.crashed_at) for plan in crashing.values() if has_only_crashes(plan)] == [0, 1, 1]

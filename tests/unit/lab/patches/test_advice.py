@@ -162,6 +162,7 @@ def test_the_servers_alone_get_no_sentinels():
     assert without_mode_for_other_clients({"--mode": "sentinel", "quorum": "2", **kept}, MODES, DECLARED) == kept
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("version", "replicas", "topic", "kind"),
     [
@@ -180,7 +181,7 @@ def test_a_patch_names_the_other_topic_that_it_harms(version, replicas, topic, k
     assert not [one for one in of_kind(patch, StepKind.PREREQUISITE) if "for orders" in one.text]
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize("manifest", [RABBIT_PODS, RABBIT_OPERATOR], ids=["pods", "operator"])
 @pytest.mark.parametrize(("size", "limit"), [("2Gi", "60MB"), ("3Gi", "1GB"), ("50G", "4GB")])
 def test_the_limit_of_free_space_fits_the_volume(manifest, size, limit):
@@ -220,6 +221,7 @@ def test_strimzi_changes_the_stored_minimum_itself():
     assert not of_kind(patch, StepKind.RUNNING)
 
 
+@pytest.mark.slow
 def test_the_minimum_of_the_consumer_offsets_is_changed_by_a_command_alone():
     topic = "Topic: __consumer_offsets\tPartitionCount: 1\tReplicationFactor: 3\tConfigs: min.insync.replicas=3"
     folder = edited(Path("conf"), "kafka", ("top*", "", topic))

@@ -178,7 +178,7 @@ def test_a_diagnostic_stays_whole(line):
     assert masked_text(line) == line
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "piece", ["a=", "token=", "token:", "token: ", 'token:"', "token:[", '{token,<<"', "<token>", "\\", " ", "token:*"]
 )

@@ -113,6 +113,7 @@ def test_a_dry_run_without_a_seed_draws_one(folder: Path) -> None:
     assert output.startswith(again.rstrip("\n"))
 
 
+@pytest.mark.slow
 def test_a_full_disk_leaves_no_half_of_a_plan(tmp_path: Path) -> None:
     """Otherwise the next attempt would fail because the file exists."""
     command = [

@@ -88,6 +88,7 @@ def test_a_time_without_a_unit_is_told_back():
     assert "--within 15 has no unit, and is taken as 15 s" in lab("search", "--within", "15").stderr
 
 
+@pytest.mark.slow
 def test_a_shipped_plan_runs_on_another_system_or_says_what_to_type():
     plan = plan_of(Path("nats-kill"), RunOptions(system="kafka"))
     assert (plan.cluster.system, plan.cluster.version, plan.judge.expect, plan.text) == ("kafka", "", "", "")

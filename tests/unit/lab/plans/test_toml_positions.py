@@ -85,6 +85,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(st.dictionaries(KEYS, st.dictionaries(KEYS, VALUES, max_size=3), max_size=3), st.booleans())
 def test_any_text(tables: dict[str, dict[str, str]], many: bool) -> None:
     """Each key is in a line of its own, whatever comes before it."""

@@ -491,6 +491,7 @@ def test_by_default_clients_reach_the_isolated_leader_and_the_producers_own_node
     assert faults == [("kill:leader", "failover"), (isolation, "failover"), *own_node], result.output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("receive", "first"), [("xreadgroup", "kill:leader"), ("blmove", "pause:consumer")])
 def test_consumers_that_would_empty_the_queue_are_frozen_before_the_first_fault(monkeypatch, receive, first):
     server_or_skip("valkey")
@@ -499,6 +500,7 @@ def test_consumers_that_would_empty_the_queue_are_frozen_before_the_first_fault(
     assert [written.fault[0].kind.partition(",")[0] for *_, written in calls] == [first], result.output
 
 
+@pytest.mark.slow
 def test_a_folder_gives_the_cluster(monkeypatch):
     folder = Path(__file__).parents[4] / "examples" / "audit" / "valkey"
     server_or_skip("valkey")

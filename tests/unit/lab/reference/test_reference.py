@@ -40,6 +40,7 @@ CHECKS_FOLDERS = ("checkers/programs", "checkers/checks", "checkers/facts", "lab
 CHECKS_SOURCE = "".join(path.read_text() for folder in CHECKS_FOLDERS for path in (ROOT / folder).rglob("*.py"))
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", PAGES)
 def test_make_reference_changes_nothing(name):
     assert (FOLDER / name).read_text() == render_page(name), "run make reference"
@@ -67,6 +68,7 @@ def test_the_reference_explains_every_key_of_a_verdict():
     assert list(attribute_docstrings(Summary)) == [field.name for field in dataclasses.fields(Summary)]
 
 
+@pytest.mark.slow
 def test_every_finding_that_a_check_names_has_system_file():
     calls = (
         node
@@ -99,6 +101,7 @@ def test_no_finding_has_system_file_that_no_check_has():
     assert sorted(stem for stem in stems if f'{stem}"' not in CHECKS_SOURCE) == []
 
 
+@pytest.mark.slow
 def test_the_listed_requests_are_those_that_running_nodes_serve(tmp_path):
     async def codes_of_a_broker():
         async with running(settings(tmp_path)) as node:
@@ -110,6 +113,7 @@ def test_the_listed_requests_are_those_that_running_nodes_serve(tmp_path):
     assert served_requests(namesrv) == list(processor.codes)
 
 
+@pytest.mark.slow
 def test_the_reference_of_system_files_has_every_method_that_the_lab_calls():
     page = render_page("system-files.md")
     lists = (METHODS, OPTIONAL_METHODS, CLIENT_METHODS, OPTIONAL_CLIENT_METHODS, CONSUMER_METHODS, TRANSACTOR_METHODS)

@@ -47,6 +47,7 @@ def test_an_error_reply_is_not_shown_as_unanswered():
     assert line.endswith("2 unanswered · 7 answered with an error")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at", ["2s", "10s"])
 def test_a_refusing_cluster_ends_its_run_before_the_first_fault(at, tmp_path):
     with pytest.raises(SendsRefusedError, match="MESSAGE_ILLEGAL") as raised:
@@ -55,6 +56,7 @@ def test_a_refusing_cluster_ends_its_run_before_the_first_fault(at, tmp_path):
     assert not list(tmp_path.rglob("faults.jsonl"))
 
 
+@pytest.mark.slow
 def test_a_load_that_begins_idle_ends_as_well_if_all_its_sends_are_refused(tmp_path):
     with pytest.raises(SendsRefusedError, match="MESSAGE_ILLEGAL"):
         simulate({**REFUSING, "fault": [{"kind": "idle", "at": "0s", "for": "1s"}]}, tmp_path)

@@ -95,6 +95,7 @@ def test_kill_takes_nothing_of_it() -> None:
     assert record.valid is Validity.VALID, record.reasons
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["power", "kill"])
 def test_a_group_that_syncs_before_it_answers_loses_nothing(ending: str) -> None:
     record = judged(ending)

@@ -96,6 +96,7 @@ def test_a_mistyped_secret_is_not_quoted(system, lab):
         assert lab("run", "--dry-run", "--system", system, "--nemesis", f"roll,set={key}={WITH_SPACES},wait=x")[0] == 2
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", FILES)
 def test_a_secret_in_a_configuration_file_is_replaced_and_not_shown(system, lab):
     (name, text), key = FILES[system], SERVER_SECRETS[system]

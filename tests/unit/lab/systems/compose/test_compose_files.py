@@ -137,6 +137,7 @@ def test_the_files_are_those_that_compose_would_lay_over_each_other(write, varia
     assert read_project(write("services: {a: {image: x}}", "docker-compose.yml")).services["a"].hostname == hostname
 
 
+@pytest.mark.slow
 def test_secrets_and_configs_come_from_variables_too_and_drivers_can_read_them(write):
     write("WORD='s3$cret'", ".env")
     text = """
@@ -273,6 +274,7 @@ def test_a_service_without_its_image_is_left_out_unless_another_one_needs_it(wri
         read_project(write("services: {a: {image: x, depends_on: [keeper]}, keeper: {image: absent, build: .}}"))
 
 
+@pytest.mark.slow
 def test_the_digest_follows_the_mounted_files_and_neither_their_passwords_nor_data(write, tmp_path):
     path = write('services: {a: {image: x, volumes: ["./a:/a"]}}')
     (tmp_path / "a").mkdir()
@@ -365,6 +367,7 @@ def checked(path, **options):
     return check_tables(*tables_of(path, RunOptions(**options)), may_start=False)
 
 
+@pytest.mark.slow
 def test_the_known_losses_are_those_of_the_recognized_product_and_its_version(surveyed, monkeypatch):
     plan = checked(surveyed).plan
     product, file = product_of(plan), system_file_of(plan)
@@ -373,6 +376,7 @@ def test_the_known_losses_are_those_of_the_recognized_product_and_its_version(su
     assert product.server_system(plan) == "nats"
 
 
+@pytest.mark.slow
 def test_services_keep_their_names_and_the_user_is_told_what_they_are(surveyed):
     plan = checked(surveyed, nemesis=("kill:red", "pause:namesrv", "partition:[[ui],[blue]]"))
     assert plan.topology.roles == {"broker": ("red", "blue"), "nameserver": ("namesrv",)}
@@ -386,6 +390,7 @@ def test_services_keep_their_names_and_the_user_is_told_what_they_are(surveyed):
     assert f'"image x" = "sha256:{"1" * 64}"' in write_plan(plan.plan)
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("options", "words"),
     [
@@ -412,7 +417,7 @@ def test_the_result_says_which_topic_was_tested_and_what_was_not(surveyed):
     assert remark not in check_plan(replace_fields(plan, broker={"topic.replicas": 1})).about_services
 
 
-@pytest.mark.slow_after_first
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("service", "found", "sentence"),
     [

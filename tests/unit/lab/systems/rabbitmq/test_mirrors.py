@@ -83,6 +83,7 @@ def sent(values):
     return [policy_body(policy, values)["definition"] for policy in all_policies(values)]
 
 
+@pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     "files",
     [
@@ -182,6 +183,7 @@ def test_a_partition_is_ended_before_an_empty_node_is_forgotten(joins_sides, mon
     assert calls[-1][1].endswith(empty_node.FORGET)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("queues", [("orders", "plain"), ("plain", "orders")])
 def test_the_audit_gives_mirrors_only_to_the_queues_that_the_policy_matches(tmp_path, queues):
     _, audit = audited(written(tmp_path, CONF | definitions(ALL, queues)))

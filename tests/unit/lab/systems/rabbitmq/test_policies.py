@@ -89,6 +89,7 @@ def test_only_a_classic_queue_knows_reject_publish_dlx():
     assert not built(None, f"{CLASSIC} x-max-length=3 x-overflow=reject-publish-dlx")[1].limits
 
 
+@pytest.mark.slow
 def test_other_hosts_are_left_out_and_their_policy_keeps_its_rank(tmp_path):
     source = exported(
         tmp_path,
