@@ -134,7 +134,7 @@ forecasts: install ## compare the audit's forecasts with real servers on drawn d
 track-record: install ## run every known defect until it shows, and then its control (as root; 90 minutes on two cores; goes on where it was); ARGS="--only nats" or --list
 	$(BIN)/python -m lab.campaigns.track_record $(ARGS)
 
-wheels: ## wheels with compiled nodes in dist/, one for each of Python 3.11 to 3.13 (PYTHONS="python3.12 ..." names others)
+wheels: ## wheels with compiled nodes in dist/, one for each of Python 3.11 to 3.14 (PYTHONS="python3.12 ..." names others)
 	@sh bin/wheels $(PYTHONS)
 
 clean: ## remove what dead runs left, by their manifests, then the caches and the virtual environment

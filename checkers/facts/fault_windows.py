@@ -12,7 +12,6 @@ import enum
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from checkers.facts.earlier_faults import PERMANENT_KINDS, RELEASED_SETS, effects_by_name, family
@@ -68,10 +67,10 @@ class Window:
     recorded_effects: frozenset[Effect] | None = None  # None in recordings of earlier releases
 
     # The names of release 0.1.0, for checks that other programs bring along.
-    a1 = property(attrgetter("inject_begin"))
-    a2 = property(attrgetter("inject_end"))
-    h1 = property(attrgetter("heal_begin"))
-    h2 = property(attrgetter("heal_end"))
+    a1 = property(lambda self: self.inject_begin)
+    a2 = property(lambda self: self.inject_end)
+    h1 = property(lambda self: self.heal_begin)
+    h2 = property(lambda self: self.heal_end)
 
     @property
     def family(self) -> str:

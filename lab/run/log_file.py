@@ -11,8 +11,11 @@ class _LogFile(logging.FileHandler):
         del record
 
 
-def log_workers(path: Path, *, forked: bool) -> None:
-    """Collect the log records of the lab and its forked workers in one file."""
+def log_workers(path: Path, *, forked: bool = True) -> None:
+    """Collect the log records of the lab and its forked workers in one file.
+
+    Each process appends a record with one write, so the processes need no queue or lock between them.
+    """
     logger = logging.getLogger("lab")
     for old in list(logger.handlers):
         logger.removeHandler(old)
@@ -22,7 +25,3 @@ def log_workers(path: Path, *, forked: bool) -> None:
     logger.addHandler(handler)
     logger.propagate = False
     logger.setLevel(logging.INFO)
-    if forked:
-        from multiprocessing_logging import install_mp_handler
-
-        install_mp_handler(logger)
