@@ -21,7 +21,8 @@ from lab.systems.registry import product_of
 from lab.systems.system_files.adapter import SystemOfFile
 from lab.systems.system_files.api import REPLICA, Delivery, NotStored
 from lab.systems.system_files.connection import READ_BATCH, Entry
-from lab.systems.system_files.system_file import CallFailedError, short
+from lab.systems.system_files.failure_texts import short
+from lab.systems.system_files.system_file import CallFailedError
 from lab.workloads.values import body_of, value_of
 from nemesis.world import LeverError, PortState
 

@@ -20,7 +20,8 @@ from lab.systems.compose.project import Project, read_project
 from lab.systems.compose.running_services import needing_library
 from lab.systems.compose.survey import surveyed
 from lab.systems.system_files.api import Node, Program, Promise, Role, Settings
-from lab.systems.system_files.system_file import ALL_FILES, SystemFile, loaded
+from lab.systems.system_files.attribute_checks import ALL_FILES
+from lab.systems.system_files.system_file import SystemFile, loaded
 
 START_S: Final = 60.0  # at least: start scripts come before the server
 

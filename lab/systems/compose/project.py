@@ -34,7 +34,8 @@ from lab.systems.compose.service_tables import (
     unapplied_keys,
 )
 from lab.systems.compose.services import FILE_BYTES_MAX, HEALTHY, Service
-from lab.systems.system_files.system_file import ROLE_NAME, digest_of, source_of
+from lab.systems.system_files.attribute_checks import ROLE_NAME
+from lab.systems.system_files.system_file import digest_of, source_of
 
 FILE_OPTIONS: Final = ("system", "settings", "user", "password", "port")
 SERVICE_OPTIONS: Final = ("ignore", "role", "port", "user", "password")

@@ -31,7 +31,8 @@ from lab.systems.compose.survey import LIMIT_S, POLL_S
 from lab.systems.interface.contract import Startup
 from lab.systems.system_files.adapter import STATUS_S, SystemOfFile
 from lab.systems.system_files.api import Node
-from lab.systems.system_files.system_file import ALL_FILES, system_file_of
+from lab.systems.system_files.attribute_checks import ALL_FILES
+from lab.systems.system_files.system_file import system_file_of
 from nemesis.effects import Effect
 from nemesis.world import PortState
 

@@ -9,7 +9,8 @@ from typing import Any, Final
 from checkers.text.escaping import visible_line
 from lab.systems.system_files.api import POSITION_LIMIT, Client, NeverComplete, Node, NotStored, Stored
 from lab.systems.system_files.call_thread import CallsInLoop, CallThread
-from lab.systems.system_files.system_file import CLIENT_METHODS, OPTIONAL_CLIENT_METHODS, CallFailedError, SystemFile
+from lab.systems.system_files.method_signatures import CLIENT_METHODS, OPTIONAL_CLIENT_METHODS
+from lab.systems.system_files.system_file import CallFailedError, SystemFile
 
 Entry = tuple[int, bytes]
 """The position and the body of a message."""

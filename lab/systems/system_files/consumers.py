@@ -16,7 +16,8 @@ from lab.recording.event import LAB, fault_text
 from lab.systems.system_files.api import Consumer, Delivery, Node
 from lab.systems.system_files.call_thread import CallsInLoop, CallThread, NoReturnError
 from lab.systems.system_files.connection import CLOSE_S, CONNECT_S, READ_S, as_list, is_position
-from lab.systems.system_files.system_file import CONSUMER_METHODS, CallFailedError, SystemFile
+from lab.systems.system_files.method_signatures import CONSUMER_METHODS
+from lab.systems.system_files.system_file import CallFailedError, SystemFile
 from lab.workloads.client_process import ClientProcess, Entries
 from lab.workloads.handling import handle
 from lab.workloads.load_clock import LoadClock

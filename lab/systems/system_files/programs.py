@@ -15,7 +15,8 @@ from lab.infrastructure import NodeSpec
 from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
 from lab.systems.system_files.api import Node, Program
-from lab.systems.system_files.system_file import SystemFile, short
+from lab.systems.system_files.failure_texts import short
+from lab.systems.system_files.system_file import SystemFile
 from lab.systems.system_files.topic_changes import refused_changes
 from nemesis.effects import Need
 from nemesis.restarting import Change

@@ -1,29 +1,22 @@
-"""Loads a system file, checks it against the contract, and words its mistakes with the file's name and line."""
+"""Loads a system file, and gives the lab its checked attributes, settings and promise."""
 
-import ast
 import contextlib
 import copy
 import dataclasses
-import graphlib
 import hashlib
 import inspect
-import re
 import sys
-import traceback
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, TypeVar
 
-from checkers.claims import Repair
-from checkers.remedy import MODE, Remedy
-from checkers.text.escaping import visible_line
-from checkers.text.passwords import masked_text, secrets_in
-from lab.errors import LabError, PlanError, SetupError
+from checkers.text.passwords import secrets_in
+from lab.errors import PlanError, SetupError
 from lab.plans.plan import BROKER, DIGEST_KEY, SHIPPED_SYSTEMS, Plan
 from lab.plans.synonyms import nearest
-from lab.plans.topology import PROXY, has_effect, property_text
+from lab.plans.topology import has_effect, property_text
 from lab.settings.assignments import Assignment, Layer, Origin, Origins, assignments_in
 from lab.settings.declared import Declarations, TopicKind
 from lab.settings.resolved import Resolved
@@ -31,99 +24,23 @@ from lab.systems.interface.changes import changed_plan, rolled_plans, with_featu
 from lab.systems.interface.modes import Mode, mode_named
 from lab.systems.interface.plan_settings import context_of, setting_tables
 from lab.systems.interface.words import Words
-from lab.systems.system_files.api import REPLICA, SUCCESSORS, Limit, MessageSystem, Promise, Role, Settings
-from lab.systems.system_files.call_thread import NoReturnError
-from lab.systems.system_files.error_kinds import error_code, is_answer
+from lab.systems.system_files.api import MessageSystem, Promise, Role, Settings
+from lab.systems.system_files.attribute_checks import ALL_FILES, START_S, attribute_needs, role_needs, switch_value
+from lab.systems.system_files.failure_texts import CallFailedError as CallFailedError
+from lab.systems.system_files.failure_texts import FileSource, short
+from lab.systems.system_files.method_signatures import LATER_NAMES, METHODS, OPTIONAL_METHODS, PARTITION_METHODS
 from lab.systems.system_files.mode_plans import named_mode, roles_in
+from lab.systems.system_files.promise_checks import promise_mistakes
 from lab.systems.system_files.shipped_classes import system_in_mode
 from lab.systems.system_files.weakest_promise import weakest_promise
+from lab.systems.system_files.whole_numbers import with_plain_numbers
 from nemesis.effects import Need
-from nemesis.targets import WORDS as TARGET_WORDS
 
 Result = TypeVar("Result")
 SHIPPED: Final = Path(__file__).parents[1]
 BYTES_MAX: Final = 1_000_000
-START_S: Final = 30.0  # unless the file sets `start_s`
-ALL_FILES: Final = "**/*"
-TEXT_MAX: Final = 400
-METHODS: Final = {
-    "promise": ("settings", "node_count"),
-    "program": ("node",),
-    "create": ("node", "topic"),
-    "status": ("node", "topic"),
-    "client": ("nodes",),
-}
-OPTIONAL_METHODS: Final = {
-    "replica": ("node", "topic"),
-    "hand_over": ("leader", "node", "topic"),
-    "add_member": ("leader", "node", "topic"),
-    "remove_member": ("leader", "node", "topic"),
-    "promote": ("node", "topic"),
-    "leads": ("node",),
-    "coordinates": ("node", "topic", "group"),
-    "begin_checkpoint": ("node",),
-    "aging_signs": ("settings",),
-    "version": ("node",),
-    "read_settings": ("node", "topic"),
-    "delete_topics": ("node",),
-    "step_down": ("node", "topic"),
-    "why_unsupported": ("version", "next_version"),
-    "features": ("node",),
-    "finalize": ("node",),
-    "topic_changes": ("settings",),
-    "alter_topic": ("node", "topic", "change", "value"),
-    "topic_value": ("node", "topic", "change"),
-    "topics": ("node",),
-    "pending": ("nodes", "topic"),
-    "guide": ("nodes",),
-    "habits": ("settings", "sent", "received"),
-    "consumer": ("nodes", "topic", "group", "name"),
-    "transactor": ("nodes", "name", "timeout_s"),
-    "in_mode": ("mode",),
-}
-CLIENT_METHODS: Final = {
-    "send": ("topic", "body", "timeout_s"),
-    "ends": ("topic",),
-    "read": ("topic", "position", "limit"),
-    "close": (),
-}
-OPTIONAL_CLIENT_METHODS: Final = {"stored": ("topic",), "publish": ("topic", "body", "keys", "timeout_s")}
-CONSUMER_METHODS: Final = {"receive": ("timeout_s",), "acknowledge": ("delivery",), "close": ()}
-TRANSACTOR_METHODS: Final = {"begin": (), "send": ("topic", "body"), "commit": (), "abort": (), "close": ()}
-PIPELINE_METHODS: Final = {"consumed": ("topic", "position"), "progress": ("topic",)}
-PARTITION_METHODS: Final = ("replica", "send", "ends", "read")
-"""The methods that take the number of a partition as their last argument, in a system that has several."""
-LATER_NAMES: Final = (
-    "step_down", "why_unsupported", "features", "finalize", "coordinates", "begin_checkpoint",
-    "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
-    "habits", "transactor", "in_mode", "aging_signs", "pending", "topic_changes", "alter_topic", "topic_value",
-)  # fmt: skip
-"""A file for an earlier release may use these names for something else. They count only with the right arguments."""
-SWITCHES: Final = {"positions": True, "resends": False, "partitioned": False, "leaders": True, "other_settings": False}
-LATER_SWITCHES: Final = ("partitioned", "leaders", "other_settings")
-"""A file for an earlier release may have a table, a list or a method under these names."""
-DURATION_MAX_S: Final = 86_400
-NODES_MAX: Final = 64
-ROLE_NAME: Final = re.compile(r"(?=.{1,20}$)(?!(?:site|client|monitor|isolate)-)[a-z][a-z0-9]*(?:[-_][a-z][a-z0-9]*)*")
-PROGRAMMING_ERRORS: Final = (NameError, AttributeError, TypeError, ImportError)
 loaded: Final[dict[tuple[Path, str], "SystemFile"]] = {}
 """The files that this process has executed or read, by their path and digest."""
-
-
-class CallFailedError(Exception):
-    """A method of a system file raised an exception, did not return in time, or returned something that the contract
-    does not allow. The text has the file's name and line.
-
-    ``is_mistake`` is set if this looks like a mistake in the file, and not like a failure of the cluster.
-    """
-
-    is_final = False  # the file says that another attempt will fail, too
-    code = "ERROR"  # for the history
-    is_refusal = False  # a server has answered with this error
-
-    def __init__(self, text: str, *, is_mistake: bool) -> None:
-        super().__init__(text)
-        self.is_mistake = is_mistake
 
 
 def shipped_file(name: str) -> Path:
@@ -181,7 +98,7 @@ def digest_of(source: bytes) -> str:
     return hashlib.sha256(source).hexdigest()[:12]
 
 
-class SystemFile:
+class SystemFile(FileSource):
     """An executed system file: ``system`` is the instance of its class ``System``. The constructor raises PlanError."""
 
     needs_program = True
@@ -189,12 +106,8 @@ class SystemFile:
     checks_role_names = True
 
     def __init__(self, path: Path, source: bytes) -> None:
-        self.path = path
-        self._is_shipped = path.parent.parent == SHIPPED
-        self.name = f"the lab's {path.parent.name} driver" if self._is_shipped else path.name
-        self.source = source
+        super().__init__(path, source, is_shipped=path.parent.parent == SHIPPED)
         self.digest = digest_of(source)
-        self._secrets: set[str] = set()  # in the settings that the file has got
         self.system: MessageSystem = self.new_system()
         self.modes = self._listed("modes", Mode) if self.has_modes else []
         self._declaring_system = self.system
@@ -233,12 +146,13 @@ class SystemFile:
         methods = {name: arguments for name, arguments in METHODS.items() if self.needs_program or name != "program"}
         if mistakes := [*self.method_mistakes(self.system, methods, OPTIONAL_METHODS), *self._attribute_mistakes()]:
             raise PlanError("\n  ".join(mistakes))
-        self.election_s: float | None = self._attribute("election_s", None)
+        self.election_s: float | None = with_plain_numbers(self._attribute("election_s", None))
         self.start_s = float(self._attribute("start_s", START_S))
         self.message_files = str(self._attribute("message_files", ALL_FILES))
-        self.has_positions, self.resends, self.has_leaders, self.takes_other_settings = (
-            self._switch(name) for name in ("positions", "resends", "leaders", "other_settings")
-        )
+        self.has_positions: bool = switch_value(self._attribute, "positions")
+        self.resends: bool = switch_value(self._attribute, "resends")
+        self.has_leaders: bool = switch_value(self._attribute, "leaders")
+        self.takes_other_settings: bool = switch_value(self._attribute, "other_settings")
         self.consumer_reconnects = self._attribute("consumer_reconnects", False) is True
         self.clients_never_block = self._is_shipped and self._attribute("_clients_never_block", False) is True
         self.roles: tuple[Role, ...] = tuple(self._declared_roles() or [Role(BROKER)])
@@ -265,10 +179,6 @@ class SystemFile:
         if not callable(kind):
             raise PlanError(f"{self.path}: it defines no class System (docs/your-system.md)")
         return self.call_now("System", kind)
-
-    def masked(self, text: str) -> str:
-        """Return a string without the passwords that are known to belong to the system."""
-        return masked_text(text, self._secrets)
 
     def has(self, method: str, instance: object = None) -> bool:
         """Return whether the system, or this client of it, has an optional method."""
@@ -345,114 +255,18 @@ class SystemFile:
             plans += [with_features(state, dict.fromkeys(features), self.declared) for state in (plan, *plans)]
         return plans
 
-    def _takes(self, advice: Mapping[str, str], settings: Settings) -> bool:
-        remedy = Remedy.from_table({str(key): value for key, value in advice.items()})
-        has_numbers = all(value.isdecimal() for key, value in remedy.topology.items() if key != MODE)
-        are_known = all(key in settings or key in self.declared for key in remedy.settings)
-        return has_numbers and (self.takes_other_settings or are_known)
-
     def _promise(self, plan: Plan) -> Promise:
         settings, nodes = self.settings(plan), plan.cluster.replicas
-        promise: object = self.call_now("promise", lambda: self.system.promise(settings, nodes))
+        promise: object = self.call_now("promise", lambda: with_plain_numbers(self.system.promise(settings, nodes)))
         place = f"{self.place(self.system.promise)}: promise()"
         if not isinstance(promise, Promise):
             raise PlanError(f"{place} returned {short(promise)}; a Promise is expected")
-        if type(promise.copies) is not int or not 1 <= promise.copies <= nodes:
-            raise PlanError(f"{place} says copies={short(promise.copies)}; the cluster has {nodes} node(s)")
-        if promise.replicas is not None and (
-            type(promise.replicas) is not int or not promise.copies <= promise.replicas <= nodes
-        ):
-            raise PlanError(f"{place} says replicas={short(promise.replicas)}; {promise.copies} to {nodes} is expected")
-        to_be_atomic = promise.to_be_atomic
-        tables = {
-            "untried_faults": promise.untried_faults,
-            "to_be_atomic": to_be_atomic.settings if isinstance(to_be_atomic, Remedy) else to_be_atomic,
-        }
-        if name := next((name for name, table in tables.items() if not isinstance(table, Mapping)), ""):
-            raise PlanError(f"{place} says {name}={short(tables[name])}; a table is expected")
-        for name in (
-            "synced",
-            "reads_committed",
-            "consuming_removes",
-            "all_in_sync",
-            "restarted_need_leader",
-            "atomic",
-        ):
-            if type(getattr(promise, name)) is not bool:
-                raise PlanError(f"{place} says {name}={short(getattr(promise, name))}; True or False is expected")
-        if not isinstance(promise.limits, list | tuple) or not all(map(_is_limit, promise.limits)):
-            expected = "a list of Limit is expected, each with one of messages, size and age_s, which is not negative"
-            raise PlanError(f"{place} says limits={short(promise.limits)}; {expected}")
-        _check_repairs(promise.repairs, place)
-        for_consumers = (promise.to_acknowledge_late, promise.to_keep_progress)
-        for advice in (promise.to_sync, promise.to_write, promise.to_copy, promise.to_stop_eviction, *for_consumers):
-            if not isinstance(advice, Mapping) or not self._takes(advice, settings):
-                raise PlanError(f"{place} advises {short(advice)}; a table of its `settings` is expected")
-        counts = {REPLICA: nodes, **settings.roles}
-        if not isinstance(promise.needs, Mapping) or not all(
-            type(count) is int and 0 <= count <= counts.get(role, -1) for role, count in promise.needs.items()
-        ):
-            raise PlanError(f"{place} says needs={short(promise.needs)}; the cluster has {counts}")
-        if promise.stall_s is not None and not _is_duration(promise.stall_s):
-            raise PlanError(f"{place} says stall_s={short(promise.stall_s)}; seconds up to a day are expected")
-        if (settings.group or promise.redelivery_s is not None) and not _is_duration(promise.redelivery_s):
-            raise PlanError(f"{place} says redelivery_s={short(promise.redelivery_s)}; consumers need it, in seconds")
-        if promise.resends is not None and type(promise.resends) is not bool:
-            raise PlanError(f"{place} says resends={short(promise.resends)}; True, False or None is expected")
-        if promise.successor not in ("", *SUCCESSORS):
-            raise PlanError(f"{place} says successor={short(promise.successor)}; known: {', '.join(SUCCESSORS)}")
+        for mistake in promise_mistakes(promise, settings, nodes, partial(self._is_setting, settings)):
+            raise PlanError(f"{place} {mistake}")
         return promise
 
-    def call_now(self, method: str, call: Callable[[], Result]) -> Result:
-        """Call a method that needs no running cluster. Raises PlanError with the line of its exception."""
-        try:
-            return call()
-        except (LabError, KeyboardInterrupt):
-            raise
-        except BaseException as error:
-            raise PlanError(self.error_text(error, method)) from None
-
-    def failure(self, error: BaseException, method: Callable[..., Any]) -> CallFailedError:
-        """Return the failure of a call to a running cluster that raised this exception."""
-        frames = traceback.extract_tb(error.__traceback__)
-        is_own = bool(frames) and frames[-1].filename == str(self.path)
-        text = self.error_text(error, getattr(method, "__name__", ""), self.place(method))
-        failure = CallFailedError(text, is_mistake=is_own and isinstance(error, PROGRAMMING_ERRORS))
-        failure.code = error_code(error)
-        failure.is_refusal = is_answer(error) and not failure.is_mistake
-        return failure
-
-    def wrong_result(self, method: Callable[..., Any], result: object, expected: str) -> CallFailedError:
-        """Return the failure of a call whose result the contract does not allow."""
-        name = getattr(method, "__name__", "it")
-        text = f"{self.place(method)}: {name}() returned {short(result)}; {expected} is expected"
-        return CallFailedError(text, is_mistake=True)
-
-    def error_text(self, error: BaseException, method: str = "", place: str = "") -> str:
-        """Return an exception as one line, with the last line of this file in its traceback, or else ``place``.
-        Of the lab's own code it has only the message, unless the exception looks like a bug."""
-        lines = [
-            frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(self.path)
-        ]
-        try:
-            text = str(error)
-        except Exception:  # its own __str__ has failed
-            text = ""
-        if isinstance(error, SyntaxError) and error.filename == str(self.path):
-            lines, text = [error.lineno], error.msg
-        is_labs_code = self._is_shipped or not self.source  # a compose file's driver has no source
-        if is_labs_code and not isinstance(error, (*PROGRAMMING_ERRORS, KeyError, IndexError)):
-            return visible_line(self.masked(_message_of(error, text, method))[:TEXT_MAX])
-        place = f"{self.name}:{lines[-1]}" if lines else place or self.name
-        kind = TimeoutError if isinstance(error, NoReturnError) else type(error)
-        parts = (place, f"{method}()" if method else "", kind.__name__, self.masked(text)[:TEXT_MAX])
-        return visible_line(": ".join(part for part in parts if part))
-
-    def place(self, function: object) -> str:
-        """Return the file's name, with the line on which a function begins if the file defines it."""
-        code = getattr(function, "__code__", None)
-        is_own = code is not None and code.co_filename == str(self.path) and not self._is_shipped
-        return f"{self.name}:{code.co_firstlineno}" if code is not None and is_own else self.name
+    def _is_setting(self, settings: Settings, name: str) -> bool:
+        return self.takes_other_settings or name in settings or name in self.declared
 
     def method_mistakes(
         self, instance: object, required: Mapping[str, tuple[str, ...]], optional: Mapping[str, tuple[str, ...]]
@@ -484,115 +298,18 @@ class SystemFile:
         """Return an attribute of the system. Raises PlanError if it is a property that raises an exception."""
         return self.call_now(name, lambda: getattr(self.system if instance is None else instance, name, default))
 
-    def _switch(self, name: str) -> Any:
-        value = self._attribute(name, SWITCHES[name])
-        return SWITCHES[name] if name in LATER_SWITCHES and not isinstance(value, str | int) else value
-
-    def _attribute_place(self, name: str) -> str:
-        """Return the file's name, with the line that sets an attribute of the class System, or else the class's."""
-        classes = [one for one in ast.parse(self.source).body if isinstance(one, ast.ClassDef) and one.name == "System"]
-        lines = [
-            part.lineno
-            for one in classes
-            for part in ast.walk(one)
-            if isinstance(part, ast.Name | ast.Attribute)
-            and isinstance(part.ctx, ast.Store)
-            and name == (part.id if isinstance(part, ast.Name) else part.attr)
-        ] or [one.lineno for one in classes]
-        return f"{self.name}:{max(lines)}" if lines else self.name
-
     def _listed(self, name: str, kind: type[Result]) -> list[Result]:
         """Return the file's roles or modes; none if the attribute is something else, as it may be in an older file."""
         values = self._attribute(name, ())
         return [one for one in values if isinstance(one, kind)] if isinstance(values, list | tuple) else []
 
     def _declared_roles(self) -> list[Role]:
-        roles, mode = self._listed("roles", Role), self.mode
+        roles = with_plain_numbers(self._listed("roles", Role))
+        mode = self.mode
         return roles if mode is None else self.call_now("modes", lambda: roles_in(mode, self.modes, roles))
 
     def _attribute_mistakes(self) -> list[str]:
-        needs = [(name, f"True or False as {name}") for name in SWITCHES if type(self._switch(name)) is not bool]
-        election_s = self._attribute("election_s", "")
-        if election_s is not None and not _is_duration(election_s):
-            needs.append(("election_s", "election_s, the seconds that an election may take, or None without elections"))
-        if not _is_duration(self._attribute("start_s", START_S)):
-            needs.append(("start_s", "a number of seconds, up to a day, as start_s"))
-        settings = self._attribute("settings", {})
-        if not isinstance(settings, Mapping) or not all(isinstance(key, str) for key in settings):
-            needs.append(("settings", "a table of names and defaults as settings"))
-        pattern = self._attribute("message_files", ALL_FILES)
-        if not isinstance(pattern, str) or not pattern or pattern.startswith("/") or ".." in pattern:
-            needs.append(("message_files", "a glob pattern inside the store as message_files"))
-        words = self._attribute("words", None)
-        if isinstance(words, Words) and not all(isinstance(word, str) for word in dataclasses.astuple(words)):
-            needs.append(("words", "strings in its words"))
+        needs = attribute_needs(self._attribute)
         if self.checks_role_names:
-            needs += [("roles", need) for need in _role_mistakes(self._declared_roles())]
-        return [f"{self._attribute_place(name)}: class System needs {need}" for name, need in needs]
-
-
-def _role_mistakes(roles: list[Role]) -> list[str]:
-    """Return what a list of roles needs and does not have."""
-    names = [role.name for role in roles]
-    taken = {*TARGET_WORDS, REPLICA, "monitor", "partition", "site"}
-    taken -= {
-        "producer",
-        "producers",
-        "consumer",
-        "consumers",
-        "cluster",
-    }  # in a fault, a role of that name comes first
-    mistakes = []
-    for role in roles:
-        if not isinstance(role.name, str) or not ROLE_NAME.fullmatch(role.name):
-            return [f"up to 20 lower-case letters, digits and hyphens as the name of a role, not {short(role.name)}"]
-        is_usual = role.name == (BROKER if role is roles[0] else PROXY)
-        if (role.name in taken and not is_usual) or names.count(role.name) > 1:
-            mistakes.append(f"another name than {role.name!r} for a role, since that means something else in faults")
-        if type(role.count) is not int or not 0 <= role.count <= NODES_MAX:
-            mistakes.append(f"a count from 0 to {NODES_MAX} for the role {role.name}")
-        if not isinstance(role.after, list | tuple | set) or not all(name in names for name in role.after):
-            return [f"a list of its roles as `after` of the role {role.name}"]
-    try:
-        graphlib.TopologicalSorter({role.name: role.after for role in roles}).prepare()
-    except graphlib.CycleError:
-        mistakes.append("roles that do not wait for each other in a circle")
-    return mistakes
-
-
-def _message_of(error: BaseException, text: str, method: str) -> str:
-    """Return what an exception with this text means to a user. Some libraries say it only by the name of its class."""
-    if isinstance(error, TimeoutError):
-        return f"the request {method!r} timed out" + (f": {text}" if text else "")
-    return text or re.sub(r"(?<=[a-z])(?=[A-Z])", " ", type(error).__name__).lower()
-
-
-def short(value: object) -> str:
-    """Return the beginning of a value's representation, for a message."""
-    try:
-        text = visible_line(repr(value))
-    except Exception:  # its own __repr__ has failed, or it is a number with too many digits
-        text = f"a value of the type {type(value).__name__}"
-    return text if len(text) <= 80 else f"{text[:80]}…"
-
-
-def _check_repairs(repairs: object, place: str) -> None:
-    if not isinstance(repairs, list | tuple) or not all(map(_is_repair, repairs)):
-        raise PlanError(f"{place} says repairs={short(repairs)}; a list of Repair with texts is expected")
-
-
-def _is_repair(repair: object) -> bool:
-    texts = (repair.sign, repair.procedure, repair.source) if isinstance(repair, Repair) else (None,)
-    return all(isinstance(text, str) and text for text in texts)
-
-
-def _is_limit(limit: object) -> bool:
-    if not isinstance(limit, Limit) or not isinstance(limit.setting, str) or type(limit.overhead) is not int:
-        return False
-    given = [amount for amount in (limit.messages, limit.size, limit.age_s) if amount is not None]
-    kinds = (int,) if limit.age_s is None else (int, float)
-    return len(given) == 1 and type(given[0]) in kinds and 0 <= given[0] < 2**63 and limit.overhead >= 0
-
-
-def _is_duration(value: object) -> bool:
-    return isinstance(value, int | float) and not isinstance(value, bool) and 0 < value <= DURATION_MAX_S
+            needs += [("roles", need) for need in role_needs(self._declared_roles())]
+        return [f"{self.attribute_place(name)}: class System needs {need}" for name, need in needs]

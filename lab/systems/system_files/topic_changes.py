@@ -7,7 +7,8 @@ from lab.errors import PlanError
 from lab.plans.plan import Plan
 from lab.systems.interface.topic_changes import refused_steps
 from lab.systems.system_files.claims import elected_successor
-from lab.systems.system_files.system_file import CallFailedError, SystemFile, short
+from lab.systems.system_files.failure_texts import short
+from lab.systems.system_files.system_file import CallFailedError, SystemFile
 from nemesis.topic_lever import TopicChange, TopicRequest
 from nemesis.world import LeverError
 

@@ -12,7 +12,8 @@ from lab.recording.event import LAB
 from lab.systems.system_files.api import Node, NotStored
 from lab.systems.system_files.call_thread import CallThread
 from lab.systems.system_files.connection import CLOSE_S, Connection, is_position
-from lab.systems.system_files.system_file import PIPELINE_METHODS, TRANSACTOR_METHODS, CallFailedError, SystemFile
+from lab.systems.system_files.method_signatures import PIPELINE_METHODS, TRANSACTOR_METHODS
+from lab.systems.system_files.system_file import CallFailedError, SystemFile
 from lab.workloads.client_process import WorkerContext
 from lab.workloads.transactions import RETRY_PAUSE_S, TransactionError, input_count, input_topic
 from lab.workloads.values import body_of

@@ -17,7 +17,7 @@ from lab.reference import system_files
 from lab.reference.nodes import served_requests
 from lab.reference.pages import FOLDER, MARK, PAGES, render_page
 from lab.reference.source_code import attribute_docstrings, docstring_items, value_meanings
-from lab.systems.system_files.system_file import (
+from lab.systems.system_files.method_signatures import (
     CLIENT_METHODS,
     CONSUMER_METHODS,
     METHODS,

@@ -1,0 +1,147 @@
+"""Words the exceptions and the wrong results of a system file, with the file's name and line."""
+
+import ast
+import re
+import traceback
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final, TypeVar
+
+from checkers.text.escaping import visible_line
+from checkers.text.passwords import masked_text
+from lab.errors import LabError, PlanError
+from lab.systems.system_files.call_thread import NoReturnError
+from lab.systems.system_files.error_kinds import error_code, is_answer
+from lab.systems.system_files.whole_numbers import is_whole
+
+Result = TypeVar("Result")
+TEXT_MAX: Final = 400
+PROGRAMMING_ERRORS: Final = (NameError, AttributeError, TypeError, ImportError)
+
+
+class CallFailedError(Exception):
+    """A method of a system file raised an exception, did not return in time, or returned something that the contract
+    does not allow. The text has the file's name and line.
+
+    ``is_mistake`` is set if this looks like a mistake in the file, and not like a failure of the cluster.
+    """
+
+    is_final = False  # the file says that another attempt will fail, too
+    code = "ERROR"  # for the history
+    is_refusal = False  # a server has answered with this error
+
+    def __init__(self, text: str, *, is_mistake: bool) -> None:
+        super().__init__(text)
+        self.is_mistake = is_mistake
+
+
+class FileSource:
+    """The text of a system file, and the messages that point to its lines."""
+
+    def __init__(self, path: Path, source: bytes, *, is_shipped: bool) -> None:
+        self.path = path
+        self.name = f"the lab's {path.parent.name} driver" if is_shipped else path.name
+        self.source = source
+        self._is_shipped = is_shipped
+        self._secrets: set[str] = set()  # in the settings that the file has got
+
+    def masked(self, text: str) -> str:
+        """Return a string without the passwords that are known to belong to the system."""
+        return masked_text(text, self._secrets)
+
+    def call_now(self, method: str, call: Callable[[], Result]) -> Result:
+        """Call a method that needs no running cluster. Raises PlanError with the line of its exception."""
+        try:
+            return call()
+        except (LabError, KeyboardInterrupt):
+            raise
+        except BaseException as error:
+            raise PlanError(self.error_text(error, method)) from None
+
+    def failure(self, error: BaseException, method: Callable[..., Any]) -> CallFailedError:
+        """Return the failure of a call to a running cluster that raised this exception."""
+        frames = traceback.extract_tb(error.__traceback__)
+        is_own = bool(frames) and frames[-1].filename == str(self.path)
+        text = self.error_text(error, getattr(method, "__name__", ""), self.place(method))
+        failure = CallFailedError(text, is_mistake=is_own and isinstance(error, PROGRAMMING_ERRORS))
+        failure.code = error_code(error)
+        failure.is_refusal = is_answer(error) and not failure.is_mistake
+        return failure
+
+    def wrong_result(self, method: Callable[..., Any], result: object, expected: str) -> CallFailedError:
+        """Return the failure of a call whose result the contract does not allow."""
+        name = getattr(method, "__name__", "it")
+        text = f"{self.place(method)}: {name}() returned {short(result)}; {expected} is expected"
+        return CallFailedError(text, is_mistake=True)
+
+    def whole_number(self, method: Callable[..., Any], field: str, value: object) -> int:
+        """Return one field of a method's result as a plain int. Raises CallFailedError if it is no whole number."""
+        if is_whole(value):
+            return int(value)
+        name = getattr(method, "__name__", "it")
+        text = f"{self.place(method)}: {name}() returned {field}={number_text(value)}; a whole number is expected"
+        raise CallFailedError(text, is_mistake=True)
+
+    def optional_number(self, method: Callable[..., Any], field: str, value: object) -> int | None:
+        """Like `whole_number`, for a field that may be None."""
+        return None if value is None else self.whole_number(method, field, value)
+
+    def error_text(self, error: BaseException, method: str = "", place: str = "") -> str:
+        """Return an exception as one line, with the last line of this file in its traceback, or else ``place``.
+        Of the lab's own code it has only the message, unless the exception looks like a bug."""
+        lines = [
+            frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(self.path)
+        ]
+        try:
+            text = str(error)
+        except Exception:  # its own __str__ has failed
+            text = ""
+        if isinstance(error, SyntaxError) and error.filename == str(self.path):
+            lines, text = [error.lineno], error.msg
+        is_labs_code = self._is_shipped or not self.source  # a compose file's driver has no source
+        if is_labs_code and not isinstance(error, (*PROGRAMMING_ERRORS, KeyError, IndexError)):
+            return visible_line(self.masked(_message_of(error, text, method))[:TEXT_MAX])
+        place = f"{self.name}:{lines[-1]}" if lines else place or self.name
+        kind = TimeoutError if isinstance(error, NoReturnError) else type(error)
+        parts = (place, f"{method}()" if method else "", kind.__name__, self.masked(text)[:TEXT_MAX])
+        return visible_line(": ".join(part for part in parts if part))
+
+    def place(self, function: object) -> str:
+        """Return the file's name, with the line on which a function begins if the file defines it."""
+        code = getattr(function, "__code__", None)
+        is_own = code is not None and code.co_filename == str(self.path) and not self._is_shipped
+        return f"{self.name}:{code.co_firstlineno}" if code is not None and is_own else self.name
+
+    def attribute_place(self, name: str) -> str:
+        """Return the file's name, with the line that sets an attribute of the class System, or else the class's."""
+        classes = [one for one in ast.parse(self.source).body if isinstance(one, ast.ClassDef) and one.name == "System"]
+        if not classes:
+            return self.name
+        lines = []
+        for part in ast.walk(classes[-1]):
+            if isinstance(part, ast.Name | ast.Attribute) and isinstance(part.ctx, ast.Store):
+                assigned = part.id if isinstance(part, ast.Name) else part.attr
+                if assigned == name:
+                    lines.append(part.lineno)
+        return f"{self.name}:{max(lines, default=classes[-1].lineno)}"
+
+
+def _message_of(error: BaseException, text: str, method: str) -> str:
+    """Return what an exception with this text means to a user. Some libraries say it only by the name of its class."""
+    if isinstance(error, TimeoutError):
+        return f"the request {method!r} timed out" + (f": {text}" if text else "")
+    return text or re.sub(r"(?<=[a-z])(?=[A-Z])", " ", type(error).__name__).lower()
+
+
+def short(value: object) -> str:
+    """Return the beginning of a value's representation, for a message."""
+    try:
+        text = visible_line(repr(value))
+    except Exception:  # its own __repr__ has failed, or it is a number with too many digits
+        text = f"a value of the type {type(value).__name__}"
+    return text if len(text) <= 80 else f"{text[:80]}…"
+
+
+def number_text(value: object) -> str:
+    """Return a value that should be a whole number, with its type if it is none, since that may not show."""
+    return short(value) if is_whole(value) or value is None else f"{short(value)} of type {type(value).__name__}"

@@ -1,0 +1,57 @@
+"""The methods that a system file and its clients implement, each with the names of its arguments."""
+
+from typing import Final
+
+METHODS: Final = {
+    "promise": ("settings", "node_count"),
+    "program": ("node",),
+    "create": ("node", "topic"),
+    "status": ("node", "topic"),
+    "client": ("nodes",),
+}
+OPTIONAL_METHODS: Final = {
+    "replica": ("node", "topic"),
+    "hand_over": ("leader", "node", "topic"),
+    "add_member": ("leader", "node", "topic"),
+    "remove_member": ("leader", "node", "topic"),
+    "promote": ("node", "topic"),
+    "leads": ("node",),
+    "coordinates": ("node", "topic", "group"),
+    "begin_checkpoint": ("node",),
+    "aging_signs": ("settings",),
+    "version": ("node",),
+    "read_settings": ("node", "topic"),
+    "delete_topics": ("node",),
+    "step_down": ("node", "topic"),
+    "why_unsupported": ("version", "next_version"),
+    "features": ("node",),
+    "finalize": ("node",),
+    "topic_changes": ("settings",),
+    "alter_topic": ("node", "topic", "change", "value"),
+    "topic_value": ("node", "topic", "change"),
+    "topics": ("node",),
+    "pending": ("nodes", "topic"),
+    "guide": ("nodes",),
+    "habits": ("settings", "sent", "received"),
+    "consumer": ("nodes", "topic", "group", "name"),
+    "transactor": ("nodes", "name", "timeout_s"),
+    "in_mode": ("mode",),
+}
+CLIENT_METHODS: Final = {
+    "send": ("topic", "body", "timeout_s"),
+    "ends": ("topic",),
+    "read": ("topic", "position", "limit"),
+    "close": (),
+}
+OPTIONAL_CLIENT_METHODS: Final = {"stored": ("topic",), "publish": ("topic", "body", "keys", "timeout_s")}
+CONSUMER_METHODS: Final = {"receive": ("timeout_s",), "acknowledge": ("delivery",), "close": ()}
+TRANSACTOR_METHODS: Final = {"begin": (), "send": ("topic", "body"), "commit": (), "abort": (), "close": ()}
+PIPELINE_METHODS: Final = {"consumed": ("topic", "position"), "progress": ("topic",)}
+PARTITION_METHODS: Final = ("replica", "send", "ends", "read")
+"""The methods that take the number of a partition as their last argument, in a system that has several."""
+LATER_NAMES: Final = (
+    "step_down", "why_unsupported", "features", "finalize", "coordinates", "begin_checkpoint",
+    "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
+    "habits", "transactor", "in_mode", "aging_signs", "pending", "topic_changes", "alter_topic", "topic_value",
+)  # fmt: skip
+"""A file for an earlier release may use these names for something else. They count only with the right arguments."""

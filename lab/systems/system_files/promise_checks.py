@@ -1,0 +1,98 @@
+"""Checks the `Promise` that a system file has returned. Each mistake is the end of a sentence about promise()."""
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final
+
+from checkers.claims import Repair
+from checkers.remedy import MODE, Remedy
+from lab.systems.system_files.api import REPLICA, SUCCESSORS, Limit, Promise, Settings
+from lab.systems.system_files.attribute_checks import is_duration
+from lab.systems.system_files.failure_texts import number_text, short
+from lab.systems.system_files.whole_numbers import is_whole
+
+FLAGS: Final = ("synced", "reads_committed", "consuming_removes", "all_in_sync", "restarted_need_leader", "atomic")
+ADVICE: Final = ("to_sync", "to_write", "to_copy", "to_stop_eviction", "to_acknowledge_late", "to_keep_progress")
+
+
+def promise_mistakes(
+    promise: Promise, settings: Settings, node_count: int, is_setting: Callable[[str], bool]
+) -> Iterator[str]:
+    """Yield what is wrong with the promise for these settings. ``is_setting`` tells which names it may advise."""
+    yield from _count_mistakes(promise, settings, node_count)
+    yield from _type_mistakes(promise)
+    for name in ADVICE:
+        advice = getattr(promise, name)
+        if not _is_advice(advice, is_setting):
+            yield f"advises {short(advice)}; a table of its `settings` is expected"
+    if promise.stall_s is not None and not is_duration(promise.stall_s):
+        yield f"says stall_s={short(promise.stall_s)}; seconds up to a day are expected"
+    if (settings.group or promise.redelivery_s is not None) and not is_duration(promise.redelivery_s):
+        yield f"says redelivery_s={short(promise.redelivery_s)}; consumers need it, in seconds"
+    if promise.successor not in ("", *SUCCESSORS):
+        yield f"says successor={short(promise.successor)}; known: {', '.join(SUCCESSORS)}"
+
+
+def _count_mistakes(promise: Promise, settings: Settings, node_count: int) -> Iterator[str]:
+    if not _is_between(promise.copies, 1, node_count):
+        yield f"says copies={number_text(promise.copies)}; the cluster has {node_count} node(s)"
+    elif promise.replicas is not None and not _is_between(promise.replicas, promise.copies, node_count):
+        yield f"says replicas={number_text(promise.replicas)}; {promise.copies} to {node_count} is expected"
+    counts = {REPLICA: node_count, **settings.roles}
+    if not _are_needs(promise.needs, counts):
+        yield f"says needs={short(promise.needs)}; the cluster has {counts}"
+
+
+def _type_mistakes(promise: Promise) -> Iterator[str]:
+    to_be_atomic = promise.to_be_atomic
+    tables: dict[str, object] = {
+        "untried_faults": promise.untried_faults,
+        "to_be_atomic": to_be_atomic.settings if isinstance(to_be_atomic, Remedy) else to_be_atomic,
+    }
+    for name, table in tables.items():
+        if not isinstance(table, Mapping):
+            yield f"says {name}={short(table)}; a table is expected"
+    for name in FLAGS:
+        if type(getattr(promise, name)) is not bool:
+            yield f"says {name}={short(getattr(promise, name))}; True or False is expected"
+    if promise.resends is not None and type(promise.resends) is not bool:
+        yield f"says resends={short(promise.resends)}; True, False or None is expected"
+    if not _is_list_of(promise.limits, _is_limit):
+        expected = "a list of Limit is expected, each with one of messages, size and age_s, which is not negative"
+        yield f"says limits={short(promise.limits)}; {expected}"
+    if not _is_list_of(promise.repairs, _is_repair):
+        yield f"says repairs={short(promise.repairs)}; a list of Repair with texts is expected"
+
+
+def _is_between(count: object, least: int, most: int) -> bool:
+    return is_whole(count) and least <= count <= most
+
+
+def _are_needs(needs: object, counts: Mapping[str, int]) -> bool:
+    if not isinstance(needs, Mapping):
+        return False
+    return all(_is_between(count, 0, counts.get(role, -1)) for role, count in needs.items())
+
+
+def _is_advice(advice: object, is_setting: Callable[[str], bool]) -> bool:
+    if not isinstance(advice, Mapping):
+        return False
+    remedy = Remedy.from_table({str(key): value for key, value in advice.items()})
+    has_numbers = all(value.isdecimal() for key, value in remedy.topology.items() if key != MODE)
+    return has_numbers and all(map(is_setting, remedy.settings))
+
+
+def _is_list_of(values: object, is_item: Callable[[object], bool]) -> bool:
+    return isinstance(values, list | tuple) and all(map(is_item, values))
+
+
+def _is_repair(repair: object) -> bool:
+    texts = (repair.sign, repair.procedure, repair.source) if isinstance(repair, Repair) else (None,)
+    return all(isinstance(text, str) and text for text in texts)
+
+
+def _is_limit(limit: object) -> bool:
+    if not isinstance(limit, Limit) or not isinstance(limit.setting, str) or type(limit.overhead) is not int:
+        return False
+    given = [amount for amount in (limit.messages, limit.size, limit.age_s) if amount is not None]
+    kinds = (int,) if limit.age_s is None else (int, float)
+    return len(given) == 1 and type(given[0]) in kinds and 0 <= given[0] < 2**63 and limit.overhead >= 0
