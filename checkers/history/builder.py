@@ -44,7 +44,7 @@ from checkers.history.columns import (
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader, Tables
 from checkers.history.event import Event, HistoryError
 from checkers.history.files import read_lines
-from checkers.history.meta import Meta, MetaError, parse_meta
+from checkers.history.meta import Meta, MetaError, NewerFormatError, parse_meta
 
 BREACHES_KEPT: Final = 64
 """How many breaches of rules are kept with their text. The first breach of each rule is kept in any case."""
@@ -171,7 +171,7 @@ class HistoryBuilder:
         return self._count - before, at
 
     def add(self, events: Iterable[Event]) -> None:
-        """Add the next events. Raises `MetaError` for a meta event that is not of format 1."""
+        """Add the next events. Raises `MetaError` for a meta event that this version cannot read."""
         events_buffer, pack = self._events.buffer, self._events.pack
         functions, pending = self._functions, self._open
         retired, types = self._retired, _TYPE
@@ -516,7 +516,7 @@ def _error_name(error: Any) -> str:
 
 
 def build_history(events: Iterable[Event]) -> History:
-    """Build a history from events in memory; raises `MetaError` if its meta event is not of format 1."""
+    """Build a history from events in memory; raises `MetaError` if this version cannot read its meta event."""
     builder = HistoryBuilder()
     builder.add(events)
     return builder.build()
@@ -551,7 +551,10 @@ def load_history(
         damage = str(error)
     except MetaError as error:
         count = builder.count
-        raise HistoryError(str(path), count + 1, str(error), events_read=count, truncated=False) from error
+        is_newer = isinstance(error, NewerFormatError)
+        raise HistoryError(
+            str(path), count + 1, str(error), events_read=count, truncated=False, is_newer=is_newer
+        ) from error
     finally:
         if collecting:
             gc.enable()

@@ -1,4 +1,4 @@
-"""One event of a history, which is one line of the history file (format 1).
+"""One event of a history, which is one line of the history file.
 
 The events of a history are the requests of all clients and their responses, the faults of the nemesis, and what the lab
 observed. An operation of a client is two events, an invocation and a completion, which have the same process number.
@@ -12,6 +12,8 @@ from typing import Annotated, Any, Final, Literal
 import msgspec
 
 FORMAT_VERSION: Final = 1
+FORMAT_WITH_FEATURES: Final = 2
+"""The format of a history that a reader of format 1 would misjudge; see features.py."""
 
 INVOKE: Final = "invoke"
 OK: Final = "ok"
@@ -94,12 +96,17 @@ class HistoryError(Exception):
     """A history file that cannot be read to its end.
 
     The message names the file, the line and what to do. `line` counts from 1, `events_read` is the number of complete
-    events before the damage, and `truncated` is true if the file merely ends too early.
+    events before the damage, and `truncated` is true if the file merely ends too early. `is_newer` says that the file
+    is sound, and needs a later version of this program.
     """
 
-    def __init__(self, path: str, line: int, reason: str, *, events_read: int, truncated: bool) -> None:
-        if not truncated:
-            advice = "the file is damaged or is not a history of format 1: take it again from the run's folder"
+    def __init__(
+        self, path: str, line: int, reason: str, *, events_read: int, truncated: bool, is_newer: bool = False
+    ) -> None:
+        if is_newer:
+            advice = "upgrade brokerlab to judge it"
+        elif not truncated:
+            advice = "the file is damaged or is not one of the lab's histories: take it again from the run's folder"
         elif events_read:
             advice = (
                 "the run was cut short or the copy is incomplete: the events before it can still be read, but the "

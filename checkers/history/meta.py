@@ -8,7 +8,10 @@ from typing import Any, Final
 import msgspec
 
 from checkers.claims import Abilities, Claims, with_typed_remedies
+from checkers.history.event import FORMAT_VERSION, FORMAT_WITH_FEATURES
+from checkers.history.features import unknown_features
 from checkers.history.older_claims import Declared, Described, as_declared, translated
+from checkers.text.escaping import clipped, visible_line
 from checkers.words import Words
 
 
@@ -253,6 +256,9 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     orderly: bool = False
     set_linearizable: bool = False
 
+    features: list[str] = msgspec.field(default_factory=list)
+    """What a reader must know to judge the history. Format 1 lists none, and is judged by all that it contains."""
+
     @cached_property
     def abilities(self) -> Abilities:
         """Return what the system reports and guarantees."""
@@ -340,7 +346,30 @@ UNHELD: Final = {"c5_mode": "strict", "exactly_once": True, "set_linearizable": 
 
 
 class MetaError(ValueError):
-    """The meta event does not have the shape of format 1; the message names the field."""
+    """The meta event cannot be read; the message names the field."""
+
+
+class NewerFormatError(MetaError):
+    """The history has a format or a feature that only a later version knows."""
+
+
+class _Format(msgspec.Struct, frozen=True):
+    """The keys of the meta event that are read first, since a later version may have changed all others."""
+
+    format: int = FORMAT_VERSION
+    features: list[str] | None = None
+
+
+def _check_format(stated: _Format) -> None:
+    """Raise `MetaError` unless this version can judge a history of that format."""
+    if stated.format not in (FORMAT_VERSION, FORMAT_WITH_FEATURES):
+        error = NewerFormatError if stated.format > FORMAT_WITH_FEATURES else MetaError
+        raise error(f"the history is of format {stated.format}; this program reads formats 1 and 2")
+    if stated.format == FORMAT_WITH_FEATURES and stated.features is None:
+        raise MetaError("the history is of format 2, but its meta event has no list of `features`")
+    if unknown := unknown_features(stated.features or ()):
+        names = visible_line(clipped(", ".join(unknown), 200))
+        raise NewerFormatError(f"the history uses features of a later version: {names}")
 
 
 def parse_meta(value: Any) -> Meta:
@@ -353,14 +382,13 @@ def parse_meta(value: Any) -> Meta:
     if isinstance(value, dict):
         value = {**value, "unheld": [name for name, demand in UNHELD.items() if value.get(name) == demand]}
     try:
+        _check_format(msgspec.convert(value, _Format))
         value = translated(value) if is_older else value
         if isinstance(value, dict) and isinstance(value["claims"], dict):
             value = value | {"claims": with_typed_remedies(value["claims"])}
         meta = msgspec.convert(value, Meta)
     except msgspec.ValidationError as error:
-        raise MetaError(f"the meta event is not of format 1: {error}") from error
-    if meta.format != 1:
-        raise MetaError(f"the history is of format {meta.format}; this program reads format 1")
+        raise MetaError(f"the meta event is malformed: {error}") from error
     if is_older:
         return meta
     declared = as_declared(meta.claims)

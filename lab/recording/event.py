@@ -1,10 +1,11 @@
-"""Events of a history, version 1: one JSON object in each line. The field names are those that the checkers read."""
+"""Events of a history: one JSON object in each line. The field names are those that the checkers read."""
 
 from typing import Any, Final
 
 import msgspec
 
 FORMAT: Final = 1
+"""The format with which a recording begins. `merge.write_history` raises it if the events need that."""
 LAB: Final = "lab"
 NEMESIS: Final = "nemesis"
 

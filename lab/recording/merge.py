@@ -3,7 +3,9 @@ numbered."""
 
 import contextlib
 import heapq
+import io
 import os
+import shutil
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from pathlib import Path
@@ -12,6 +14,7 @@ import msgspec
 import zstandard
 
 from checkers.history.compression import LINE_MAX
+from checkers.history.features import FeatureFinder, with_features
 from checkers.safe_files import open_regular, read_regular
 from lab.errors import SetupError
 from lab.recording.event import Event, encode_line
@@ -55,23 +58,48 @@ def _order(item: Event) -> tuple[bool, int, bool]:
 
 def write_history(path: Path, events: Iterable[Event]) -> int:
     """Write events as zstd-compressed JSON lines; return their number. The file appears only when it is complete, even
-    if several processes write it at once."""
+    if several processes write it at once.
+
+    If the events use features of format 2, the meta event gets that format and their names.
+    """
     count = 0
+    features = FeatureFinder()
+    remaining = iter(events)
     temporary = path.with_name(f".{path.name}.{os.getpid()}-{os.urandom(4).hex()}")
     try:
-        with (
-            temporary.open("xb") as raw,
-            zstandard.ZstdCompressor(level=ZSTD_LEVEL, write_checksum=True).stream_writer(raw) as out,
-        ):
-            lines = map(encode_line, events)
-            while batch := list(islice(lines, BATCH_EVENTS)):
-                out.write(b"\n".join(batch) + b"\n")
+        with _new_compressed_file(temporary) as out:
+            while batch := list(islice(remaining, BATCH_EVENTS)):
+                for item in batch:
+                    features.add(item)
+                out.write(b"\n".join(map(encode_line, batch)) + b"\n")
                 count += len(batch)
+        if features.found:
+            _list_features(temporary, features.found)
         temporary.replace(path)
     except BaseException:
         temporary.unlink(missing_ok=True)
         raise
     return count
+
+
+@contextlib.contextmanager
+def _new_compressed_file(path: Path) -> Iterator[zstandard.ZstdCompressionWriter]:
+    compressor = zstandard.ZstdCompressor(level=ZSTD_LEVEL, write_checksum=True)
+    with path.open("xb") as raw, compressor.stream_writer(raw) as out:
+        yield out
+
+
+def _list_features(path: Path, features: Iterable[str]) -> None:
+    """Rewrite a history with its features in the first line. They are known only after the last event, and copying the
+    bytes is much faster than decoding the journals twice."""
+    with io.BufferedReader(zstandard.open(path, "rb")) as lines:
+        first = msgspec.json.decode(lines.readline())
+        if first["f"] != "meta":  # the run ended before its load, and no reader accepts such a file
+            return
+        path.unlink()
+        with _new_compressed_file(path) as out:
+            out.write(encode_line({**first, "value": with_features(first["value"], features)}) + b"\n")
+            shutil.copyfileobj(lines, out)
 
 
 def merge_journals(folder: RunDir, sizes: Mapping[str, int]) -> int:

@@ -389,7 +389,7 @@ def test_a_lab_history_of_another_version_is_refused() -> None:
     """As are gaps and answers of another shape."""
     events = lab_events()
     meta = msgspec.json.encode(Event(0, 0, "lab", "info", "meta", {"format": 9})).decode() + "\n"
-    with pytest.raises(FormatError, match="line 1: the history is of format 9; this program reads format 1"):
+    with pytest.raises(FormatError, match="line 1: the history is of format 9; this program reads formats 1 and 2"):
         imported(meta, "append-log")
     text = "".join(msgspec.json.encode(event).decode() + "\n" for event in events if event.index != 4)
     with pytest.raises(FormatError, match="line 5: event number 4 carries index 5"):

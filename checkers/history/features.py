@@ -1,0 +1,146 @@
+"""The features of history format 2: recorded facts that a reader must know to reach the right verdict.
+
+A history with an operator's command, for example, begins with `"format": 2, "features": ["commands"]`. A reader that
+ignored the command would report the messages that it was allowed to remove as lost, so a reader refuses a history with
+a feature that it does not know. A history without features has format 1.
+
+Whatever is newly recorded and can change a verdict needs an entry in `FEATURES`. Released names keep their meaning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from checkers.drain_rules import DrainRule
+from checkers.history.event import FORMAT_WITH_FEATURES, NEMESIS
+
+FAULT: Final = "(fault)"
+"""In place of an event's name, this stands for every event of the nemesis."""
+
+Condition = Callable[[Mapping[str, Any]], bool]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Feature:
+    """A history has the feature `name` if it has one of the `events` (by their `f`) for which `when` is true.
+
+    With `after`, only events count that follow one of that name. With `claim`, they count only if the meta event has
+    that claim. Several entries may have the same `name`.
+    """
+
+    name: str
+    events: tuple[str, ...]
+    when: Condition = lambda _event: True
+    after: str = ""
+    claim: str = ""
+
+
+def value_at(event: Mapping[str, Any], *path: str) -> Any:
+    """Return what an event's value has under these nested keys; None if one of them is missing."""
+    found = event.get("value")
+    for key in path:
+        found = found.get(key) if isinstance(found, Mapping) else None
+    return found
+
+
+def has_key(*path: str) -> Condition:
+    """Return the condition that an event's value has these nested keys."""
+    return lambda event: value_at(event, *path) is not None
+
+
+def has_effect(effect: str) -> Condition:
+    """Return the condition that a fault's event lists this effect."""
+    return lambda event: effect in (value_at(event, "effects") or ())
+
+
+def _reports_late_beginning(drain_step: Mapping[str, Any]) -> bool:
+    return value_at(drain_step, "rule") == DrainRule.RETAINED and value_at(drain_step, "ok") is False
+
+
+_PROGRAM_OBSERVATIONS: Final = (
+    "program-start",
+    "program-keys",
+    "program-stop",
+    "program-exit",
+    "program-fault",
+    "program-faults-end",
+    "program-wait",
+    "program-obstacle",
+    "program-unproven-store",
+    "program-flow",
+    "program-last-key",
+    "program-reading",
+    "program-pending",
+    "program-kill",
+    "program-habits",
+)
+
+FEATURES: Final = (
+    # Users' programs are judged by observations, and a fault may hit a program without the lab's clients beside it.
+    Feature(name="program-observations", events=_PROGRAM_OBSERVATIONS),
+    Feature(name="program-observations", events=(FAULT,), when=has_key("evidence", "programs")),
+    # A command needs no target and no healing. It may remove messages, and shut a node down.
+    Feature(name="commands", events=(FAULT,), when=has_effect("runs-command")),
+    # A step that stops the load is no fault, and its time is no downtime.
+    Feature(name="idle-load", events=(FAULT,), when=has_effect("stops-load")),
+    # A change of a topic excuses no outage, and may add queues to the routes.
+    Feature(name="topic-changes", events=(FAULT,), when=has_effect("alters-topic")),
+    Feature(name="topic-changes", events=(FAULT,), when=has_effect("adds-partitions")),
+    # A step whose request alone is proven has tested nothing.
+    Feature(name="unconfirmed-steps", events=(FAULT,), when=has_key("evidence", "unknown_outcome")),
+    # A cluster that served only after a restart has not recovered, although the final read succeeds.
+    Feature(name="restart-after-hang", events=("hang", "operator-restart")),
+    # A crash has taken a topic or a consumer group, although no message need be missing.
+    Feature(name="vanished-metadata", events=("vanished",)),
+    Feature(name="vanished-metadata", events=("group-created",), after=FAULT),
+    # The claims or the plan may excuse a failed start after a crash, up to the bound `repairs`.
+    Feature(name="repairs", events=("failed-start",), after="crash"),
+    Feature(name="repairs", events=("meta",), when=has_key("bounds", "repairs")),
+    # The claim `cleanup` and the disks' usage decide whether a log that begins late has lost messages.
+    Feature(name="cleanup", events=("drain-step",), when=_reports_late_beginning, claim="cleanup"),
+    # A run whose stores did not age as planned is not valid.
+    Feature(name="incomplete-aging", events=("aging",), when=lambda event: bool(value_at(event, "lacking"))),
+)
+
+
+def unknown_features(names: Iterable[str]) -> list[str]:
+    """Return those of a history's features that this version cannot judge."""
+    return sorted(set(names) - {feature.name for feature in FEATURES})
+
+
+def with_features(meta: Mapping[str, Any], names: Iterable[str]) -> dict[str, Any]:
+    """Return the value of a meta event that lists these features too, in a format that has features."""
+    version = max(meta.get("format", 1), FORMAT_WITH_FEATURES)
+    return {**meta, "format": version, "features": sorted({*meta.get("features", ()), *names})}
+
+
+class FeatureFinder:
+    """Collects in `found` the features of a history, whose events it is shown in their order."""
+
+    def __init__(self) -> None:
+        self.found: set[str] = set()
+        self._meta: Mapping[str, Any] = {}
+        self._seen_events: set[str] = set()
+        self._features_by_event: dict[str, list[Feature]] = {}
+        for feature in FEATURES:
+            for name in feature.events:
+                self._features_by_event.setdefault(name, []).append(feature)
+
+    def add(self, event: Mapping[str, Any]) -> None:
+        """Note the features that the next event uses."""
+        process = event.get("process")
+        name = FAULT if isinstance(process, str) and process.startswith(NEMESIS) else event.get("f", "")
+        if name == "meta":
+            self._meta = event
+        for feature in self._features_by_event.get(name, ()):
+            if self._can_occur(feature) and feature.when(event):
+                self.found.add(feature.name)
+        self._seen_events.add(name)
+
+    def _can_occur(self, feature: Feature) -> bool:
+        """Return whether the events so far meet a feature's `after` and `claim`."""
+        if feature.after and feature.after not in self._seen_events:
+            return False
+        return not feature.claim or value_at(self._meta, "claims", feature.claim) is not None
