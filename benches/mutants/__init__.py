@@ -1,0 +1,5 @@
+"""`make mutants`: measure whether the tests notice one-line bugs in the code that decides verdicts.
+
+The tests are collected once, and each mutant runs in a fork of that process, in which the changed function replaces
+the loaded one. No source file is written.
+"""

@@ -1,0 +1,151 @@
+"""The one-line changes that can be made to a source file."""
+
+from __future__ import annotations
+
+import ast
+import copy
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import TypeVar
+
+from benches.mutants.sources import Place, Source, functions_in
+
+Node = TypeVar("Node", bound=ast.AST)
+Changes = Iterator[tuple[str, ast.AST]]
+"""The kinds of change of one node, each with the node that replaces it."""
+
+
+def _both_ways(*pairs: tuple[type[ast.AST], type[ast.AST]]) -> dict[type[ast.AST], type[ast.AST]]:
+    return dict(pairs) | {second: first for first, second in pairs}
+
+
+NEGATIONS = _both_ways(
+    (ast.Eq, ast.NotEq), (ast.Is, ast.IsNot), (ast.In, ast.NotIn), (ast.Lt, ast.GtE), (ast.Gt, ast.LtE)
+)
+BOUNDARIES = _both_ways((ast.Lt, ast.LtE), (ast.Gt, ast.GtE))
+OPERATORS = _both_ways((ast.And, ast.Or), (ast.BitAnd, ast.BitOr), (ast.Add, ast.Sub), (ast.Mult, ast.Div))
+FUNCTIONS = {"all": "any", "any": "all", "min": "max", "max": "min", "minimum": "maximum", "maximum": "minimum"}
+TIMES = {"begin": "end", "end": "begin"}
+LEVELS = {"VIOLATION": "NOTE", "NOTE": "VIOLATION", "TRUE": "FALSE", "FALSE": "TRUE"}
+PROOF = re.compile(r"prove|_check_(injected|healed)|_run_half")
+"""The functions of the nemesis with which the proofs of faults begin."""
+
+
+@dataclass(frozen=True)
+class Mutant:
+    """One change: `after` replaces the node `before`, which belongs to the statement at `place`."""
+
+    source: Source
+    place: Place
+    kind: str
+    before: ast.expr | ast.stmt
+    after: ast.AST
+
+    def __str__(self) -> str:
+        position = f"{self.source.path}:{self.before.lineno}:{self.before.col_offset + 1}"
+        return f"{position}: {ast.unparse(self.before)}  ->  {ast.unparse(self.after)}"
+
+    def install(self) -> None:
+        """Make the change in this process, which cannot be undone."""
+        _Replacement(self).visit(self.source.tree)
+        self.source.install()
+
+
+@dataclass
+class _Replacement(ast.NodeTransformer):
+    mutant: Mutant
+
+    def visit(self, node: ast.AST) -> ast.AST:
+        return self.mutant.after if node is self.mutant.before else self.generic_visit(node)
+
+
+def _copy_with(node: Node, **fields: object) -> Node:
+    changed = copy.copy(node)
+    vars(changed).update(fields)
+    return changed
+
+
+def _comparison_changes(node: ast.Compare) -> Changes:
+    for kind, replacements in (("negation", NEGATIONS), ("boundary", BOUNDARIES)):
+        for index, operator in enumerate(node.ops):
+            if replacement := replacements.get(type(operator)):
+                yield kind, _copy_with(node, ops=[*node.ops[:index], replacement(), *node.ops[index + 1 :]])
+
+
+def _operation_changes(node: ast.AST) -> Changes:
+    if isinstance(node, ast.BoolOp | ast.BinOp | ast.AugAssign) and type(node.op) in OPERATORS:
+        yield "operator", _copy_with(node, op=OPERATORS[type(node.op)]())
+    match node:
+        case ast.Compare():
+            yield from _comparison_changes(node)
+        case ast.BoolOp(values=operands):
+            for dropped in operands:
+                rest = [operand for operand in operands if operand is not dropped]
+                yield "dropped operand", _copy_with(node, values=rest) if len(rest) > 1 else rest[0]
+        case ast.BinOp(op=ast.BitAnd() | ast.BitOr()):
+            yield "dropped operand", node.left
+            yield "dropped operand", node.right
+        case ast.UnaryOp(op=ast.Not() | ast.Invert()):
+            yield "negation", node.operand
+
+
+def _value_changes(node: ast.AST) -> Changes:
+    match node:
+        case ast.Constant(value=bool(truth)):
+            yield "constant", ast.Constant(not truth)
+        case ast.Constant(value=int(number)):
+            yield "constant", ast.Constant(number + 1)
+        case ast.Name(id=name, ctx=ast.Load()) if name in FUNCTIONS:
+            yield "opposite", _copy_with(node, id=FUNCTIONS[name])
+        case ast.Attribute(attr=name, ctx=ast.Load()):
+            prefix, separator, last_word = name.rpartition("_")
+            if last_word in TIMES:
+                yield "opposite", _copy_with(node, attr=prefix + separator + TIMES[last_word])
+            elif opposite := FUNCTIONS.get(name) or LEVELS.get(name):
+                yield "opposite", _copy_with(node, attr=opposite)
+
+
+def _flow_changes(node: ast.AST, parent: ast.AST | None) -> Changes:
+    if isinstance(node, ast.Continue):
+        yield "only the first", ast.Break()
+    elif isinstance(node, ast.Expr | ast.Raise | ast.Break):
+        yield "dropped statement", ast.Pass()
+    elif isinstance(parent, ast.If | ast.IfExp) and node is parent.test:
+        yield "dropped branch", ast.BoolOp(ast.And(), [parent.test, ast.Constant(False)])
+    elif isinstance(parent, ast.For | ast.comprehension) and node is parent.iter:
+        as_list = ast.List([ast.Starred(parent.iter, ast.Load())], ast.Load())
+        yield "only the first", ast.Subscript(as_list, ast.Slice(upper=ast.Constant(1)), ast.Load())
+
+
+def _parts(node: ast.AST, parent: ast.AST | None = None) -> Iterator[tuple[ast.expr | ast.stmt, ast.AST | None]]:
+    """Yield a statement and its expressions, each with its parent. Annotations and assertions compute no result."""
+    if isinstance(node, ast.Assert) or (isinstance(node, ast.keyword) and node.arg == "strict"):
+        return
+    if isinstance(node, ast.expr | ast.stmt):
+        yield node, parent
+    annotations = (getattr(node, "annotation", None), getattr(node, "returns", None))
+    for child in ast.iter_child_nodes(node):
+        if not isinstance(child, ast.stmt) and child not in annotations:
+            yield from _parts(child, node)
+
+
+def _proof_functions(tree: ast.Module) -> set[str]:
+    """Return the functions of a file that prove a fault, and those of the same file which they use."""
+    functions = dict(functions_in(tree))
+    proofs = [name for name in functions if PROOF.search(name)]
+    for proof in proofs:
+        used = {getattr(node, "id", None) or getattr(node, "attr", None) for node in ast.walk(functions[proof])}
+        proofs.extend([name for name, function in functions.items() if function.name in used and name not in proofs])
+    return set(proofs)
+
+
+def mutants_of(source: Source) -> Iterator[Mutant]:
+    """Yield every mutant of the functions of a file; in the nemesis, only those of the proofs."""
+    proofs = _proof_functions(source.tree) if source.path.startswith("nemesis/") else None
+    for place, statement in source.statements():
+        if proofs is not None and place.function not in proofs:
+            continue
+        for node, parent in _parts(statement):
+            for kind, after in (*_operation_changes(node), *_value_changes(node), *_flow_changes(node, parent)):
+                yield Mutant(source, place, kind, node, after)

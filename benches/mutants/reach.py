@@ -1,0 +1,126 @@
+"""Measures which statements each test reaches, and keeps the result for later calls.
+
+Each statement sets a byte in shared memory. Unlike the tracer of coverage.py, this does not slow down the code of
+other files, in which simulations spend most of their time.
+"""
+
+from __future__ import annotations
+
+import ast
+import functools
+import inspect
+import itertools
+import mmap
+import os
+import time
+import zlib
+from collections.abc import Generator
+from pathlib import Path
+
+import msgspec
+import numpy as np
+import pytest
+
+from benches.mutants.forks import exit_code_of, passes
+from benches.mutants.sources import Place, Source
+
+HITS = "_reached_statements"
+_source_of = functools.cache(inspect.getsource)
+
+
+class Reach(msgspec.Struct):
+    """The measurement of one test. `statements` has one bit for each place of its file of measurements, compressed."""
+
+    test: str
+    checksum: int
+    passed: bool
+    cpu_s: float
+    statements: bytes
+
+
+def checksum_of(test: pytest.Item) -> int:
+    """Return a checksum of the test's function, and of the files among its parameters, such as a script."""
+    assert isinstance(test, pytest.Function)
+    checksum = zlib.crc32(_source_of(test.function).encode())
+    parameters = test.callspec.params.values() if hasattr(test, "callspec") else ()
+    for parameter in parameters:
+        if isinstance(parameter, Path) and parameter.is_file():
+            checksum = zlib.crc32(parameter.read_bytes(), checksum)
+    return checksum
+
+
+def _cpu_s() -> float:
+    times = os.times()
+    return time.process_time() + times.children_user + times.children_system
+
+
+class _Probes(ast.NodeTransformer):
+    """Puts an assignment to the shared memory before each statement that has a number."""
+
+    def __init__(self, numbers: dict[ast.AST, int]) -> None:
+        self.numbers = numbers
+
+    def visit(self, node: ast.AST) -> ast.AST | list[ast.AST]:
+        if not isinstance(node, ast.expr):
+            self.generic_visit(node)
+        if node not in self.numbers:
+            return node
+        byte = ast.Subscript(ast.Name(HITS, ast.Load()), ast.Constant(self.numbers[node]), ast.Store())
+        return [ast.copy_location(ast.Assign([byte], ast.Constant(1)), node), node]
+
+
+class _Recorder:
+    """Installs the probes, and appends the measurement of each test to a file that begins with the list of places."""
+
+    def __init__(self, sources: list[Source], file: Path) -> None:
+        places: list[Place] = []
+        for source in sources:
+            numbers: dict[ast.AST, int] = {}
+            for place, statement in source.statements():
+                numbers[statement] = len(places)
+                places.append(place)
+            _Probes(numbers).visit(source.tree)
+            source.install()
+        memory = mmap.mmap(-1, len(places))
+        for source in sources:
+            setattr(source.module, HITS, memory)
+        self.hits = np.frombuffer(memory, np.uint8)
+        self.hits_of_fixture: dict[str, np.typing.NDArray[np.uint8]] = {}
+        self.file = file
+        file.write_bytes(msgspec.json.encode(places) + b"\n")
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_fixture_setup(self, fixturedef: pytest.FixtureDef[object]) -> Generator[None, object, object]:
+        """Keep what a shared fixture reaches, since it counts for each test that uses the fixture."""
+        value = yield
+        if fixturedef.scope != "function":
+            self.hits_of_fixture[fixturedef.argname] = self.hits.copy()
+        return value
+
+    def record(self, tests: list[pytest.Item]) -> int:
+        for test, following in itertools.zip_longest(tests, tests[1:]):
+            self.hits[:] = 0
+            before = _cpu_s()
+            passed = passes(test, following)
+            cpu_s = _cpu_s() - before
+            for name in self.hits_of_fixture.keys() & getattr(test, "fixturenames", ()):
+                self.hits |= self.hits_of_fixture[name]
+            statements = zlib.compress(np.packbits(self.hits, bitorder="little").tobytes())
+            reach = Reach(test.nodeid, checksum_of(test), passed, cpu_s, statements)
+            with self.file.open("ab") as file:
+                file.write(msgspec.json.encode(reach) + b"\n")
+        return 0
+
+
+def measure(tests: list[pytest.Item], sources: list[Source], folder: Path) -> None:
+    """Run `tests`, those of each file in a fork of their own, and add a file of measurements to `folder`."""
+
+    def record_all() -> int:
+        recorder = _Recorder(sources, folder / f"reach-{time.time_ns()}.jsonl")
+        tests[0].config.pluginmanager.register(recorder)
+        for _, of_file in itertools.groupby(tests, key=lambda test: test.path):
+            exit_code_of(functools.partial(recorder.record, list(of_file)))
+        return 0
+
+    if exit_code_of(record_all):
+        raise RuntimeError("the tests could not be measured")

@@ -1,0 +1,88 @@
+"""Chooses the tests for a mutant from the stored measurements, and orders them so that a failure comes early."""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections import Counter, defaultdict
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from benches.mutants.reach import Reach, checksum_of
+from benches.mutants.sources import Place
+
+SETUP_S = 0.01
+"""About what it costs to go from one file of tests to another."""
+
+
+class _Masks:
+    """The bits that stand for each statement, function and source file in one file of measurements."""
+
+    def __init__(self, places: list[Place]) -> None:
+        self.of_place: dict[Place, int] = defaultdict(int)
+        self.of_function: dict[tuple[str, str], int] = defaultdict(int)
+        self.of_file: dict[str, int] = defaultdict(int)
+        for number, place in enumerate(places):
+            self.of_place[place] |= 1 << number
+            self.of_function[place.path, place.function] |= 1 << number
+            self.of_file[place.path] |= 1 << number
+
+    def nearest(self, place: Place) -> int:
+        """Return the bits of a statement. If it is newer than the measurement, return those of its function, of its
+        file, or all."""
+        return self.of_place[place] or self.of_function[place.path, place.function] or self.of_file[place.path] or -1
+
+
+@dataclass(frozen=True)
+class MeasuredTest:
+    """A collected test with its CPU time, and the bits of the statements that it reaches."""
+
+    item: pytest.Item
+    cpu_s: float
+    statements: int
+    masks: _Masks
+
+
+def _words(name: str) -> set[str]:
+    return {word[:5] for word in re.findall(r"[a-z]{4,}", name)}
+
+
+class Selection:
+    """The collected tests that have passed a measurement in `folder`, and have not been edited since."""
+
+    def __init__(self, items: list[pytest.Item], folder: Path) -> None:
+        checksums = {item.nodeid: checksum_of(item) for item in items}
+        by_name = {item.nodeid: item for item in items}
+        self.tests: dict[str, MeasuredTest] = {}
+        self.catches: Counter[tuple[str, str]] = Counter()
+        """How many mutants of a source file a test has caught."""
+        for file in sorted(folder.glob("reach-*.jsonl")):
+            places, *lines = file.read_bytes().splitlines()
+            masks = _Masks(msgspec.json.decode(places, type=list[Place]))
+            for line in lines:
+                reach = msgspec.json.decode(line, type=Reach)
+                if reach.passed and reach.checksum == checksums.get(reach.test):
+                    statements = int.from_bytes(zlib.decompress(reach.statements), "little")
+                    self.tests[reach.test] = MeasuredTest(by_name[reach.test], reach.cpu_s, statements, masks)
+        self.unmeasured = [item for item in items if item.nodeid not in self.tests]
+
+    def tests_for(self, place: Place) -> list[MeasuredTest]:
+        """Return the tests that reach a statement. A test comes early if it is cheap, is named like the source file,
+        has caught mutants of it, or reaches other statements of it than the tests before."""
+        subject = _words(Path(place.path).stem)
+        reaching = [test for test in self.tests.values() if test.statements & test.masks.nearest(place)]
+        costs = {}
+        for test in reaching:
+            name = test.item.nodeid
+            shared_words = sum(word in name for word in subject)
+            closeness = 1 + 10 * shared_words**2 + 20 * min(self.catches[place.path, name], 3)
+            costs[name] = (test.cpu_s + SETUP_S) / closeness
+        seen: Counter[int] = Counter()
+        for test in sorted(reaching, key=lambda test: costs[test.item.nodeid]):
+            in_file = test.statements & test.masks.of_file[place.path]
+            seen[in_file] += 1
+            costs[test.item.nodeid] *= seen[in_file]
+        return sorted(reaching, key=lambda test: costs[test.item.nodeid])

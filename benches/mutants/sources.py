@@ -1,0 +1,96 @@
+"""The source files that decide verdicts, and how a changed syntax tree takes effect in the running process."""
+
+from __future__ import annotations
+
+import ast
+import gc
+import importlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from types import CodeType, FunctionType, ModuleType
+
+PATTERNS = (
+    "checkers/checks/**/*.py",
+    "checkers/facts/**/*.py",
+    "checkers/programs/*.py",
+    "checkers/run_verdict.py",
+    "lab/run/drain*.py",
+    "lab/run/readiness.py",
+    "lab/workloads/draining.py",
+    "nemesis/*.py",
+)
+Function = ast.FunctionDef | ast.AsyncFunctionDef
+
+
+@dataclass(frozen=True)
+class Place:
+    """Identifies a statement by its first line, and not by its number, so that it outlasts edits around it."""
+
+    path: str
+    function: str
+    first_line: str
+
+
+@dataclass(frozen=True)
+class Source:
+    """A source file, with its module and the function objects that were made from it."""
+
+    path: str
+    text: str
+    tree: ast.Module
+    module: ModuleType
+    functions: list[FunctionType]
+
+    def statements(self) -> Iterator[tuple[Place, ast.stmt]]:
+        """Yield each statement inside the functions of this file."""
+        lines = self.text.split("\n")
+        for name, function in functions_in(self.tree):
+            for node in ast.walk(function):
+                if isinstance(node, ast.stmt) and node is not function and not _is_docstring(node):
+                    yield Place(self.path, name, lines[node.lineno - 1].strip()), node
+
+    def install(self) -> None:
+        """Give each loaded function the code that it has now in `tree`. Importing the module again would not reach the
+        functions that other modules have imported by name."""
+        compiled = compile(ast.fix_missing_locations(self.tree), str(self.module.__file__), "exec", dont_inherit=True)
+        codes = {(code.co_qualname, code.co_firstlineno): code for code in _codes_in(compiled)}
+        for function in self.functions:
+            loaded = function.__code__
+            code = codes.get((loaded.co_qualname, loaded.co_firstlineno))
+            if code is not None and code.co_name != "<lambda>" and code.co_freevars == loaded.co_freevars:
+                function.__code__ = code
+
+
+def functions_in(scope: ast.Module | ast.ClassDef, prefix: str = "") -> Iterator[tuple[str, Function]]:
+    """Yield the functions and methods of a module with their qualified names."""
+    for node in scope.body:
+        if isinstance(node, ast.ClassDef):
+            yield from functions_in(node, f"{prefix}{node.name}.")
+        elif isinstance(node, Function):
+            yield prefix + node.name, node
+
+
+def _is_docstring(statement: ast.stmt) -> bool:
+    return isinstance(statement, ast.Expr) and isinstance(statement.value, ast.Constant)
+
+
+def _codes_in(code: CodeType) -> Iterator[CodeType]:
+    yield code
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _codes_in(constant)
+
+
+def load_sources(patterns: tuple[str, ...]) -> list[Source]:
+    """Import the files below the working directory that match one of `patterns`, and return them."""
+    paths = {path for pattern in patterns for path in Path().glob(pattern) if not path.name.startswith("__")}
+    by_file = {}
+    for path in sorted(paths):
+        module = importlib.import_module(".".join(path.with_suffix("").parts))
+        text = path.read_text()
+        by_file[module.__file__] = Source(str(path), text, ast.parse(text), module, [])
+    for candidate in gc.get_objects():
+        if type(candidate) is FunctionType and candidate.__code__.co_filename in by_file:
+            by_file[candidate.__code__.co_filename].functions.append(candidate)
+    return list(by_file.values())

@@ -1,0 +1,87 @@
+"""Runs the tests of one mutant until one of them fails."""
+
+from __future__ import annotations
+
+import ctypes
+import functools
+import itertools
+import mmap
+import signal
+import time
+
+import msgspec
+
+from benches.mutants.changes import Mutant
+from benches.mutants.forks import BROKEN, exit_code_of, passes
+from benches.mutants.selection import MeasuredTest
+
+HANG_S = 30
+"""A test hangs if it takes this much longer than 50 times its usual CPU time."""
+LOOP_S = 2
+"""A test loops if it takes this much more than 5 times its usual CPU time."""
+
+
+class Outcome(msgspec.Struct):
+    """The result of one mutant. `caught_by` is empty for a survivor, which has passed `tests_run` tests."""
+
+    mutant: str
+    path: str
+    kind: str
+    caught_by: str
+    tests_run: int
+    tests_reaching: int
+
+
+def _run(mutant: Mutant | None, tests: list[MeasuredTest], cpu_s: float, passed: ctypes.c_int) -> int:
+    """Return 1 if a test fails, and 0 if none has failed by the end of `cpu_s`. A signal ends one that is stuck."""
+    if mutant is not None:
+        mutant.install()
+    limit = time.process_time() + cpu_s
+    for test, following in itertools.zip_longest(tests, tests[1:]):
+        if time.process_time() > limit:
+            break
+        signal.setitimer(signal.ITIMER_PROF, LOOP_S + 5 * test.cpu_s)
+        signal.setitimer(signal.ITIMER_REAL, HANG_S + 50 * test.cpu_s)
+        if not passes(test.item, following.item if following else None):
+            return 1
+        passed.value += 1
+    return 0
+
+
+class Trials:
+    """Tries mutants, each for about `cpu_s` seconds at most."""
+
+    def __init__(self, cpu_s: float) -> None:
+        self.cpu_s = cpu_s
+        self.passes_unchanged: dict[str, bool] = {}
+
+    def _first_failure(self, mutant: Mutant | None, tests: list[MeasuredTest]) -> tuple[int, MeasuredTest | None]:
+        """Return how many tests have passed, and the test that has failed."""
+        passed = ctypes.c_int.from_buffer(mmap.mmap(-1, ctypes.sizeof(ctypes.c_int)))
+        code = exit_code_of(functools.partial(_run, mutant, tests, self.cpu_s, passed))
+        if code == BROKEN:
+            raise RuntimeError(f"the tests could not be run for {mutant}")
+        return passed.value, tests[passed.value] if code else None
+
+    def _catches(self, test: MeasuredTest, mutant: Mutant, ran_first: bool) -> bool:
+        """Return whether the mutant is the cause of a failure: the test passes without it, and fails with it also
+        if no other test has run before."""
+        name = test.item.nodeid
+        if name not in self.passes_unchanged:
+            self.passes_unchanged[name] = self._first_failure(None, [test])[1] is None
+        return self.passes_unchanged[name] and (ran_first or self._first_failure(mutant, [test])[1] is not None)
+
+    def outcome(self, mutant: Mutant, tests: list[MeasuredTest]) -> Outcome:
+        """Run `tests` in their order with the mutant."""
+        outcome = Outcome(str(mutant), mutant.source.path, mutant.kind, "", 0, len(tests))
+        remaining = [test for test in tests if self.passes_unchanged.get(test.item.nodeid, True)]
+        while remaining:
+            passed, failed = self._first_failure(mutant, remaining)
+            outcome.tests_run += passed
+            if failed is None:
+                break
+            if self._catches(failed, mutant, ran_first=passed == 0):
+                outcome.caught_by = failed.item.nodeid
+                break
+            remaining = remaining[passed + 1 :]
+        return outcome
