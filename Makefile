@@ -16,7 +16,7 @@ IN_PARALLEL := --no-print-directory --jobs=3 --output-sync=target
 # an expression of markers that narrows test-clusters and test-others
 MARKED :=
 
-.PHONY: model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
+.PHONY: mutants model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
@@ -37,7 +37,7 @@ lint: tools ## ruff on everything, mypy strict on the source, import contracts
 unit: install ## the tests that need no namespaces and no Java
 	$(PYTEST) -n 4 -m "not live and not interop" --ignore=tests/compiled
 
-test: tools ## lint, the quick unit and simulated tests, and a sample of real runs; three to four minutes on two cores
+test: tools ## lint, the quick unit and simulated tests, and a sample of real runs; four to five minutes on two cores
 	@$(MAKE) $(IN_PARALLEL) MARKED='not slow' CLUSTER_JOBS=2 test-clusters lint test-others
 
 test-slow: tools ## the tests marked slow: most real runs, other projects' clients, the browser and long simulations
@@ -53,7 +53,7 @@ test-clusters: bytecode
 test-others: bytecode
 	$(LOW_PRIORITY) env $(PYTEST) -n 4 -m '$(MARKED)' $(OTHERS)
 
-test-headlines: tools ## one real run each of NATS, Kafka, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut; four draws of make forecasts, and one pair of make track-record
+test-headlines: tools ## one real run each of NATS, Kafka, RabbitMQ, Apache RocketMQ, gRPC load, a Go program, the partition matrix and a power cut; four draws of make forecasts, and one pair of make track-record
 	BROKERLAB_THOROUGH=1 $(PYTEST) -n 2 -m headline $(CLUSTERS)
 
 coverage: tools ## the lines and branches that the tests without clusters reach, in build/coverage/index.html; TESTS=… picks others
@@ -82,6 +82,9 @@ kafka nats rabbitmq rocketmq valkey: ## bring that server and its client library
 
 model: tools ## compare the lab's answers with the record of a model broker; SEEDS=10000 FIRST=300, or SEED=7 to show one
 	$(BIN)/python -m tests.model $(addprefix --seeds=,$(SEEDS)) $(addprefix --first=,$(FIRST)) $(addprefix --seed=,$(SEED))
+
+mutants: tools ## make one-line changes in the code that decides verdicts, and list those that no test notices; SEED=7 COUNT=100 ONLY=facts/drain (goes on where it was)
+	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m benches.mutants $(addprefix --seed=,$(SEED)) $(addprefix --count=,$(COUNT)) $(addprefix --only=,$(ONLY)) $(ARGS)
 
 soak: install ## 20 runs with different seeds and mixed faults; all must be valid and leave nothing behind
 	$(BIN)/python -m lab.campaigns.soak

@@ -41,7 +41,7 @@ def postgres():
         pytest.skip("the example needs root and Debian's postgresql-15")
 
 
-@pytest.mark.parametrize("fault", ["kill", "partition", "power"])
+@pytest.mark.parametrize("fault", [pytest.param("kill", marks=pytest.mark.headline), "partition", "power"])
 def test_a_quorum_queue_keeps_what_it_confirms(fault, rabbitmq, tmp_path):
     judged = lab(tmp_path, "run", f"rabbitmq-{fault}")
     assert (judged.code, "Traceback" in judged.out + judged.err) == (0, False), str(judged)

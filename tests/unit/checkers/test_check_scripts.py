@@ -23,8 +23,6 @@ import json
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 from checkers.check_names import code_of
 from checkers.explanation.loss_faults import explained_losses
 from checkers.facts.facts import Facts, gather
@@ -177,7 +175,6 @@ def render_record(record: Record, events: list[Event]) -> list[str]:
     return lines + [f"  {reason.text}" for reason in record.typed_reasons if not reason.finding]
 
 
-@pytest.mark.slow_after_first
 @scripts_in("checks")
 def test_script(path: Path, tmp_path: Path) -> None:
     check_script(path, Script(tmp_path, path.parent.name).do)
