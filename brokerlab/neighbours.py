@@ -2,14 +2,30 @@
 the same name."""
 
 import importlib.util
+import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
+from types import ModuleType
 from typing import Final
 
 PACKAGES: Final = ("checkers", "lab", "nemesis", "nodes")
 HOME: Final = Path(__file__).resolve().parents[1]
+RENAME: Final = "rename it or move it into another package, and change its imports"
+
+
+def is_own_file(path: str | Path) -> bool:
+    """Return whether a path lies in one of brokerlab's packages."""
+    resolved = Path(path).resolve()
+    return any(resolved.is_relative_to(HOME / name) for name in ("brokerlab", *PACKAGES))
+
+
+def own_module(name: str) -> ModuleType | None:
+    """Return the module of this name if it has been imported and is brokerlab's. This imports nothing."""
+    module = sys.modules.get(name)
+    file = getattr(module, "__file__", None)
+    return module if isinstance(file, str) and is_own_file(file) else None
 
 
 def check_not_shadowed() -> None:
@@ -19,12 +35,35 @@ def check_not_shadowed() -> None:
         spec = imported.__spec__ if imported is not None else importlib.util.find_spec(name)
         origins = [] if spec is None else [spec.origin, *(spec.submodule_search_locations or ())]
         path = next((Path(origin).resolve() for origin in origins if origin), None)
-        if path is None or HOME not in path.parents:
+        if path is None or not is_own_file(path):
             raise ImportError(
-                f"{path or name} hides the package {name} of brokerlab: rename it, move it into another package, "
-                "or remove its folder from Python's import path (use `pytest --import-mode=importlib`, "
-                "not `python -m pytest`)"
+                f"{path or name} hides the package {name} of brokerlab: {RENAME}. "
+                "One Python process cannot import both; `lab try` tests a program without importing it."
             )
+
+
+def hidden_modules(project: Path) -> Iterator[str]:
+    """Yield an explanation for each module, in the folder ``project`` or on the import path, in whose place this
+    process has imported a package of brokerlab."""
+    folders = dict.fromkeys(Path(folder).resolve() for folder in (project, *sys.path))
+    for name in filter(own_module, PACKAGES):
+        for folder in folders:
+            for path in (folder / f"{name}.py", folder / name):
+                if not is_own_file(path) and _has_python_code(path):
+                    yield _hidden_text(name, path)
+
+
+def _has_python_code(path: Path) -> bool:
+    return os.path.isfile(path) if path.suffix else os.path.isdir(path) and any(path.rglob("*.py"))
+
+
+def _hidden_text(name: str, path: Path) -> str:
+    steps = f"have {path.parent} in pytest's `pythonpath`"
+    if path.is_dir() and not (path / "__init__.py").exists():  # Python prefers any package that has this file
+        steps = f"create {path / '__init__.py'} and {steps}"
+    return (
+        f"the package {name} of brokerlab hides {path}: {RENAME}. If no test uses brokerlab, it is enough to {steps}."
+    )
 
 
 class _OwnPackages:

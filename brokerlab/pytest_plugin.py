@@ -5,21 +5,27 @@
         with brokerlab.cluster(mode="dledger", topics=["orders"]) as cluster:
             ...
 
-No module of the lab is imported before a test uses the fixture.
+Pytest loads the plugin for every test of the environment. It therefore imports no module of the lab before a test uses
+the fixture, and recognizes the lab's objects by their type and its modules by their path, never by name alone.
 """
 
 from __future__ import annotations
 
+import os
+import re
 import subprocess
+import sys
 import warnings
 from collections import Counter
 from collections.abc import Iterator
 from itertools import dropwhile
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NoReturn, cast
 
 import pytest
+
+from brokerlab.neighbours import HOME, check_not_shadowed, clashes, hidden_modules, is_own_file, own_module
 
 if TYPE_CHECKING:
     from lab.cluster_server.cluster_pool import ClusterPool
@@ -40,8 +46,8 @@ _LACKING: Final = "lab.commands.missing_abilities"
 _SETUP_FAILED: Final = 4
 USER_ERROR_MODULES: Final = ("lab.errors", "nodes.client.results")
 """The modules of errors whose messages are written for users."""
-LAB_PACKAGES: Final = ("brokerlab", "lab", "nodes", "asyncio", "concurrent", "contextlib", "queue", "threading")
-"""Packages whose frames are cut off the traceback of such an error."""
+STANDARD_LIBRARY: Final = Path(subprocess.__file__).parent
+_KEEPS_ASSERTIONS: Final = pytest.StashKey[bool]()
 _CLUSTERS: Final = pytest.StashKey["ClusterPool"]()
 _LACKS: Final = pytest.StashKey[dict[tuple[str, ...], str]]()
 
@@ -73,9 +79,22 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
 
 
-def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
-    """Act before the first conftest.py, which may import the lab."""
+@pytest.hookimpl(wrapper=True)
+def pytest_load_initial_conftests(early_config: pytest.Config) -> Any:
+    """Act before the first conftest.py, which may import the lab. If its import fails, pytest ends without a summary,
+    so clashes of names are explained here."""
     _keep_assertions(early_config)
+    try:
+        return (yield)
+    except Exception as error:
+        if isinstance(error.__cause__, ImportError | AttributeError):
+            sys.stderr.writelines(f"{line}\n" for line in _clash_lines(early_config))
+        raise
+
+
+def _clash_lines(config: pytest.Config) -> list[str]:
+    """Return a line for each package or module that has the name of one of brokerlab's."""
+    return [f"brokerlab: {clash}" for clash in (*clashes(), *hidden_modules(config.rootpath))]
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -93,6 +112,9 @@ def _keep_assertions(config: pytest.Config) -> None:
     seconds, and no test needs it. There is no public option against it. If these private attributes change, imports
     only become slower.
     """
+    if _KEEPS_ASSERTIONS in config.stash:  # a conftest.py may since have asked for the rewriting of its own `checkers`
+        return
+    config.stash[_KEEPS_ASSERTIONS] = True
     hook = getattr(config.pluginmanager, "rewrite_hook", None)
     getattr(hook, "_must_rewrite", set()).difference_update(("lab", "nodes", "nemesis", "checkers"))
     getattr(hook, "_marked_for_rewrite_cache", {}).clear()
@@ -101,17 +123,24 @@ def _keep_assertions(config: pytest.Config) -> None:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Skip a test if the machine lacks an ability that its marker names."""
     names = tuple(
-        ability for marker, (abilities, _) in NEEDS.items() if item.get_closest_marker(marker) for ability in abilities
+        ability for marker, (abilities, _) in NEEDS.items() if _has_own_marker(item, marker) for ability in abilities
     )
     if names and (lacking := _lacking(item.config, names)):
         _skip_or_fail(item.config, lacking)
 
 
+def _has_own_marker(item: pytest.Item, name: str) -> bool:
+    """Return whether a test has this marker of the plugin. If the project declares a marker of the same name, it counts
+    only for tests with the fixture."""
+    if item.get_closest_marker(name) is None:
+        return False
+    declarations = [line for line in item.config.getini("markers") if re.match(rf"{name}\b", line)]
+    return len(declarations) == 1 or "brokerlab" in getattr(item, "fixturenames", ())
+
+
 @pytest.fixture(scope="session")
 def brokerlab(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterPool]:
     """Clusters for tests: `with brokerlab.cluster(topics=["orders"]) as cluster`."""
-    from brokerlab.neighbours import check_not_shadowed
-
     try:
         check_not_shadowed()
     except ImportError as error:
@@ -157,8 +186,14 @@ def brokerlab(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathF
 def pytest_assertrepr_compare(op: str, left: object, right: object) -> list[str] | None:
     """Explain lost messages in the failed comparison: which they are, when they were acknowledged, and which faults
     were active then."""
-    explanation: Any = getattr(left, "explained", None) or getattr(right, "explained", None)
-    return explanation.splitlines() if op == "==" and isinstance(explanation, str) else None
+    messages = own_module("lab.programs.messages")
+    if op != "==" or messages is None:
+        return None
+    for side in (left, right):
+        # isinstance() would read `__class__`, which makes a lazy proxy load its object.
+        if issubclass(type(side), messages.Lost) and (explanation := cast("Lost", side).explained):
+            return explanation.splitlines()
+    return None
 
 
 @pytest.hookimpl(wrapper=True)
@@ -228,16 +263,28 @@ def _without_repeated_loss(story: str, failure_text: str) -> str:
 def _cut_traceback_at_test(excinfo: pytest.ExceptionInfo[BaseException]) -> None:
     """Shorten the traceback of an error that is written for users: it ends at the line of the test, without the lab's
     source."""
-    if type(excinfo.value).__module__ not in USER_ERROR_MODULES and not isinstance(excinfo.value, TimeoutError):
+    module = type(excinfo.value).__module__
+    is_for_users = module in USER_ERROR_MODULES and own_module(module) is not None
+    if not is_for_users and not isinstance(excinfo.value, TimeoutError):
         return
     entry: TracebackType | None = excinfo.tb
-    last = None
+    caller = None
+    has_called_lab = False
     while entry is not None:
-        if entry.tb_frame.f_globals.get("__name__", "").partition(".")[0] not in LAB_PACKAGES:
-            last = entry
+        # The frames of compiled modules have relative file names.
+        file = str(entry.tb_frame.f_globals.get("__file__") or entry.tb_frame.f_code.co_filename)
+        if os.path.isabs(file) and is_own_file(file):
+            has_called_lab = True
+        elif not _is_in_standard_library(Path(file)):
+            caller = entry
+            has_called_lab = False
         entry = entry.tb_next
-    if last is not None:
-        last.tb_next = None
+    if caller is not None and has_called_lab:
+        caller.tb_next = None
+
+
+def _is_in_standard_library(file: Path) -> bool:
+    return file.is_relative_to(STANDARD_LIBRARY) and "site-packages" not in file.parts
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
@@ -245,10 +292,8 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
     name the packages whose names clash with brokerlab's."""
     failed = [*terminalreporter.stats.get("error", ()), *terminalreporter.stats.get("failed", ())]
     if any(error in str(report.longrepr) for report in failed for error in IMPORT_ERRORS):
-        from brokerlab.neighbours import clashes
-
-        for clash in clashes():
-            terminalreporter.write_line(f"brokerlab: {clash}", yellow=True)
+        for line in _clash_lines(config):
+            terminalreporter.write_line(line, yellow=True)
     reasons = Counter(
         reason for report in terminalreporter.stats.get("skipped", ()) if (reason := getattr(report, SKIP_REASON, None))
     )
@@ -264,8 +309,6 @@ def _lacking(config: pytest.Config, names: tuple[str, ...]) -> str:
     lacking_by_ability = config.stash[_LACKS]
     if names not in lacking_by_ability:
         import runpy
-
-        from brokerlab.neighbours import HOME
 
         # by its path, since a project that uses the markers only may have its own package `lab`
         python_command = runpy.run_path(str(HOME / "lab" / "interpreter.py"))["python_command"]
