@@ -1,9 +1,10 @@
 """Faults: how to inject them, how to heal them and how to prove both. When they happen is the lab's decision.
 
-Each name is imported when it is first used, so that a process that needs one module does not load all faults.
+Each name and each module is imported when it is first used, so that a process loads only the faults that it needs.
 """
 
 import importlib
+import importlib.util
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
@@ -52,4 +53,6 @@ if not TYPE_CHECKING:
         for module, names in _EXPORTS.items():
             if name in names:
                 return getattr(importlib.import_module(f"nemesis.{module}"), name)
+        if name.isidentifier() and not name.startswith("_") and importlib.util.find_spec(f"nemesis.{name}"):
+            return importlib.import_module(f"nemesis.{name}")
         raise AttributeError(f"module 'nemesis' has no attribute {name!r}")

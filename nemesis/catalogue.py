@@ -157,7 +157,10 @@ def _parse_kind(request: Request) -> FaultSpec:
             raise CatalogueError(
                 f"{request.text}: {kind} cannot wait for an election; {word} is a target of {waiting} only"
             )
-    spec: FaultSpec = declared_kind(kind).parse(request)
+    parse_request = declared_kind(kind).parse
+    if parse_request is None:
+        raise CatalogueError(f"{request.text}: the Kind of {kind} has no function `parse` that builds the fault")
+    spec: FaultSpec = parse_request(request)
     return spec
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass, field
 from typing import Any
 
 from nemesis.effects import Effects
@@ -30,7 +30,7 @@ class Drawn:
     joins_every: int = 0  # it takes no turn, and joins one seed in so many; the others keep their meaning
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True)
 class Kind:
     """One kind of fault: how plans write it, what it does and needs, and the function that builds it."""
 
@@ -39,9 +39,6 @@ class Kind:
     healing: str  # what healing does; empty for a permanent fault
     proven: str  # what its proofs observe
     example: str
-    parse: Callable[[Any], Any]
-    """Returns the `FaultSpec` for a `Request`, and raises CatalogueError. Both classes are in `nemesis.request`, which
-    is built on this module."""
     target: str = ""  # the target if a plan names none
     options: tuple[Option, ...] = ()
     waits: bool = False  # whether its target may be `voter` or `elected`, for which the fault waits
@@ -50,9 +47,13 @@ class Kind:
     effects: Effects = field(default_factory=Effects)
     effects_with: Mapping[str, Effects] = field(default_factory=dict, hash=False)
     """The effects that take the place of `effects` with an option: `how=slow`, or `tail` for any value."""
+    drawn: Drawn | None = None  # None if a search draws it only where the plan names it
+    _: KW_ONLY
+    parse: Callable[[Any], Any] | None = None
+    """Returns the `FaultSpec` for a `Request`, and raises CatalogueError. Both classes are in `nemesis.request`, which
+    is built on this module. No plan can name a kind without it."""
     effects_by_word: Mapping[str, Effects] = field(default_factory=dict, hash=False)
     """The same for a kind that takes a word of its own in place of a target."""
-    drawn: Drawn | None = None  # None if a search draws it only where the plan names it
 
     @property
     def sentence(self) -> str:
