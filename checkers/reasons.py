@@ -41,6 +41,8 @@ class SentenceKind(StrEnum):
     NO_RISK = "no-risk"  # faults that put no message at risk
     ODD_SETTING = "odd-setting"  # a node runs with another value than the claims assume
     STANDSTILL = "standstill"  # one of the consumers that began with no fault
+    GROUP_DOWN = "group-down"  # a group acknowledged nothing, while others did
+    NEW_CLIENT = "new-client"  # one that started during the load could not send
     CHECK = "check"  # a reason of a check
     CONSEQUENCES = "consequences"  # the checks that fail only because of the lost messages
     UNDECIDED_CHECKS = "undecided-checks"

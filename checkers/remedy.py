@@ -199,6 +199,15 @@ def with_three_nodes(settings: Mapping[str, str], nodes: int) -> Remedy:
     return Remedy(dict(settings), topology={REPLICAS: "3"} if nodes < 3 else {})
 
 
+def with_same_role_after_promotion(to_copy: Remedy | None, because: str) -> Remedy:
+    """Return the remedy for a promoted leader that acknowledges with one copy: it gets the role of the first leader,
+    whose own remedy is `to_copy`. If no setting helps the first leader, none helps its successor."""
+    if to_copy is not None and not to_copy:
+        return Remedy({}, because, 1)
+    settings = {} if to_copy is None else to_copy.settings
+    return Remedy({**settings, "cluster.promote_as": "same"}, because, 1)
+
+
 def combined(remedies: Iterable[Remedy]) -> Remedy:
     """Return the changes of all these remedies. Where they disagree, the last one decides."""
     return Remedy.from_table({key: value for remedy in remedies for key, value in remedy.items()})

@@ -14,7 +14,7 @@ from checkers.check_names import CheckCode, code_of, name_of
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain, names_of_undecided
-from checkers.explanation.promise import promise_text
+from checkers.explanation.promise import promise_text, weakest_promise_text
 from checkers.explanation.service_explanations import service_remarks
 from checkers.facts.backlogs import backlogs
 from checkers.facts.facts import Facts
@@ -70,7 +70,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         valid=valid,
         why=plain.why,
         records=tuple(records),
-        promise=promise_text(history),
+        promise=weakest_promise_text(facts),
         faults=tuple(fault_table(facts, records)),
         seed=history.meta.seed,
         run=history.meta.run,

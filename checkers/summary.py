@@ -149,6 +149,27 @@ class CrashReport:
         return lines + [f"  logged: {line}" for line in self.last_lines]
 
 
+@dataclass(frozen=True, slots=True)
+class NewClient:
+    """A client that started at the second `started_s` of the run, without a cached route, to send one message.
+    `error` is the code of its failure, if it got one."""
+
+    started_s: float
+    has_sent: bool
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class WeakerPromise:
+    """From the second `since_s` of the run on, an acknowledgement of a `group` promised only so many `copies`. `fault`
+    is the id of the step that caused this, if that is known."""
+
+    group: str
+    copies: int
+    since_s: float
+    fault: str = ""
+
+
 FORWARD: Final = "forward"
 BACK: Final = "back"
 
@@ -236,6 +257,13 @@ class Summary:
     crashes: tuple[CrashReport, ...] = ()
     """For each node that a crash has damaged: `finding`, `node`, `fault`, `operation`, `files` with `path` and `size`,
     the `earlier` crashes from which it had not recovered, and `last_lines`."""
+    lost_undelivered: int | None = None
+    """The number of lost messages that no consumer ever got. It is given after a loss, if the load had consumers."""
+    weaker_promises: tuple[WeakerPromise, ...] = ()
+    """For each `group` whose acknowledgements came to promise fewer `copies`: `since_s`, and the `fault` that caused
+    it. The weakest comes first."""
+    new_clients: tuple[NewClient, ...] = ()
+    """For each client of `load.late_clients`: `started_s`, `has_sent`, and its `error`."""
 
     def __post_init__(self) -> None:
         """Keep `sentences` in step with `why`, which a caller may give or replace alone."""
@@ -289,6 +317,9 @@ class Summary:
             **({"logged": [asdict(line) for line in self.logged]} if self.logged else {}),
             **({"crashes": [asdict(report) for report in self.crashes]} if self.crashes else {}),
             **({"ways": [asdict(way) for way in self.ways]} if self.ways else {}),
+            "lost_undelivered": self.lost_undelivered,
+            "weaker_promises": [asdict(promise) for promise in self.weaker_promises],
+            "new_clients": [asdict(client) for client in self.new_clients],
             "interrupted": self.interrupted,
             "undecided_checks": list(self.undecided_checks),
             "sentences": json_of(self.sentences),
@@ -320,6 +351,22 @@ def time_away(rto: Mapping[str, Any]) -> Interval:
     if rto.get("state") == RecoveryState.CENSORED and upper is not None and upper < rto.get("gap", 0):
         return lower, None  # the release measured a later, shorter outage
     return lower, upper
+
+
+def undelivered_text(summary: Summary) -> str:
+    """Return a sentence that says how many of the lost messages no consumer ever got; empty if that does not apply."""
+    if not summary.lost or summary.lost_undelivered is None:
+        return ""
+    delivered = summary.lost - summary.lost_undelivered
+    if summary.lost == 1:
+        return "A consumer had already received it." if delivered else "It never reached a consumer."
+    if not delivered:
+        return "None of them reached a consumer."
+    if not summary.lost_undelivered:
+        return "Consumers had already received all of them."
+    return (
+        f"Consumers had already received {delivered:,} of them; {summary.lost_undelivered:,} never reached a consumer."
+    )
 
 
 def idle_suffix(rto: Mapping[str, Any]) -> str:

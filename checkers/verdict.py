@@ -10,14 +10,27 @@ import enum
 import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import msgspec
 
 from checkers.check_names import code_of, name_of
 from checkers.reasons import Reason, ReasonKind, Sentence, json_of, texts_of
-from checkers.summary import VERDICT_EXIT, Cause, CrashReport, ExitCode, LoggedKind, Summary, Way, worst_recovery
+from checkers.summary import (
+    VERDICT_EXIT,
+    Cause,
+    CrashReport,
+    ExitCode,
+    LoggedKind,
+    NewClient,
+    Summary,
+    Way,
+    WeakerPromise,
+    worst_recovery,
+)
 from checkers.words import Words
+
+_Row = TypeVar("_Row")
 
 KEPT_PER_TYPE: Final = 32
 """How many anomalies of one type a record keeps, worst first; the counts stay exact."""
@@ -364,12 +377,21 @@ class Verdict:
             sentences=self.sentences,
             seed=self.seed,
             never_handled=self._total("never handled"),
+            lost_undelivered=None if self._total("lost keys") else self._total("lost and never delivered"),
+            weaker_promises=self._listed("acknowledgement-levels-hold", "weaker promises", WeakerPromise),
+            new_clients=self._listed("recovery-time", "new clients", NewClient),
             redelivered=self._total("redelivered"),
             consumer_rto_s=stall if isinstance(stall, tuple) else worst_recovery(self.faults, "consumer rto"),
             consumer_standstill_s=tuple(standstill["seconds"]) if standstill else None,
             timer_lateness_s=lateness if isinstance(lateness, tuple) else None,
             second_copies=counts.get("duplicated", 0) + counts.get("retry-duplicate (note)", 0) if sent else None,
         )
+
+    def _listed(self, checker: str, key: str, kind: type[_Row]) -> tuple[_Row, ...]:
+        """Return the rows under a key of a check's details as typed values; none if the check did not run."""
+        record = self.record(checker)
+        rows = () if record is None else record.details.get(key, ())
+        return tuple(msgspec.convert(row, kind) for row in rows)
 
     def _total(self, name: str) -> int | None:
         """Return the sum of a count over all checks; None if no check has it."""

@@ -1,13 +1,41 @@
-"""Says in one sentence what an acknowledgement promised in a run, and what weakened that promise."""
+"""Says what an acknowledgement promised in a run, and what weakened that promise."""
 
 from __future__ import annotations
 
+import shlex
+
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.weaker_promises import weaker_promises
 from checkers.history.columns import History
 from checkers.history.meta import Meta
+from checkers.text.formatting import joined
+
+
+def weakest_promise_text(facts: Facts) -> str:
+    """Return the weakest promise that was in force. If a step weakened it, the text says since when, how to avoid
+    that, and what held before."""
+    meta = facts.history.meta
+    weaker = weaker_promises(facts)
+    if not weaker:
+        return promise_text(facts.history)
+    weakest = weaker[0]
+    answer = meta.words.an_acknowledgement
+    if len(meta.groups) > 1:
+        answer += f" from {joined([one.group for one in weaker if one.copies == weakest.copies])}"
+    step = next((window for window in facts.windows if window.id == weakest.fault), None)
+    cause = f" ({step.title})" if step else ""
+    copies = "one copy" if weakest.copies == 1 else f"{weakest.copies} copies"
+    sentences = [f"From {weakest.since_s:.1f} s on{cause}, {answer} means only {copies}"]
+    remedy = meta.claims.to_copy_after_promotion
+    if step and step.has(Effect.PROMOTES) and remedy:
+        sentences.append(f"To avoid that, add {shlex.join(remedy.arguments())}")
+    sentences.append(f"Until then: {promise_text(facts.history)}")
+    return ". ".join(sentences)
 
 
 def promise_text(history: History) -> str:
-    """Return a sentence that says what an acknowledgement promised in this run, followed by the warnings about it."""
+    """Return what an acknowledgement promised with the run's settings, followed by the warnings about it."""
     meta = history.meta
     return (meta.promise or _promise_of_all_groups(meta)) + _warnings(meta)
 
@@ -26,18 +54,24 @@ def _promise_of_all_groups(meta: Meta) -> str:
 def _promise_of_group(meta: Meta, name: str) -> str:
     """Return how many copies a group has of an acknowledged message, and whether they are on disk."""
     group = meta.groups[name]
-    copies = "one copy" if group.copies <= 1 else f"{group.copies} copies"
-    if meta.elects(name) == "majority":
-        unsynced = "written and not synced: weaker, a majority that loses power may lose it"
-        return f"{copies} of {len(group.electors)}, {'synced' if group.is_synced else unsynced}"
-    cache = "in the page cache (ASYNC_FLUSH): weaker, a loss of power may take it"
-    return f"{copies}, the master's {'on disk (fsync)' if group.is_synced else cache}"
+    has_majority = meta.elects(name) == "majority"
+    if group.copies <= 1:
+        holders = "one broker has"
+    elif has_majority:
+        holders = f"{group.copies} of {len(group.electors)} brokers have"
+    else:
+        holders = f"{group.copies} brokers have"
+    if not group.is_synced:
+        return f"that {holders} the message in memory. A power cut can lose it (ASYNC_FLUSH)"
+    if has_majority or group.copies <= 1:
+        return f"that {holders} the message on disk (fsync)"
+    return f"that {holders} the message, and the master has it on disk (fsync)"
 
 
 def _warnings(meta: Meta) -> str:
     """Return the text that follows the promise if settings weakened it or flaws were planted, and "" otherwise."""
     alone = [name for name, group in sorted(meta.groups.items()) if group.role == "SYNC_MASTER" and group.copies <= 1]
-    text = f" (SYNC_MASTER of {', '.join(alone)} waits for nobody: inSyncReplicas is 1)" if alone else ""
+    text = f". The SYNC_MASTER of {', '.join(alone)} waits for nobody: inSyncReplicas is 1" if alone else ""
     if meta.weakened:
         text += f". Weakened by {'; by '.join(meta.weakened)}"
     if meta.flaws:

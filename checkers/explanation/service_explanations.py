@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
 
 from checkers.check_names import CheckCode
 from checkers.facts.facts import Facts
+from checkers.facts.group_outages import avoided_group_outages
+from checkers.facts.new_clients import new_clients
 from checkers.reasons import Sentence, SentenceKind
 from checkers.verdict import Record
 
@@ -15,9 +17,11 @@ LONG_S: Final = 3.0
 
 
 def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
-    """Yield a sentence about a long stall of the consumers that began with no fault, and one about a long outage
-    in which no progress was owed."""
+    """Yield sentences about new clients that could not send, a group that was down, a long stall of the consumers
+    that began with no fault, and a long outage in which no progress was owed."""
     details = {record.checker: record.details for record in records}
+    yield from _failed_new_clients(facts)
+    yield from _longest_group_outage(facts, details.get(CheckCode.RECOVERY_TIME, {}).get("service", {}))
     standstill = details.get(CheckCode.RECOVERY_TIME, {}).get("standstill")
     if (
         standstill
@@ -36,3 +40,26 @@ def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[Sentenc
             + (f"; that began {cause}." if facts.windows else "."),
         )
     yield from details.get(CheckCode.PROGRESS_WITH_QUORUM, {}).get("not owed", ())[:1]
+
+
+def _failed_new_clients(facts: Facts) -> Iterator[Sentence]:
+    """Yield a sentence if clients that started during the load could not send."""
+    failed = [client for client in new_clients(facts.history) if not client.has_sent]
+    if failed:
+        subject = "A new client" if len(failed) == 1 else f"{len(failed)} new clients"
+        errors = ", ".join(dict.fromkeys(client.error or "no answer" for client in failed))
+        text = f"{subject} that started at {failed[0].started_s:.1f} s could not send ({errors})."
+        yield Sentence(SentenceKind.NEW_CLIENT, text)
+
+
+def _longest_group_outage(facts: Facts, recoveries: Mapping[str, Any]) -> Iterator[Sentence]:
+    """Yield a sentence about the longest outage of a group that producers avoided, since the downtime of their sends
+    does not show it. `recoveries` has the recovery time of each fault."""
+    outages = [outage for rto in recoveries.values() for outage in avoided_group_outages(rto)]
+    if outages:
+        longest = max(outages, key=lambda outage: outage.seconds)
+        yield Sentence(
+            SentenceKind.GROUP_DOWN,
+            f"{longest.group} acknowledged nothing for {longest.seconds:.1f} s. The {facts.history.meta.words.topic} "
+            f"stayed available: other groups acknowledged {longest.acknowledged_by_others:,} sends in that time.",
+        )

@@ -21,7 +21,13 @@ def added_at(facts: Facts, group: str) -> int:
     return min((window.inject_end for window in additions if window.touches(nodes)), default=int(NEVER))
 
 
+def removed_at(facts: Facts, group: str) -> int:
+    """Return when the proven removal of a group began; NEVER if the group stayed in service."""
+    removals = (window for window in facts.windows if window.has(Effect.REMOVES_GROUP) and window.injected.holds)
+    nodes = facts.history.meta.groups[group].nodes
+    return min((window.inject_begin for window in removals if window.touches(nodes)), default=int(NEVER))
+
+
 def is_removed(facts: Facts, group: str) -> bool:
     """Tell whether a group was taken out of service during the load."""
-    nodes = facts.history.meta.groups[group].nodes
-    return any(w.has(Effect.REMOVES_GROUP) and w.injected.holds and w.touches(nodes) for w in facts.windows)
+    return removed_at(facts, group) < int(NEVER)

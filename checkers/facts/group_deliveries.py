@@ -79,6 +79,20 @@ def deliveries_to(history: History, group: str) -> Occurrences:
     return polled if len(polled.value) else occurrences(history, group, HANDLE, None)
 
 
+def undelivered_loss_count(facts: Facts) -> int | None:
+    """Return how many of the lost acknowledged messages no consumer ever got; None without a loss or without
+    consumers. The lab's readers belong to no group, and do not count."""
+    history = facts.history
+    lost = history.sends.value[np.concatenate([facts.lost.lost, facts.lost.vanished])]
+    groups = list(history.meta.consumer_groups)
+    if history.lab("receive"):
+        groups.append(RECEIVERS)
+    if not len(lost) or not groups:
+        return None
+    is_delivered = np.any([deliveries_to(history, group).mask(history) for group in groups], axis=0)
+    return int(np.count_nonzero(~is_delivered[lost]))
+
+
 def client_kills(facts: Facts) -> list[Window]:
     """Return the kills of client hosts, in the order of their injection."""
     clients = set(facts.history.meta.clients)

@@ -6,13 +6,14 @@ Producers that retry at another group notice nothing of the first kind, while or
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 import numpy as np
 
 from checkers.facts.fault_windows import Window
 from checkers.facts.outages import FaultPeriod, Scope
+from checkers.facts.serving_conditions import Span
 from checkers.history.meta import Meta
 
 SHORTEST_NS: Final = 3_000_000_000
@@ -30,6 +31,14 @@ class GroupOutage(msgspec.Struct, frozen=True):
     seconds: float
     acknowledged_by_others: int
     until_healed: bool
+    since_s: float = 0.0  # from the beginning of the run; 0 in older verdicts
+
+
+def avoided_group_outages(rto: Mapping[str, Any]) -> list[GroupOutage]:
+    """Return the outages of groups in a recovery time of the fault table that are over twice as long as that time,
+    because producers sent to other groups instead."""
+    outages = msgspec.convert(rto.get("groups_down", ()), list[GroupOutage])
+    return [outage for outage in outages if outage.seconds > 2 * rto["rto"][0]]
 
 
 def has_independent_groups(meta: Meta) -> bool:
@@ -39,13 +48,21 @@ def has_independent_groups(meta: Meta) -> bool:
 
 
 def group_outages(
-    all_sends: Scope, by_group: Mapping[str, Scope], fault: Window, period: FaultPeriod, last_send: int
+    all_sends: Scope,
+    by_group: Mapping[str, Scope],
+    in_service: Mapping[str, Span],
+    fault: Window,
+    period: FaultPeriod,
+    last_send: int,
 ) -> list[GroupOutage]:
     """Return the groups that were down during a fault while the cluster was not. `by_group` has the sends to each
-    group, and `last_send` is when the load's last send ended."""
+    group, `in_service` the time in which it owed service, and `last_send` is when the load's last send ended."""
     found, idle = [], all_sends.idle
     for group, sends in by_group.items():
-        begin, end = sends.longest_gap(period.begin, period.end, last_send)
+        added, removed = in_service[group]
+        if period.end < added or removed <= period.begin:
+            continue
+        begin, end = sends.longest_gap(max(period.begin, added), min(period.end, removed), min(last_send, removed))
         by_others = int(np.searchsorted(all_sends.done, end) - np.searchsorted(all_sends.done, begin, side="right"))
         silent_ns = idle.loaded_ns(begin, end)
         if silent_ns < SHORTEST_NS or by_others < SENDS_PER_GROUP * max(1, len(by_group) - 1):
@@ -54,5 +71,5 @@ def group_outages(
         silent_from, silent_until = all_sends.longest_gap(begin, fault_end, last_send, is_cut=True)
         if idle.loaded_ns(silent_from, silent_until) < CLUSTER_SHARE * idle.loaded_ns(begin, fault_end):
             until_healed = fault.heal_seen and begin < fault.heal_begin < end and not idle.covers(fault.heal_begin)
-            found.append(GroupOutage(group, round(silent_ns / 1e9, 3), by_others, until_healed))
+            found.append(GroupOutage(group, round(silent_ns / 1e9, 3), by_others, until_healed, round(begin / 1e9, 3)))
     return found

@@ -197,6 +197,8 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     topics: dict[str, dict[str, int]] = msgspec.field(default_factory=dict)
     consumer_groups: list[str] = msgspec.field(default_factory=list)
     threads: int = 0
+    late_threads: list[int] = msgspec.field(default_factory=list)
+    """The threads whose clients start during the load."""
     operation_timeout_ns: int = 3_000_000_000
     rate: float | None = None
     gates: dict[str, float] = msgspec.field(default_factory=dict)
@@ -219,6 +221,8 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     program_habits: list[str] = msgspec.field(default_factory=list)
     """Sentences about how the programs were seen to send, so that an acknowledgement promises less."""
     apart: bool = False
+    zones: dict[str, list[str]] = msgspec.field(default_factory=dict)
+    """The hosts of each availability zone, if the plan has zones."""
     simulated: bool = False
     progress: Progress = msgspec.field(default_factory=Progress)
     routing: Routing = msgspec.field(default_factory=Routing)

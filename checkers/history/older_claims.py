@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from checkers.claims import Abilities, Claims, Remedy, Successor
-from checkers.remedy import RemedyTable
+from checkers.remedy import RemedyTable, with_same_role_after_promotion
 
 
 class Described(msgspec.Struct, frozen=True):
@@ -146,7 +146,8 @@ def _of_rocketmq(meta: _OlderMeta, group: _OlderGroup) -> Claims:
     to_copy = after_promotion = _to_copy(meta, group)
     if group.promoted != "same":
         because = " because it was promoted with brokerRole=ASYNC_MASTER, which is the plan's promote_as"
-        after_promotion = Remedy({}, because, 1) if group.promoted == "ASYNC_MASTER" else None
+        is_asynchronous = group.promoted == "ASYNC_MASTER"
+        after_promotion = with_same_role_after_promotion(to_copy, because) if is_asynchronous else None
     to_sync = Remedy({"flushDiskType": "SYNC_FLUSH"}, " because flushDiskType=ASYNC_FLUSH")
     if meta.mode == "dledger" and meta.system.startswith("rocketmq"):
         to_sync = Remedy({}, ": Apache's DLedger syncs in the background, whatever flushDiskType says")

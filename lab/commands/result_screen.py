@@ -18,17 +18,19 @@ import click
 from checkers.check_descriptions import meanings_of
 from checkers.explanation.explain_verdict import LOSSES_EXPLAINED
 from checkers.explanation.loss_explanations import UNKNOWN
+from checkers.facts.downtime import downtime_of
 from checkers.facts.earlier_faults import effects_by_name
 from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.facts.restarts import FAILED_START
 from checkers.reasons import SentenceKind, texts_of
 from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, own_nodes_text, render_check, render_text
 from checkers.risk import NO_RISK_CELL
-from checkers.summary import IDLE_CELL, RecoveryState, Summary, idle_suffix, outage_text, time_away
+from checkers.summary import IDLE_CELL, RecoveryState, Summary, idle_suffix, outage_text, time_away, undelivered_text
 from checkers.text.escaping import visible, visible_line
 from checkers.text.formatting import many
 from checkers.text.tables import column_widths
 from checkers.verdict import Validity, Verdict
+from checkers.words import Words
 from lab.recording.rundir import RunDir
 from lab.run.judging import summary_of
 from lab.show import colours
@@ -112,6 +114,8 @@ def render_screen(
     head = screen.wrapped(f"{verdict.valid.word}{simulated}: {first}", rows=SENTENCE_ROWS)
     word = screen.styled(verdict.valid.word, fg=COLOUR[verdict.valid], bold=True)
     head[0] = head[0].replace(verdict.valid.word, word, 1)
+    if undelivered := undelivered_text(summary):
+        head += screen.wrapped(undelivered)
     advice = [line for edit in summary.edits for line in _edit_lines(screen, edit)]
     heading = "Then try:" if summary.edits else "Try:"
     advice += [line for command in summary.advice for line in (heading, *_command_lines(screen, command))]
@@ -129,7 +133,7 @@ def render_screen(
     least = max(WHY_LEAST, causes * SENTENCE_ROWS + 1)  # each cause is shown, whatever else must go
     reasons = list(_reason_lines(why, screen, max(min(WHY_ROWS, free - 1 - table), least)))
     with_losses = _faults_with_losses(verdict)
-    faults = _fault_table([_fault_row(fault, with_losses) for fault in verdict.faults], screen)
+    faults = _fault_table([_fault_row(fault, with_losses, verdict.words) for fault in verdict.faults], screen)
     return "\n\n".join("\n".join(part) for part in (head, reasons, evidence, advice, faults, footer) if part)
 
 
@@ -182,7 +186,7 @@ def _reason_lines(why: Sequence[str], screen: Screen, rows: int) -> Iterator[str
         lines = _shorten_reason(sentence, screen)
         last = number == len(why) - 1
         if len(lines) > rows - (0 if last else 1):
-            yield f"{len(why) - number} more: lab show"
+            yield f"{many(len(why) - number, 'more remark')}: lab show"
             return
         rows -= len(lines)
         yield from lines
@@ -226,6 +230,7 @@ def _fault_table(rows: Sequence["_FaultRow"], screen: Screen) -> list[str]:
     heaviest = sorted(range(len(rows)), key=lambda number: rows[number].weight, reverse=True)[:FAULTS_SHOWN]
     shown = [_FaultRow(("when", "broken", "downtime", "lost"), "", ()), *(rows[number] for number in sorted(heaviest))]
     when_width, _, downtime_width, lost_width = column_widths([row.cells for row in shown])
+    downtime_width = max(downtime_width, *(len(row.affected) for row in shown))
     room = max(screen.columns - when_width - downtime_width - lost_width - 6, 12)
     texts = [_fault_texts(row, room) for row in shown]
     title_width = max(len(title) for title, _ in texts)
@@ -234,12 +239,21 @@ def _fault_table(rows: Sequence["_FaultRow"], screen: Screen) -> list[str]:
         when, _, downtime, lost = row.cells
         lost = screen.styled(lost, fg="red") if lines else lost
         lines.append(f"{when:{when_width}}  {title:{title_width}}  {downtime:{downtime_width}}  {lost}".rstrip())
-        if below:
-            lines.append(_cut(f"{'':{when_width}}  {below}", screen.columns))
+        further = _further_lines(below, row.affected, title_width)
+        lines += [_cut(f"{'':{when_width}}  {text}", screen.columns) for text in further]
     lines[0] = screen.styled(lines[0], dim=True)
     if len(heaviest) < len(rows):
-        lines.append(f"{len(rows) - len(heaviest)} more: lab show")
+        lines.append(f"{many(len(rows) - len(heaviest), 'more fault')}: lab show")
     return lines
+
+
+def _further_lines(targets: str, affected: str, title_width: int) -> list[str]:
+    """Return the lines below a fault: its targets below the title, and what was down below the downtime."""
+    if not affected:
+        return [targets] if targets else []
+    if len(targets) <= title_width:
+        return [f"{targets:{title_width}}  {affected}"]
+    return [f"{'':{title_width}}  {affected}", targets]
 
 
 def _fault_texts(row: "_FaultRow", room: int) -> tuple[str, str]:
@@ -258,9 +272,10 @@ class _FaultRow:
     cells: tuple[str, str, str, str]
     targets: str
     weight: tuple[float, ...]
+    affected: str = ""
 
 
-def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str]) -> _FaultRow:
+def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str], words: Words) -> _FaultRow:
     begin, end = fault["from"][0], fault["to"][1]
     period = f"{begin:.1f}–{end:.1f} s" if fault["healed"] else f"{begin:.1f} s"
     recovery, seconds = _recovery_text(fault["rto"])
@@ -271,7 +286,9 @@ def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str]) ->
     no_loss = NO_RISK_CELL if "no_risk" in fault else ""
     title = visible(str(fault["title"])) + (", outcome unknown" if fault.get("outcome") == "unknown" else "")
     cells = (period, title, recovery if proven else "not proven", lost if high else no_loss)
-    return _FaultRow(cells, _targets_text(fault), (high, not proven, seconds, -begin))
+    downtime = downtime_of(fault["rto"])
+    affected = visible_line(downtime.label(words)) if downtime and proven else ""
+    return _FaultRow(cells, _targets_text(fault), (high, not proven, seconds, -begin), affected)
 
 
 def _targets_text(fault: Mapping[str, Any]) -> str:

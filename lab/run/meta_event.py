@@ -7,6 +7,7 @@ import msgspec
 
 from checkers.history.meta import with_declared
 from lab.generator.faults import fault_schedule
+from lab.generator.threads import Kind, threads_of
 from lab.plan_checks.demands import waived_by_load
 from lab.plan_checks.simulation import NOT_JUDGED
 from lab.plans.plan import FAST_HEAL, Plan
@@ -33,6 +34,8 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
     if claims.transactions != "checked-back" and (open_s := plan.load.transaction_time.s):
         caveats.append(f"Latencies and downtimes include the {open_s:g} s for which each transaction stays open.")
     claims = msgspec.structs.replace(claims, caveats=caveats)
+    late_threads = [thread.number for thread in threads_of(plan, topology).of(Kind.LATE)]
+    zones = {zone: list(hosts) for zone, hosts in topology.sites.items()}
     value = {
         "format": FORMAT,
         "run": run,
@@ -51,6 +54,8 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         "apart": bool(site_latencies(plan, topology)),
         "addresses": cluster.broker_addresses(),
         "threads": threads,
+        **({"late_threads": late_threads} if late_threads else {}),
+        **({"zones": zones} if zones else {}),
         "operation_timeout_ns": plan.load.operation_timeout.ns,
         **({} if plan.load.handling is None else {"handling_ns": max(plan.load.handling.ns, plan.load.lag_ns)}),
         "rate": float(plan.load.rate),

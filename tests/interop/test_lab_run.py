@@ -66,7 +66,7 @@ def test_4_9_elects_another_leader_and_is_judged(tmp_path: Path) -> None:
     assert judged.record("C7")["counts"]["dumps"] == 3
     assert judged.record("C8")["counts"]["terms"] >= 2
     assert judged.record("C18")["counts"]["answers"] > 0
-    assert "written by 2 of 3 replicas, and synced by none of them yet" in " ".join(judged.out.split())
+    assert "2 of 3 brokers have the message in memory" in " ".join(judged.out.split())
     assert "enableDLegerCommitLog=true" in effective(judged, "broker-a-0")
 
 

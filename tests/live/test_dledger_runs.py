@@ -25,7 +25,7 @@ def test_a_group_survives_mixed_faults(lab_options: tuple[str, ...], replicas: i
     judged = lab(tmp_path, "run", "plans/soak-dledger.toml", *options, *lab_options)
     assert judged.code == 0, f"seed {seed}, {replicas} replicas\n{judged}"
     assert judged.record("C15")["valid"] is True
-    assert f"synced to the disks of {replicas // 2 + 1} of {replicas} replicas" in " ".join(judged.out.split())
+    assert f"{replicas // 2 + 1} of {replicas} brokers have the message on disk" in " ".join(judged.out.split())
     assert lab_options or missing(judged.run) == {}
 
 

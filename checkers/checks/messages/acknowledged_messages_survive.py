@@ -16,6 +16,7 @@ from checkers.checks.order.contradicting_offsets import events_of_row
 from checkers.drain_rules import DrainRule
 from checkers.explanation.loss_faults import causing_faults
 from checkers.facts.facts import Facts
+from checkers.facts.group_deliveries import undelivered_loss_count
 from checkers.facts.queue_logs import first_seen
 from checkers.facts.text import names_text, send_text, value_text
 from checkers.history.columns import FAIL, INFO, OK, Int
@@ -104,6 +105,8 @@ def _report_losses(facts: Facts, findings: Findings) -> None:
         findings.counts["removed by a limit"] = len(lost.removed)
     if count := facts.excused_count:
         findings.counts["removed by a command"] = count
+    if (undelivered := undelivered_loss_count(facts)) is not None:
+        findings.counts["lost and never delivered"] = undelivered
     findings.details["by status"] = status_table(facts)
     judged = np.ones(len(sends), dtype=bool)
     judged[lost.undecided] = False

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+import msgspec
 import numpy as np
 
 from checkers.check_names import CheckCode
@@ -25,6 +26,7 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.message_order import IN_FLIGHT_NS
 from checkers.facts.term_leaders import acknowledgements
 from checkers.facts.text import send_text, value_text
+from checkers.facts.weaker_promises import weaker_promises
 from checkers.history.columns import NEVER, OK, Int, Mask
 from checkers.history.meta import GroupMeta
 from checkers.reasons import ReasonKind
@@ -113,6 +115,8 @@ def check_acknowledgement_levels(facts: Facts) -> Record:
             )  # fmt: skip
         findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
     findings.details["durability"] = _table(facts, judge, gone, open_rows)
+    if weaker := weaker_promises(facts):
+        findings.details["weaker promises"] = msgspec.to_builtins(weaker)
     promise = facts.history.meta.words.acknowledgement or "acknowledged message"
     findings.details["promise"] = f"acknowledged-survive decides whether a lost {promise} is a violation: it always is"
     _doubts(facts, judge, findings)

@@ -7,7 +7,6 @@ from dataclasses import replace
 
 from checkers.checks.service.consumer_standstill import DELIVERY
 from checkers.checks.service.recovery import Recovery
-from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_groups import groups_hit
 from checkers.facts.group_outages import has_independent_groups
@@ -33,7 +32,7 @@ def drop_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list
     def is_caused_in_other_group(row: Recovery) -> bool:
         """Tell whether the outage of a row is explained by another fault, which hit a group that this row's fault did
         not."""
-        group = _scope_group(row.scope)
+        group = row.group
         own_groups = groups_by_fault[row.window.id]
         if group in own_groups:
             return False
@@ -46,18 +45,12 @@ def drop_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list
     for row in measured:
         if not is_caused_in_other_group(row):
             kept.append(row)
-        elif not _scope_group(row.scope):
+        elif not row.group:
             own_scopes = {f"{row.scope} {group}" for group in groups_by_fault[row.window.id]}
             kept.append(
                 _limit_to_own_groups(row, [other for other in by_fault[row.window.id] if other.scope in own_scopes])
             )
     return kept
-
-
-def _scope_group(scope: str) -> str:
-    """Return the group of a scope such as `send broker-a` or `send lab/broker-a/0`; empty for a scope of all groups."""
-    part = scope.partition(" ")[2]
-    return split_queue(part)[1] if "/" in part else part
 
 
 def _covers_outage(outer: Recovery, row: Recovery) -> bool:

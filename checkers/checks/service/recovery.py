@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
+from checkers.facts.drain import split_queue
 from checkers.facts.fault_windows import Window
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.serving_conditions import Span
@@ -35,6 +36,12 @@ class Recovery:
     began_before: bool = False
     idle: IdleTime = field(default_factory=IdleTime)
     unobserved_s: float = 0.0
+
+    @property
+    def group(self) -> str:
+        """Return the group of a scope such as `send broker-a` or `send lab/broker-a/0`; empty for all groups."""
+        part = self.scope.partition(" ")[2]
+        return split_queue(part)[1] if "/" in part else part
 
     @property
     def lower(self) -> float:

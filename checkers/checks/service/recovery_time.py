@@ -7,7 +7,7 @@ upper end what it allows. Every table, summary and bound takes the figure from h
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import chain
 from typing import Any, Final
@@ -17,6 +17,7 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
+from checkers.checks.service.affected_groups import classify_downtime
 from checkers.checks.service.consumer_standstill import (
     DELIVERY,
     Standstills,
@@ -28,6 +29,7 @@ from checkers.checks.service.consumer_standstill import (
 from checkers.checks.service.deregistration_time import deregistrations, longest_listing
 from checkers.checks.service.other_groups import drop_outages_of_other_groups
 from checkers.checks.service.recovery import Recovery, span_seconds
+from checkers.checks.service.scaled_groups import limit_to_service_periods, service_periods
 from checkers.facts.client_absences import absences
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
@@ -37,6 +39,7 @@ from checkers.facts.group_deliveries import reads_of
 from checkers.facts.group_outages import GroupOutage, group_outages, has_independent_groups
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
+from checkers.facts.new_clients import new_clients, sends_of_new_clients
 from checkers.facts.outages import (
     HOLD_NS,
     WAIT_NS,
@@ -93,10 +96,11 @@ def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
     """Mark the sends of the load, and return when each send was invoked, and when and how it was answered.
 
     The sends of an absent client show nothing of the service. One that was under way counts until its client left.
+    Clients that start during the load are reported separately.
     """
     sends, time = facts.history.sends, facts.history.events.time
     begin = time[sends.invoked]
-    load = (sends.sentinel == 0) & (begin <= facts.span.load_end)
+    load = (sends.sentinel == 0) & (begin <= facts.span.load_end) & ~sends_of_new_clients(facts.history)
     end = np.where(sends.returned >= 0, time[sends.returned], NEVER)
     for window, is_hit in absences(facts.history, facts.windows, sends.process):
         left = window.inject_begin
@@ -320,7 +324,12 @@ def check_recovery_time(facts: Facts) -> Record:
     ]
     if _retries_at_any_queue(facts):
         measured = [_while_messages_waited(row, load[1]) for row in measured]
+    named = {scope.name: scope for scope in among}
+    by_group = _sends_by_group(facts, named)
+    measured = limit_to_service_periods(measured, service_periods(facts, by_group), by_group, last_send)
     measured = drop_outages_of_other_groups(facts, measured)
+    if started := new_clients(facts.history):
+        findings.details["new clients"] = msgspec.to_builtins(started)
     by_fault = _recoveries_by_fault(measured)
     of_sends = [row for row in measured if not row.scope.startswith(DELIVERY)]
     of_consumers = [row for rows in by_fault.values() for row in rows if row.scope == DELIVERY]
@@ -335,7 +344,8 @@ def check_recovery_time(facts: Facts) -> Record:
     deregistration = deregistrations(facts)
     findings.details["departures"] = [row.to_json() for row in deregistration]
     services = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
-    groups_down = _groups_down(facts, among, last_send)
+    groups_down = _groups_down(facts, named, last_send)
+    failing = [row for row in of_sends if row.has_outage and row.group]
     for window in facts.windows:
         rows = by_fault.get(window.id, [])
         service = services.get(window.id)
@@ -344,6 +354,8 @@ def check_recovery_time(facts: Facts) -> Record:
             findings.metrics[f"RTO {window.id} s"] = _metric(service)
             service_rows[window.id] = service.to_json() | {"shared_with": _sharing_faults(service, services.values())}
             service_rows[window.id] |= _processor_wait(facts, service)
+            if downtime := classify_downtime(service, failing, named[ALL_SENDS], by_group):
+                service_rows[window.id]["down"] = downtime.to_json()
             if groups_down.get(window.id):
                 service_rows[window.id]["groups_down"] = msgspec.to_builtins(groups_down[window.id])
             if spread := _spread_of_queues(rows):
@@ -371,15 +383,22 @@ def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
     return replace(row, possible=(max(begin, first - WAIT_NS), min(end, last + WAIT_NS)))  # shorter waits go unseen
 
 
-def _groups_down(facts: Facts, among: Sequence[Scope], last_send: int) -> dict[str, list[GroupOutage]]:
+def _sends_by_group(facts: Facts, named: Mapping[str, Scope]) -> dict[str, Scope]:
+    """Return the sends to each group that got any, from all scopes by their names."""
+    names = {group: f"{ALL_SENDS} {group}" for group in facts.history.meta.groups}
+    return {group: named[name] for group, name in names.items() if name in named}
+
+
+def _groups_down(facts: Facts, named: Mapping[str, Scope], last_send: int) -> dict[str, list[GroupOutage]]:
     """Return by the id of each fault the groups of its targets that were down while others served."""
-    meta, named = facts.history.meta, {scope.name: scope for scope in among}
+    meta = facts.history.meta
     if not has_independent_groups(meta) or ALL_SENDS not in named:
         return {}
-    by_group = {group: named[name] for group in meta.groups if (name := f"{ALL_SENDS} {group}") in named}
+    by_group = _sends_by_group(facts, named)
+    in_service = service_periods(facts, by_group)
     found = {}
     for fault, period in zip(facts.windows, fault_periods(facts.windows, facts.span.load_end), strict=True):
-        silent = group_outages(named[ALL_SENDS], by_group, fault, period, last_send)
+        silent = group_outages(named[ALL_SENDS], by_group, in_service, fault, period, last_send)
         found[fault.id] = [one for one in silent if fault.touches({one.group, *meta.groups[one.group].nodes})]
     return found
 

@@ -5,7 +5,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from checkers.claims import Abilities, Claims, ConsumerTimer, Limit, Remedy, ReturnProcedure
-from checkers.remedy import REPLICAS
+from checkers.remedy import REPLICAS, with_same_role_after_promotion
 from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, SAME, Plan
 from lab.systems.rocketmq.cleanup import earliest_cleanup
 from lab.systems.rocketmq.description import failover_s, recovery_s
@@ -139,14 +139,15 @@ def _after_promotion(plan: Plan, to_copy: Remedy | None) -> Remedy | None:
         return None
     if plan.cluster.promote_as == SAME:
         return to_copy
-    return Remedy({}, " because it was promoted with brokerRole=ASYNC_MASTER, which is the plan's promote_as", 1)
+    because = " because it was promoted with brokerRole=ASYNC_MASTER, which is the plan's promote_as"
+    return with_same_role_after_promotion(to_copy, because)
 
 
 def _with_drawback(plan: Plan, to_copy: Remedy | None) -> Remedy | None:
     """A second group is no part of the remedy, since the faults of a repeated run would then hit other nodes."""
     if not to_copy or plan.cluster.nodes != (MASTER_AND_ONE_SLAVE,):
         return to_copy
-    return replace(to_copy, drawback="A synchronous pair stops sends while one broker is down, so run two pairs.")
+    return replace(to_copy, drawback="With SYNC_MASTER, a pair stops sends while one broker is down, so run two pairs.")
 
 
 def _with_second_broker(plan: Plan, to_copy: Remedy | None) -> Remedy | None:

@@ -164,13 +164,13 @@ def promise(plan: Plan, settings: Mapping[str, str]) -> str:
         return ""
     members, quorum = plan.cluster.replicas, majority(plan.cluster.replicas)
     if flush_of(settings, plan.cluster) == "SYNC_FLUSH":
-        return f"SEND_OK: synced to the disks of {quorum} of {members} replicas"
+        return f"SEND_OK means that {quorum} of {members} brokers have the message on disk (fsync)"
     reason = (
         "Apache's DLedger syncs in the background, whatever flushDiskType says" if _is_release(plan) else ASYNC_FLUSH
     )
     return (
-        f"SEND_OK: written by {quorum} of {members} replicas, and synced by none of them yet ({reason}). This is "
-        "weaker: acknowledged messages may be lost if a majority loses power"
+        f"SEND_OK means that {quorum} of {members} brokers have the message in memory. "
+        f"A power cut of a majority can lose it ({reason})"
     )
 
 

@@ -61,11 +61,11 @@ class InSyncGuarantee:
             settings = f"allAckInSyncStateSet=false, inSyncReplicas={self.needed}, minInSyncReplicas={self.least}"
         unclean = f"enableElectUncleanMaster={property_text(self.unclean)}"
         durability = (
-            "the master's is on disk (fsync), the others' in the page cache"
+            "The master has the message on disk (fsync), and the others in memory"
             if self.synced
-            else "in the page cache (ASYNC_FLUSH): weaker, a power loss may lose it"
+            else "The copies are in memory, so a power cut can lose them (ASYNC_FLUSH)"
         )
-        return f"SEND_OK: written by {replicas} ({settings}, {unclean}); {durability}"
+        return f"SEND_OK: written by {replicas} ({settings}, {unclean}). {durability}"
 
     def weakened(self) -> list[str]:
         """Return the settings that allow the loss of an acknowledged message although no disk is lost, each with an

@@ -110,7 +110,7 @@ def test_of_many_faults_the_costly_ones_are_shown() -> None:
     rows = [fault(number, lost=9 if number == 41 else 0) for number in range(60)]
     shown = render_screen(verdict(Validity.INVALID, *rows), summary(Validity.INVALID, "Lost."), Screen())
     assert "kill leader 41" in shown
-    assert "more: lab show" in shown
+    assert "more faults: lab show" in shown
 
 
 def test_a_long_story_ends_with_a_whole_sentence() -> None:

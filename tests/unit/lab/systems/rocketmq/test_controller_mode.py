@@ -339,7 +339,7 @@ def test_unclean_elections_flushing_and_unwaited_messages_are_named() -> None:
     assert value["unclean"] is True
     assert "a replica out of sync may be appointed" in weaker[0]
     guarantee, _, value = words(broker={**strong, "flushDiskType": "SYNC_FLUSH"})
-    assert "the master's is on disk (fsync), the others' in the page cache" in guarantee
+    assert "The master has the message on disk (fsync), and the others in memory" in guarantee
     assert value["flush"] == "SYNC_FLUSH"
     _, weaker, value = words(broker=strong, load={"wait_store_msg_ok": False})
     assert (value["copies"], value["partial"]) == (1, True)

@@ -1,0 +1,57 @@
+"""Decides whether the outage after a fault hit the whole topic, or only some of its groups."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+import numpy as np
+
+from checkers.checks.service.recovery import Recovery
+from checkers.facts.downtime import Affected, Downtime
+from checkers.facts.group_outages import CLUSTER_SHARE
+from checkers.facts.outages import WAIT_NS, Scope
+from checkers.facts.serving_conditions import Span
+
+
+def classify_downtime(
+    outage: Recovery, rows: Sequence[Recovery], all_sends: Scope, by_group: Mapping[str, Scope]
+) -> Downtime | None:
+    """Return what was down in the longest `outage` of a fault; None if it was too short to tell.
+
+    `rows` has the outages of sends to single groups and queues, after any fault, since another fault may have stopped
+    the other groups at the same time. `by_group` has the sends to each group.
+    """
+    begin, end = outage.certain
+    length_ns = all_sends.idle.loaded_ns(begin, end)
+    if not outage.has_outage or length_ns < WAIT_NS:
+        return None
+    silence = all_sends.longest_gap(begin, end, end, is_cut=True)
+    failing = {row.group for row in rows if _overlap_ns(row.certain, outage.certain) >= WAIT_NS}
+    others = [sends for group, sends in by_group.items() if group not in failing]
+    has_serving_group = any(_serves_during(sends, outage.certain) for sends in others)
+    groups: tuple[str, ...] = ()
+    if failing and has_serving_group:
+        affected = Affected.GROUPS
+        groups = tuple(sorted(failing))
+    elif all_sends.idle.loaded_ns(*silence) >= CLUSTER_SHARE * length_ns:
+        affected = Affected.TOPIC
+    else:
+        affected = Affected.SOME_SENDS
+    return Downtime(affected, _seconds(outage.certain), _seconds(silence), groups, max(1, len(by_group)))
+
+
+def _overlap_ns(first: Span, second: Span) -> int:
+    return min(first[1], second[1]) - max(first[0], second[0])
+
+
+def _serves_during(sends: Scope, span: Span) -> bool:
+    """Tell whether a send was acknowledged well within the span. One at either end proves nothing, since groups that
+    fail together do not fail and recover at the same instant."""
+    begin, end = span
+    margin_ns = min(WAIT_NS, (end - begin) // 4)
+    first, last = np.searchsorted(sends.done, [begin + margin_ns, end - margin_ns]).tolist()
+    return bool(first < last)
+
+
+def _seconds(span: Span) -> tuple[float, float]:
+    return round(span[0] / 1e9, 3), round(span[1] / 1e9, 3)

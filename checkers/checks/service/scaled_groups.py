@@ -1,0 +1,56 @@
+"""Keeps the time before a group was added, and after it was removed on purpose, out of the downtime."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from checkers.checks.service.consumer_standstill import DELIVERY
+from checkers.checks.service.recovery import Recovery
+from checkers.facts.facts import Facts
+from checkers.facts.group_changes import added_at, removed_at
+from checkers.facts.outages import WAIT_NS, Scope
+from checkers.facts.serving_conditions import Span
+from checkers.history.columns import NEVER
+from checkers.summary import RecoveryState
+
+
+def service_periods(facts: Facts, by_group: Mapping[str, Scope]) -> dict[str, Span]:
+    """Return when each group owed service, given the sends to it.
+
+    An added group owes it from its first send on, since producers use a new group only once they have its route.
+    """
+    periods = {}
+    for group, sends in by_group.items():
+        begin = int(sends.begin.min()) if added_at(facts, group) else 0
+        periods[group] = (begin, removed_at(facts, group))
+    return periods
+
+
+def limit_to_service_periods(
+    measured: Sequence[Recovery], periods: Mapping[str, Span], by_group: Mapping[str, Scope], last_send: int
+) -> list[Recovery]:
+    """Return the recoveries without the time in which a group owed no service and no client asked for any.
+
+    Sends that fail at a removed group still count, until the producers stop using it.
+    """
+    kept = []
+    for row in measured:
+        begin, end = periods.get(row.group, (0, int(NEVER)))
+        if not row.has_outage and not row.began_before:
+            if begin <= row.possible[0] and row.possible[1] <= end:
+                kept.append(row)
+        elif end < NEVER and row.state == RecoveryState.NEVER_BACK and not row.scope.startswith(DELIVERY):
+            kept.append(_ended_with_last_use(row, by_group[row.group], last_send))
+        else:
+            kept.append(row)
+    return kept
+
+
+def _ended_with_last_use(row: Recovery, sends: Scope, last_send: int) -> Recovery:
+    """Return the open outage of a removed group, ended with the last send to that group if the load went on."""
+    last_use = int(sends.end.max())
+    if last_use > last_send - WAIT_NS:
+        return row
+    possible = (row.possible[0], last_use)
+    return replace(row, state=RecoveryState.RECOVERED, possible=possible, gap=possible)

@@ -1,0 +1,60 @@
+"""Says what was down in an outage: the whole topic, or some of its groups. Verdicts store these values."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from enum import StrEnum
+from typing import Any, Final
+
+import msgspec
+
+from checkers.summary import time_away
+from checkers.text.formatting import joined
+from checkers.words import Words
+
+GROUPS_NAMED: Final = 2
+
+
+class Affected(StrEnum):
+    """The part of the service that an outage has hit."""
+
+    TOPIC = "topic"  # for most of the outage, no send was acknowledged
+    GROUPS = "groups"  # some groups were down, while others acknowledged sends
+    SOME_SENDS = "some-sends"  # sends failed between acknowledged ones, for example those of one client
+
+
+class Downtime(msgspec.Struct, frozen=True):
+    """What was down during `span`. Times are seconds since the run began.
+
+    `groups` has the names for `Affected.GROUPS`, out of the topic's `group_count`. `silence` is the longest part of the
+    span in which no send at all was acknowledged.
+    """
+
+    affected: Affected
+    span: tuple[float, float]
+    silence: tuple[float, float]
+    groups: tuple[str, ...] = ()
+    group_count: int = 1
+
+    def to_json(self) -> dict[str, Any]:
+        """Return it as a stored verdict has it, with lists in place of tuples."""
+        return msgspec.json.decode(msgspec.json.encode(self), type=dict[str, Any])
+
+    def label(self, words: Words) -> str:
+        """Return the words that accompany the length of the outage; none for a topic with a single group."""
+        if self.affected is Affected.SOME_SENDS:
+            return "some sends"
+        if self.affected is Affected.TOPIC:
+            return f"whole {words.topic}" if self.group_count > 1 else ""
+        return f"only {joined(self.groups, GROUPS_NAMED)}"
+
+
+def downtime_of(rto: Mapping[str, Any] | None) -> Downtime | None:
+    """Return what was down in a recovery time of the fault table; None without an outage, and in older verdicts."""
+    return msgspec.convert(rto["down"], Downtime) if rto and "down" in rto else None
+
+
+def longest_downtime(faults: Iterable[Mapping[str, Any]]) -> Downtime | None:
+    """Return what was down in the longest outage of a fault table."""
+    measured = [fault["rto"] for fault in faults if fault.get("rto")]
+    return downtime_of(max(measured, key=lambda rto: time_away(rto)[0], default=None))

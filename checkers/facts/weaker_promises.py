@@ -1,0 +1,64 @@
+"""Finds the groups whose acknowledgements came to promise fewer copies than at the beginning of the run."""
+
+from __future__ import annotations
+
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
+from checkers.facts.send_answers import sends_to
+from checkers.history.columns import Int, Mask
+from checkers.summary import WeakerPromise
+
+
+def weaker_promises(facts: Facts) -> list[WeakerPromise]:
+    """Return the weakest promise of each such group; the fewest copies come first, and then the earliest."""
+    found = (_single_copy(facts, group) or _smallest_majority(facts, group) for group in facts.history.meta.groups)
+    return sorted(filter(None, found), key=lambda promise: (promise.copies, promise.since_s))
+
+
+def _single_copy(facts: Facts, group: str) -> WeakerPromise | None:
+    """Return since when the clients have recorded acknowledgements with one copy, if the group began with more."""
+    history = facts.history
+    if history.meta.groups[group].copies <= 1 or "local" not in history.acks:
+        return None
+    times = _acknowledgement_times(facts, group, history.sends.ack == history.acks.index("local"))
+    if not len(times):
+        return None
+    since = int(times.min())
+    steps = _steps(facts, group, Effect.PROMOTES, Effect.REMOVES_MEMBER)
+    fault = next((step.id for step in reversed(steps) if step.inject_begin <= since), "")
+    return WeakerPromise(group, copies=1, since_s=round(since / 1e9, 3), fault=fault)
+
+
+def _smallest_majority(facts: Facts, group: str) -> WeakerPromise | None:
+    """Return the smallest majority that removals of members have left, if it is below the first number of copies."""
+    meta = facts.history.meta
+    if meta.elects(group) != "majority":
+        return None
+    members = set(meta.groups[group].electors)
+    copies = meta.groups[group].copies
+    weakest = None
+    for step in _steps(facts, group, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER):
+        if step.has(Effect.ADDS_MEMBER):
+            members.update(step.targets)
+        else:
+            members.difference_update(step.targets)
+        majority = len(members) // 2 + 1
+        if majority < copies:
+            copies = majority
+            weakest = WeakerPromise(group, copies, since_s=round(step.inject_begin / 1e9, 3), fault=step.id)
+    return weakest
+
+
+def _steps(facts: Facts, group: str, *effects: Effect) -> list[Window]:
+    """Return the steps with one of these effects that concern a node of the group."""
+    described = facts.history.meta.groups[group]
+    nodes = {*described.nodes, *described.learners}
+    return [window for window in facts.windows if window.has(*effects) and not nodes.isdisjoint(window.targets)]
+
+
+def _acknowledgement_times(facts: Facts, group: str, wanted: Mask) -> Int:
+    """Return when the group acknowledged each of the wanted sends."""
+    history = facts.history
+    times: Int = history.events.time[history.sends.returned[wanted & facts.promised & sends_to(facts, group)]]
+    return times

@@ -1,0 +1,54 @@
+"""Returns the outages that the page draws as bands. They come from the table of faults, so their figures agree."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import msgspec
+
+from checkers.facts.downtime import Affected, Downtime, downtime_of
+from checkers.facts.group_outages import avoided_group_outages
+from checkers.summary import idle_suffix, outage_text, time_away
+from checkers.text.escaping import clipped
+from checkers.text.formatting import joined
+from checkers.verdict import Verdict
+
+
+class OutageBand(msgspec.Struct, frozen=True):
+    """An outage during `span`, in seconds, with its `length` as text and a `sentence` about what was down.
+
+    If the whole topic was down, `silence` is the part of the span in which no send was acknowledged.
+    """
+
+    span: tuple[float, float]
+    length: str
+    sentence: str
+    silence: tuple[float, float] | None = None
+
+
+def outage_bands(verdict: Verdict) -> list[OutageBand]:
+    """Return the longest outage of each fault in the order of time. Faults with the same outage share a band."""
+    by_span: dict[tuple[float, float], OutageBand] = {}
+    for fault in verdict.faults:
+        for band in _bands_of(fault.get("rto") or {}):
+            by_span.setdefault(band.span, band)
+    return [by_span[span] for span in sorted(by_span)]
+
+
+def _bands_of(rto: Mapping[str, Any]) -> Iterator[OutageBand]:
+    """Yield the outage of one recovery time, and those of the groups that producers avoided."""
+    if downtime := downtime_of(rto):
+        length = outage_text(time_away(rto)) + idle_suffix(rto)
+        silence = downtime.silence if downtime.affected is Affected.TOPIC else None
+        yield OutageBand(downtime.span, length, _sentence(downtime), silence)
+    for outage in avoided_group_outages(rto):
+        span = (outage.since_s, outage.since_s + outage.seconds)
+        sentence = f"{clipped(outage.group)} acknowledges nothing, and producers use the other groups."
+        yield OutageBand(span, f"{outage.seconds:.1f} s", sentence)
+
+
+def _sentence(downtime: Downtime) -> str:
+    if downtime.affected is Affected.GROUPS:
+        return f"Sends to {clipped(joined(downtime.groups))} fail or wait, while other groups serve."
+    return "Some sends fail or wait."
