@@ -188,7 +188,7 @@ def again(fault: FaultPlan, every_ns: int | None) -> list[FaultPlan]:
         raise PlanError(
             f"fault {fault.spec} is repeated every {Duration(every_ns)}; the shortest period is {EVERY_MIN}"
         )
-    lasting = int(every_ns * LASTING_SHARE)
+    lasting = min(int(every_ns * LASTING_SHARE), fault.heal_ns - fault.at_ns)
     count = max(1, (fault.heal_ns - fault.at_ns) // every_ns)
     return [
         replace(fault, id=f"{fault.id}.{turn + 1}", spec=spec, at_ns=at_ns, heal_ns=at_ns + lasting)

@@ -50,7 +50,11 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ] = {}
     every: Annotated[
         Duration | None,
-        key_doc("with for: again and again, each time healed before the next; 1s at least", "3s", without="once"),
+        key_doc(
+            "repeats the fault with this period (1s at least) until for is over; each lasts 60 % of the period",
+            "3s",
+            without="once",
+        ),
     ] = None
     after: Annotated[
         str, key_doc("the id of an earlier fault: at counts from its healing, and may be left out", "f1")

@@ -138,6 +138,12 @@ def test_a_fault_comes_again_and_again_each_healed_before_the_next() -> None:
     assert [fault.spec for fault in repetitions] == ["kill:leader"] * 4
 
 
+def test_a_repeated_fault_never_outlasts_its_key_for() -> None:
+    tables = {"time_limit": "30s", "fault": [{"kind": "kill:leader", "at": "4s", "for": "3s", "every": "30s"}]}
+    (fault,) = fault_schedule(build_plan(tables, "t"), 1)
+    assert (fault.at_ns, fault.heal_ns) == (4e9, 7e9)
+
+
 @pytest.mark.parametrize(
     ("fault", "words"),
     [
