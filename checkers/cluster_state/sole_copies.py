@@ -1,7 +1,8 @@
 """Finds the acknowledged messages that only one node can hold.
 
-A message counts if it was sent and acknowledged while every other replica was down, was cut off from the node, or
-called itself the leader. A replica that only lags is not considered, so the count is a lower bound.
+A message counts if it was sent and acknowledged while every other replica had no process, was cut off from the node, or
+called itself the leader. A replica that lags or is paused may have the message, at least in a buffer of its kernel, so
+the count is a lower bound.
 """
 
 from __future__ import annotations
@@ -52,6 +53,9 @@ def sole_copies(facts: Facts, cluster: ClusterHistory) -> list[SoleCopies]:
                 rows &= time[sends.returned] < end
                 if not are_others_down:
                     rows &= _sends_answered_by(facts, node)
+                if end == NEVER and states[-1][1].nodes[node].condition is Condition.DESTROYED:
+                    # The kernel of a killed node goes on sending, so these have reached another one after a cut.
+                    rows &= ~facts.logs.drained[sends.value]
                 if rows.any():
                     found.append(SoleCopies(node, np.sort(time[sends.returned[rows]]).tolist(), end))
     return found
@@ -79,14 +83,21 @@ def _spans_without_copying(
     for time, state, leaders in states:
         is_down = state.nodes[node].condition.is_down
         running = [other for other in others if not state.nodes[other].condition.is_down]
-        is_alone = all((node, other) in state.links.cuts or other in leaders.get(group, ()) for other in running)
-        if begin is not None and not is_down and (was_ended or not is_alone):
+        receiving = [other for other in others if not _has_ended(state, other)]
+        is_alone = all((node, other) in state.links.cuts or other in leaders.get(group, ()) for other in receiving)
+        if begin is not None and not _has_ended(state, node) and (was_ended or not is_alone):
             yield begin, time, are_others_down
             begin = None
         if begin is None and is_alone and not is_down:
             begin = time
             are_others_down = True
-        was_ended = is_down and state.nodes[node].condition is not Condition.PAUSED
+        was_ended = _has_ended(state, node)
         are_others_down = are_others_down and not running
     if begin is not None:
         yield begin, int(NEVER), are_others_down
+
+
+def _has_ended(state: ClusterState, node: str) -> bool:
+    """Tell whether a node has no process. The connections of a paused one go on sending and receiving."""
+    condition = state.nodes[node].condition
+    return condition.is_down and condition is not Condition.PAUSED

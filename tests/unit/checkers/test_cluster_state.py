@@ -115,6 +115,18 @@ def test_a_node_that_starts_again_is_not_said_to_hold_its_earlier_messages():
     assert (len(alone.acknowledged), round(alone.until / S)) == (4, 3)
 
 
+@pytest.mark.parametrize(
+    ("kind", "is_cut", "counts"), [("kill", False, [4]), ("pause", False, []), ("pause", True, [4])]
+)
+def test_a_paused_replica_may_have_the_messages_unless_it_is_cut_off(kind, is_cut, counts):
+    story = ClusterStory().until(1.1).fault("f", kind, targets=[A1])
+    story.roles[A1] = None
+    if is_cut:
+        story.isolate("cut", A1)
+    facts = gather(story.until(2.1).history())
+    assert [len(alone.acknowledged) for alone in sole_copies(facts, cluster_history(facts))] == counts
+
+
 def test_a_cut_has_a_direction_and_an_unproven_one_is_unknown():
     story = ClusterStory().until(1).cut("out", [(A0, A1)]).until(3).heal("out")
     cluster = cluster_of(story.until(5).cut("doubt", [(A0, A1)], verified=False).until(7))
