@@ -58,6 +58,7 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.popped_messages import may_have_been_delivered, popped_unanswered
 from checkers.explanation.responsible_settings import Weakness, responsible_settings
 from checkers.explanation.returned_replicas import explain_by_follower_ahead, explain_by_uncopied_beginning
+from checkers.explanation.stale_leaders import stale_leader
 from checkers.explanation.transaction_explanations import advice_for_transactions, has_only_delays
 from checkers.explanation.unsynced_followers import disk_and_power, successor_lost_power
 from checkers.explanation.window_losses import acknowledged_early
@@ -580,6 +581,7 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     elected_unclean,
     corrupted,
     gap_after_power_cut,
+    stale_leader,
     held_back,
     torn_transaction,
 )

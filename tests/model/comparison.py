@@ -14,6 +14,7 @@ MEANINGS = {
     "power-lost": {POWER},
     "gap-after-power-cut": {POWER},
     "taken-over": {TAKEOVER},
+    "stale-leader": {TAKEOVER},
     "killed-unsynced": {KILL},
     "came-back-empty": {POWER, KILL},
 }
