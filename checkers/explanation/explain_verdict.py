@@ -14,6 +14,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.explanation.command_explanations import excused_text
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
+from checkers.explanation.counted_losses import counted_loss
 from checkers.explanation.crash_state_text import crash_state_text
 from checkers.explanation.idle_text import idle_texts
 from checkers.explanation.limit_explanations import eviction_text, removal_text
@@ -27,6 +28,7 @@ from checkers.explanation.restart_explanations import (
     excuse_texts,
     failure_texts,
     failures_found,
+    lost_leader_sentences,
     messages_text,
     operator_restart_text,
     roll_texts,
@@ -106,6 +108,8 @@ def explain(
     about_starts[2:2] = excuse_texts(facts, records)
     about_vanished = list(vanished_texts(facts, records))
     has_missing_messages = len(facts.lost.lost) or len(facts.lost.vanished) or unhandled.count
+    counted = counted_loss(facts, records, unhandled.count)
+    has_missing_messages = has_missing_messages or counted or any(one.counts.get(LOST_KEYS) for one in records)
     if failures and not has_missing_messages:
         result, about_starts = about_starts[:2], [*about_starts[2:], messages_text(facts)]
     elif about_vanished and not has_missing_messages:
@@ -122,13 +126,14 @@ def explain(
     overload = Sentence(SentenceKind.OVERLOAD, shortfall.sentences) if shortfall else ""
     caveats = facts.history.meta.claims.caveats
     why: list[Sentence | str] = [
-        Sentence(SentenceKind.RESULT, result[0]),
+        counted or Sentence(SentenceKind.RESULT, result[0]),
         *result[1:],
         *differences_of(facts.history),
         *(() if valid is Validity.INVALID else riskless_fault_sentences(facts)),
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
+        *lost_leader_sentences(facts),
         Sentence(SentenceKind.NOT_RECOVERED, operator_restart_text(facts)),
         _drawback(facts.history.meta, combined(explanation.change for _, explanation in explained)),
         *(check_sentence(record.name, reason) for record, reason in of_transactions),

@@ -13,7 +13,9 @@ from checkers.facts.crash_texts import excuse_text, vanished_text
 from checkers.facts.crashes import Missing
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof
-from checkers.facts.restarts import FAILED_START, FailedStart, Roll, failed_starts, rolls
+from checkers.facts.lost_leaders import LOST_LEADER, LostLeader, Obstacle
+from checkers.facts.restarts import FAILED_START, FailedStart, Roll, failed_starts, recorded_values, rolls
+from checkers.reasons import Sentence, SentenceKind
 from checkers.text.formatting import at, joined, many
 from checkers.verdict import Record, Severity
 
@@ -119,3 +121,24 @@ def operator_restart_text(facts: Facts) -> str:
     if restart.doubtful:
         sentences.append(f"{many(restart.doubtful, 'message')} went missing, perhaps only by this restart.")
     return " ".join(sentences)
+
+
+def lost_leader_sentences(facts: Facts) -> Iterator[Sentence]:
+    """Yield for each group that could not get a leader why that was so, and the step that would have given it one."""
+    meta = facts.history.meta
+    for lost in recorded_values(facts.history, LOST_LEADER, LostLeader):
+        state = f"{lost.group} has no {meta.words.leader}: {lost.reason(meta.words.follower)}."
+        remedy = ""
+        if lost.obstacle is Obstacle.NOT_PROMOTED:
+            step = f"promote:{_promotion_target(facts, lost.group)}"
+            remedy = f" Next time, add the step {step} (by hand: `lab inject {step}`)."
+        yield Sentence(SentenceKind.NOT_RECOVERED, state + remedy, standalone=state)
+
+
+def _promotion_target(facts: Facts, group: str) -> str:
+    """Return the target of a fault that names a follower of this group."""
+    meta = facts.history.meta
+    survivors = [node for node in meta.groups[group].nodes if node not in facts.drain.excluded]
+    if len(meta.groups) > 1 and survivors:
+        return survivors[0]
+    return "slave" if meta.words.follower == "slave" else "follower"

@@ -16,7 +16,8 @@ from checkers.facts.commands import failure_text
 from checkers.facts.drain import split_queue, unhealed
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof, Window
-from checkers.facts.restarts import rolls
+from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
+from checkers.facts.restarts import recorded_values, rolls
 from checkers.history.columns import DRAIN
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind
 from checkers.text.formatting import at, joined, many
@@ -137,6 +138,8 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
             short.append((facts.queue_name(queue), *ends))
         elif DrainRule.HEALED not in rules:
             unread.append((facts.queue_name(queue), doubts[0].detail))
+    for lost in recorded_values(facts.history, LOST_LEADER, LostLeader):
+        groups.pop(lost.group, None)  # more time would not help, and another sentence says why
     for group, why in groups.items():
         remedy = "More time would show whether it recovers: recover_within in the plan's [drain]."
         state = f"{group or 'The cluster'} was not ready again when the run ended ({why})."

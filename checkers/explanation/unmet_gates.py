@@ -15,7 +15,9 @@ from checkers.facts.client_waits import SECOND, ClientWaits
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.load_shortfall import shortfall_text
+from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
 from checkers.facts.machine_pauses import machine_pauses
+from checkers.facts.restarts import recorded_values
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import DRAIN, OK
 from checkers.text.formatting import at, between, joined, many
@@ -47,10 +49,13 @@ def unmet_gate_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[str]
     record = next((record for record in records if record.checker == CheckCode.HISTORY_SOUND), None)
     gates: Sequence[Gate] = record.details.get("gates", ()) if record is not None else ()
     reported: set[str] = set()
+    without_leader = {lost.group for lost in recorded_values(facts.history, LOST_LEADER, LostLeader)}
     for gate in gates:
         name, _, scope = str(gate["gate"]).partition(" ")
         if gate["met"] or name in reported:
             continue
+        if name == "recovered_send_ok" and scope in without_leader:
+            continue  # a longer run would not help, and another sentence says why
         reported.add(name)
         if name == "deliveries" and not gate["actual"] and not (facts.history.reads.kind != DRAIN).any():
             readers = "consumers" if facts.history.meta.abilities.consumers_read_in_order else "readers"

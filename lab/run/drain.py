@@ -110,6 +110,7 @@ class DrainPhase:
         self._recovery = recovery
         self._record_vanished = record_vanished
         self._is_whole = False  # all faults are healed, and all nodes run
+        self._without_leader: set[str] = set()  # the groups that cannot get one, so that waiting is useless
         self._counter = 0
         self._turn = 0  # how often the reading of everything has begun
         self._is_catching_up = False  # whether a replica made progress when the last wait for readiness ended
@@ -169,7 +170,7 @@ class DrainPhase:
         await self._read_back(outcome, self._same_for_all(recovery.joining_s))
 
     def _hang_sign(self, group: Group, outcome: Outcome) -> HangSign | None:
-        if not self._cluster.members(group):
+        if not self._cluster.members(group) or group.name in self._without_leader:
             return None
         if not outcome.ready[group.name]:
             return None if self._is_catching_up else HangSign.NOT_READY
@@ -215,7 +216,10 @@ class DrainPhase:
 
     async def _wait_until_ready(self, limits_s: Mapping[str, float]) -> dict[str, bool]:
         """Wait until all groups are Ready; a replica that is still catching up at the deadline gets more time. Return
-        for each group whether it is Ready."""
+        for each group whether it is Ready.
+
+        A group that cannot get a leader is only awaited until its replicas have stopped growing.
+        """
         began = self._clock.monotonic()
         ready_since: float | None = None
         smallest_lag: dict[str, int] = {}
@@ -232,11 +236,13 @@ class DrainPhase:
                 for view in group_views.values():
                     if self._held_back is not None and view.leads:
                         reasons_by_group[name] += tuple(await self._held_back(view))
+            self._without_leader = {one.name for one in self._topology.groups if self._cluster.cannot_get_leader(one)}
+            reasons_by_group |= dict.fromkeys(self._without_leader, ())
             unready = [name for name, reasons in reasons_by_group.items() if reasons]
             limit_s = max(limits_s[name] for name in unready or limits_s)
             deadline = began + limit_s
             final_deadline = deadline + EXTENSION * self._bounds.recover_within.s
-            now, before, amounts = self._clock.monotonic(), amounts, self._unequal_amounts(views)
+            now, before, amounts = self._clock.monotonic(), amounts, self._unsettled_amounts(views)
             last_copying = now if amounts != before else last_copying
             is_copying = bool(amounts) and now < min(last_copying + COPYING_S, deadline)
             for group in self._topology.groups:
@@ -262,7 +268,20 @@ class DrainPhase:
                 self._waits.end()
             await asyncio.sleep(self._poll_s)
         stayed_ready = ready_since is not None and self._clock.monotonic() - ready_since >= self._bounds.ready_for.s
+        return self._report_readiness(reasons_by_group, amounts, stayed_ready=stayed_ready)
+
+    def _report_readiness(
+        self, reasons_by_group: Mapping[str, Sequence[str]], amounts: Mapping[str, list[int]], *, stayed_ready: bool
+    ) -> dict[str, bool]:
+        """Record rule D4 from the last poll, and return for each group whether it is Ready."""
+        ready = {}
         for group in self._topology.groups:
+            if group.name in self._without_leader:
+                ready[group.name] = False
+                detail = self._cluster.report_lost_leader(group)
+                self._record.step(DrainRule.READY, group.name, False, detail, self._cluster.excluded())
+                continue
+            ready[group.name] = stayed_ready or not reasons_by_group[group.name]
             reasons = reasons_by_group[group.name] if not stayed_ready else ()
             problem = "; ".join(reasons) or (
                 "" if stayed_ready else f"was not ready for {self._bounds.ready_for} without a break"
@@ -273,7 +292,7 @@ class DrainPhase:
             self._record.step(
                 DrainRule.READY, group.name, stayed_ready or not problem, detail, self._cluster.excluded()
             )
-        return {group.name: stayed_ready or not reasons_by_group[group.name] for group in self._topology.groups}
+        return ready
 
     def _waits_in_vain(self, reasons_by_group: Mapping[str, Sequence[str]]) -> bool:
         """Return whether every group lacks nothing but nodes that cannot start, or has no others."""
@@ -284,22 +303,27 @@ class DrainPhase:
             for group in self._topology.groups
         )
 
-    def _unequal_amounts(self, views: Mapping[str, Views]) -> dict[str, list[int]]:
-        """Return how much each member holds, for the groups in which that differs."""
+    def _unsettled_amounts(self, views: Mapping[str, Views]) -> dict[str, list[int]]:
+        """Return how much each member holds, for the groups in which that differs, or which have no leader to compare
+        with. A follower may still be storing what its leader had sent."""
         amounts = {
             group.name: [
                 view.amount or 0 for node in self._cluster.members(group) if (view := views[group.name].get(node))
             ]
             for group in self._topology.groups
         }
-        return {name: held for name, held in amounts.items() if len(set(held)) > 1}
+        unsettled = {name: held for name, held in amounts.items() if len(set(held)) > 1}
+        for name in self._without_leader:
+            unsettled[name] = [view.end or view.amount or 0 for view in views[name].values()]
+        return unsettled
 
     # --- D5 to D7
 
     async def _sentinels(self, outcome: Outcome, deadline_ns: int) -> None:
         # A group that never became Ready may still accept sentinels, but must not use up the time of the others.
         ready_queues = [queue for queue in self._topology.queues if outcome.ready.get(queue.group)]
-        other_queues = [queue for queue in self._topology.queues if queue not in ready_queues]
+        unserved_queues = [queue for queue in self._topology.queues if queue.group in self._without_leader]
+        other_queues = [queue for queue in self._topology.queues if queue not in (*ready_queues, *unserved_queues)]
         self._waits.note("a last message is not acknowledged", deadline_ns)
         placed, missing = (
             await self._clients.place_sentinels(ready_queues, deadline_ns, self._counter) if ready_queues else ((), ())
@@ -313,7 +337,7 @@ class DrainPhase:
             placed, missing = (*placed, *late_sentinels), (*missing, *late_missing)
         outcome.sentinels = {}
         self._note_placed(outcome, placed)
-        for queue in missing:
+        for queue in (*missing, *unserved_queues):
             detail = "no end marker was acknowledged in time"
             self._record.step(DrainRule.END_MARKER, str(queue), False, detail, self._cluster.excluded())
 
@@ -420,7 +444,9 @@ class DrainPhase:
             self._record.step(DrainRule.CONSUMED, str(queue), ok, detail, self._cluster.excluded())
 
     async def _has_nothing_to_consume(self) -> bool:
-        """Return whether no member of any group has started, or none has the topic."""
+        """Return whether no group can get a leader, no member of any group has started, or none has the topic."""
+        if len(self._without_leader) == len(self._topology.groups):
+            return True
         members = {node for group in self._topology.groups for node in self._cluster.members(group)}
         failed = self._cluster.failed()
         return (bool(failed) and members.issubset(failed)) or self._lacks_topic(await self._cluster.views())

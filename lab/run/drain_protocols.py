@@ -48,6 +48,14 @@ class DrainedCluster(Protocol):
         """Return why a group is not Ready; empty if it is."""
         ...
 
+    def cannot_get_leader(self, group: Group) -> bool:
+        """Return whether the newest views show a group that will not get a leader without an operator."""
+        ...
+
+    def report_lost_leader(self, group: Group) -> str:
+        """Record why a group cannot get a leader, and return that as text."""
+        ...
+
     async def restart_all(self) -> tuple[bool, str]:
         """Kill and start every node (D8)."""
         ...

@@ -1,9 +1,11 @@
 """Writes the progress of the drain to the history and to the screen."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from checkers.drain_rules import DrainRule
 from lab.plans.plan import Plan
+from lab.plans.topology import Queue
 from lab.run.client_workers import ClientWorkers
 from lab.run.drain import render_step
 from lab.run.lab_journal import LabJournal
@@ -28,12 +30,16 @@ class PhaseRecordingWorkers(ClientWorkers):
 
 @dataclass(frozen=True, slots=True)
 class ShownSteps:
-    """Records the steps of the drain, and prints them too; successful steps for single queues are not printed."""
+    """Records the steps of the drain, and prints them too. A step for a single queue is printed only if it has failed
+    although its group was ready."""
 
     record: LabJournal
     show: Show
+    _is_ready: dict[str, bool] = field(default_factory=dict)
 
     def step(self, rule: str, scope: str, ok: bool, detail: str, excluded: Sequence[str]) -> None:
         self.record.step(rule, scope, ok, detail, excluded)
-        if not ok or "/" not in scope:
+        if rule == DrainRule.READY:
+            self._is_ready[scope] = ok
+        if "/" not in scope or (not ok and self._is_ready.get(Queue.parse(scope).group, True)):
             self.show.line(render_step(rule, scope, ok, detail[:160]))

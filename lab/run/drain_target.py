@@ -8,10 +8,12 @@ from typing import Final
 import msgspec
 
 from checkers.drain_rules import DrainRule
+from checkers.facts.lost_leaders import LOST_LEADER
 from checkers.facts.restarts import HANG, OPERATOR_RESTART, Hang
 from lab.plans.topology import Group, Queue
 from lab.run.fault_scheduler import FaultScheduler
 from lab.run.lab_journal import LabJournal
+from lab.run.lost_leaders import lost_leader
 from lab.run.readiness import RoutedLeaders
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
@@ -102,9 +104,20 @@ class DrainTarget:
         """Return why a group is not Ready; empty if it is."""
         return self._cluster.roles.reasons_not_ready(group, views, routed)
 
+    def cannot_get_leader(self, group: Group) -> bool:
+        """See `DrainedCluster`."""
+        return lost_leader(self._cluster, self._cluster.roles, group) is not None
+
+    def report_lost_leader(self, group: Group) -> str:
+        """See `DrainedCluster`."""
+        lost = lost_leader(self._cluster, self._cluster.roles, group)
+        assert lost is not None, "the caller has just asked cannot_get_leader"
+        self._record.note(LOST_LEADER, msgspec.to_builtins(lost))
+        return lost.reason(self._cluster.system.declaration.words.follower)
+
     async def restart_all(self) -> tuple[bool, str]:
         """Rule D8: SIGKILL all nodes at once, then start them again."""
-        nodes = list(self._cluster.running_nodes())
+        nodes = [*self._cluster.running_nodes(), *self._exited_nodes()]
         _, failed = await self._restart(nodes, lambda node: self._cluster.supervisor.kill(node, DrainRule.RESTARTED))
         return not failed, "; ".join(failed) or f"killed and started {len(nodes)} nodes"
 
@@ -115,6 +128,7 @@ class DrainTarget:
         for hang in hangs:
             self._record.note(HANG, msgspec.to_builtins(hang))
         nodes = [node for node in cluster.running_nodes() if node in cluster.topology.nodes]
+        nodes += self._exited_nodes()
         grace_s = min(cluster.system.declaration.patience.end_s, STOP_GRACE_S)
         done, failed = await self._restart(
             nodes, lambda node: cluster.supervisor.terminate(node, grace_s, OPERATOR_RESTART)
@@ -124,20 +138,33 @@ class DrainTarget:
         groups = ", ".join(hang.group for hang in hangs)
         return not failed, "; ".join([f"{groups} did not recover, so all nodes were restarted", *failed])
 
+    def _exited_nodes(self) -> list[str]:
+        """Return the nodes that have ended since the drain began, and that another start may bring back."""
+        cluster = self._cluster
+        given_up = {*cluster.roles.left, *self.failed()}
+        dead = [node for node in cluster.topology.nodes if cluster.supervisor.state(node) is NodeState.DEAD]
+        return [node for node in dead if node not in given_up]
+
     async def _restart(
         self, nodes: Sequence[str], stop: Callable[[str], Awaitable[str]]
     ) -> tuple[list[str], list[str]]:
-        """Stop the nodes at once, start them, and wait until they answer; return what was done, and what failed."""
+        """Stop those of the nodes that run, all at once, start all, and wait until they answer. Return what was done,
+        and what failed."""
         supervisor = self._cluster.supervisor
-        done, failed = [], []
-        stopped = await asyncio.gather(*map(stop, nodes), return_exceptions=True)
-        for node, result in zip(nodes, stopped, strict=True):
+        done: list[str] = []
+        failed: list[str] = []
+
+        async def change(node: str, action: Callable[[str], Awaitable[str]], goal: NodeState) -> None:
+            """Stop or start a node. It is no failure if it has exited by itself, or its supervisor was faster."""
             try:
-                if isinstance(result, BaseException):
-                    raise result
-                done += [result, await supervisor.start(node)]
-            except LeverError as error:  # the node ended by itself meanwhile, or cannot be started
-                failed.append(str(error))
+                done.append(await action(node))
+            except LeverError as error:
+                if supervisor.state(node) is not goal:
+                    failed.append(str(error))
+
+        await asyncio.gather(*(change(node, stop, NodeState.DEAD) for node in nodes))
+        for node in nodes:
+            await change(node, supervisor.start, NodeState.RUNNING)
         failed += [
             f"after all were restarted, {self._why_silent(node)}" for node in nodes if not await self._answers(node)
         ]

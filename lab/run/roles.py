@@ -26,6 +26,7 @@ class Roles:
     def __init__(self, cluster: RunningCluster) -> None:
         self._cluster = cluster
         self.last: dict[str, Views] = {}  # the newest answer of each node by group, however old
+        self.last_leader: dict[str, str] = {}  # by group: the node that last said that it leads
         self.has_answered: dict[str, bool] = {}  # whether each node answered its newest question
         self.answered_incarnation: dict[str, int] = {}  # of each node: the one that gave its answer in `last`
         self.topic = cluster.plan.load.topic  # the one whose leaders count
@@ -102,6 +103,7 @@ class Roles:
         self.has_answered[node] = views is not None
         if views is not None:
             self.last[node] = views
+            self.last_leader |= {name: node for name, view in views.items() if view.leads}
             self.answered_incarnation[node] = incarnation
             self.progress.note(node, incarnation, views, self._cluster.clock.monotonic())
             if self._grown_replicas is not None:

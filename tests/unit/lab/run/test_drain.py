@@ -141,6 +141,9 @@ class FakeCluster:
     def reasons_not_ready(self, group: Group, views: Views, routed: RoutedLeaders) -> tuple[str, ...]:
         return reasons_not_ready(group, self.members(group), views, routed, WORDS)
 
+    def cannot_get_leader(self, group: Group) -> bool:
+        return False
+
     async def restart_all(self) -> tuple[bool, str]:
         self.calls.append("restart all")
         return True, ""
@@ -547,3 +550,16 @@ def test_a_topic_that_no_replica_has_is_not_read_for_long(lacking: Collection[st
 
     drained(Forgetful(), Timed(), bounds=msgspec.structs.replace(BOUNDS, budget=Duration.parse("1h")))
     assert [seconds > 60 for seconds in allowed_s] == [waits_long] * 2
+
+
+def test_a_follower_without_a_leader_is_read_once_it_has_stopped_growing(monkeypatch) -> None:
+    monkeypatch.setattr("lab.run.drain.COPYING_S", 0.2)
+    ends = iter(range(96, 100))
+    cluster = FakeCluster()
+    cluster.gone = (MASTER.node,)
+    cluster.statuses_now = lambda: {SLAVE.node: replace(SLAVE, end=next(ends, 100))}
+    cluster.cannot_get_leader = lambda group: True
+    cluster.report_lost_leader = lambda group: "destroyed"
+    outcome, steps = drained(cluster, FakeClients(), replace_bounds(ready_for="1ms", recover_within="1h"))
+    assert outcome.ready == steps.kept("D4") == {"broker-a": False}
+    assert [view.end for view in cluster.dumped_at] == [100]

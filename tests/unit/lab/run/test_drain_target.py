@@ -39,6 +39,9 @@ class Processes:
             raise LeverError("two is not running")
         return f"SIGKILL {node}"
 
+    async def terminate(self, node: str, grace_s: float, fault_id: str) -> str:
+        return await self.kill(node, "D8")
+
     async def start(self, node: str) -> str:
         if node == "three":
             raise LeverError("three cannot be started")
@@ -49,20 +52,33 @@ class Processes:
         return PortState.ANSWERS
 
 
+def target_of(processes, removed=()):
+    system = SimpleNamespace(declaration=SimpleNamespace(patience=ProofTimeouts(start_s=0.0)))
+    cluster = SimpleNamespace(supervisor=processes, system=system, clock=time, is_supervised=lambda node: False)
+    cluster.restarts = SimpleNamespace(is_recovering=lambda node: False, has_failed=lambda node: False)
+    cluster.roles = SimpleNamespace(left=removed)
+    cluster.topology = SimpleNamespace(nodes=list(processes.states))
+    cluster.operator = SimpleNamespace(unreplaced={})
+    cluster.running_nodes = processes.running_pids
+    return DrainTarget(cast(TestCluster, cluster), cast(FaultScheduler, None), mock.Mock(LabJournal))
+
+
 def test_a_node_that_cannot_be_restarted_is_told_and_the_drain_goes_on() -> None:
     """D8 is not kept then; the others are started all the same."""
     processes = Processes()
-    system = SimpleNamespace(declaration=SimpleNamespace(patience=ProofTimeouts(start_s=0.0)))
-    cluster = SimpleNamespace(supervisor=processes, system=system, clock=time, is_supervised=lambda node: False)
-    cluster.restarts = SimpleNamespace(is_recovering=lambda node: False)
-    cluster.running_nodes = processes.running_pids
-    target = DrainTarget(cast(TestCluster, cluster), cast(FaultScheduler, None), cast(LabJournal, None))
-    kept, description = asyncio.run(target.restart_all())
+    kept, description = asyncio.run(target_of(processes).restart_all())
     assert not kept
-    assert "two is not running" in description
     assert "three cannot be started" in description
     assert "one does not answer" not in description, "it is asked, however late the lab comes to it"
-    assert processes.running_pids() == {"one": 1}
+    assert processes.running_pids() == {"one": 1, "two": 1}
+
+
+def test_the_restart_after_a_hang_starts_a_node_that_has_exited_but_no_removed_one() -> None:
+    processes = Processes()
+    processes.states |= {"two": NodeState.DEAD, "three": NodeState.DEAD}
+    kept, _ = asyncio.run(target_of(processes, removed=["three"]).restart_after([]))
+    assert kept
+    assert processes.running_pids() == {"one": 1, "two": 1}
 
 
 @pytest.mark.parametrize(

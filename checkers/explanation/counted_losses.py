@@ -1,0 +1,76 @@
+"""The result of a run in which another check than acknowledged-survive has found the loss.
+
+That check proves a loss by the final read. If the cluster does not recover, it may prove nothing, although readers
+under load have shown that messages are gone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from checkers.check_names import CheckCode
+from checkers.facts.facts import Facts
+from checkers.programs.result import LOST_KEYS
+from checkers.reasons import Sentence, SentenceKind
+from checkers.verdict import Record
+
+LOST_MESSAGES: Final[Mapping[str, tuple[str, ...]]] = {
+    CheckCode.READ_AS_WRITTEN: ("lost-write",),
+    CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD: ("lost-promised",),
+    CheckCode.TRANSACTIONS_HOLD: ("committed-lost",),
+    CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED: ("never-received",),
+}
+"""By check, the findings of which each is one acknowledged message that readers did not get."""
+
+LOST_DATA: Final[Mapping[str, tuple[str, ...]]] = {
+    CheckCode.READ_AS_WRITTEN: ("inconsistent-offsets",),
+    CheckCode.NO_DIRTY_READS: ("dirty-read", "vanished-read"),
+    CheckCode.REPLICAS_AGREE: ("truncated-commit",),
+    CheckCode.POSITIONS_GO_FORWARD: ("queue-rollback",),
+    CheckCode.INVARIANTS_HOLD: ("synced-record-lost", "leader-lacks-committed"),
+}
+"""By check, the findings that show dropped records, without saying how many acknowledged messages these were."""
+
+
+class _Count(NamedTuple):
+    violations: int
+    check: str
+    finding: str
+
+
+def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sentence | None:
+    """Return the first sentence of the verdict, with its check and finding, if that check has found more loss than the
+    final read and the `unhandled` messages show; else None."""
+    promised = int(np.count_nonzero(facts.promised))
+    proven = len(facts.lost.lost) + len(facts.lost.vanished) + unhandled
+    proven += sum(record.counts.get(LOST_KEYS, 0) for record in records)
+    found = _largest_count(records, LOST_MESSAGES)
+    if found.violations > proven:
+        verb = "is" if found.violations == 1 else "are"
+        text = f"At least {found.violations:,} of {promised:,} acknowledged messages {verb} lost to readers."
+        return Sentence(SentenceKind.RESULT, text, found.check, found.finding)
+    found = _largest_count(records, LOST_DATA)
+    if proven or not found.violations or not (unread := _unread_count(facts)):
+        return None
+    text = (
+        f"{unread:,} of {promised:,} acknowledged messages may be lost: they could not be read back, "
+        f"and {found.check} shows that records were dropped."
+    )
+    return Sentence(SentenceKind.RESULT, text, found.check, found.finding)
+
+
+def _largest_count(records: Sequence[Record], findings: Mapping[str, tuple[str, ...]]) -> _Count:
+    """Return the one of these findings that has the most violations. They may count the same messages."""
+    counts = [_Count(0, "", "")]
+    for record in records:
+        counts += [_Count(record.counts.get(name, 0), record.name, name) for name in findings.get(record.checker, ())]
+    return max(counts)
+
+
+def _unread_count(facts: Facts) -> int:
+    """Return how many acknowledged messages an incomplete final read lacks, even if some replica has them."""
+    is_unread = facts.promised & ~facts.logs.drained[facts.history.sends.value]
+    return int(np.count_nonzero(is_unread & np.isin(facts.send_queue, list(facts.drain.doubts))))

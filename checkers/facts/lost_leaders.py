@@ -1,0 +1,40 @@
+"""A group that cannot get a leader by itself, since nodes were destroyed. The drain records it instead of waiting."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+from checkers.text.formatting import joined
+
+LOST_LEADER: Final = "lost-leader"
+
+
+class Obstacle(StrEnum):
+    """Why no other node takes over."""
+
+    NOT_PROMOTED = "not-promoted"
+    NO_FAILOVER = "no-failover"
+    NO_MAJORITY = "no-majority"
+    NO_NODE = "no-node"
+
+
+class LostLeader(msgspec.Struct, frozen=True):
+    """The value of an event ``lost-leader``."""
+
+    group: str
+    destroyed: tuple[str, ...]
+    obstacle: Obstacle
+
+    def reason(self, follower: str) -> str:
+        """Return a clause that says why the group has no leader. `follower` is the system's word for one."""
+        consequences = {
+            Obstacle.NOT_PROMOTED: f"no {follower} was promoted",
+            Obstacle.NO_FAILOVER: "this cluster has no failover",
+            Obstacle.NO_MAJORITY: "no majority is left for an election",
+            Obstacle.NO_NODE: "no other replica is left",
+        }
+        verb = "was" if len(self.destroyed) == 1 else "were"
+        return f"{joined(self.destroyed)} {verb} destroyed, and {consequences[self.obstacle]}"
