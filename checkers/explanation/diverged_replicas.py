@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from itertools import combinations, pairwise
-from typing import Final, NamedTuple
+from typing import Final
 
 from checkers.explanation.loss_evidence import BEHIND_NS, Loss, proven_faults
 from checkers.explanation.loss_sentences import promised_to_programs, pronoun, sent_text
@@ -15,21 +14,13 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.leaderships import leaderships
 from checkers.facts.loss_causes import GRACE_NS
 from checkers.facts.serving_conditions import last_effect, surely_disconnected
+from checkers.facts.splits import SPLITTING, leader_overlaps
 from checkers.history.columns import NEVER
 from checkers.history.meta import GroupMeta
 from checkers.remedy import Remedy
 from checkers.text.formatting import at, joined
 
 SPLIT_BRAIN: Final = "split-brain"
-SPLITTING: Final = (Effect.CUTS_NETWORK, Effect.FREEZES_PROCESS)
-
-
-class Overlap(NamedTuple):
-    """Two nodes both called themselves the leader from `begin` on, and one had stopped by `end`."""
-
-    nodes: tuple[str, str]
-    begin: int
-    end: int
 
 
 def split_brain(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
@@ -39,7 +30,7 @@ def split_brain(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation |
         return None
     for fault in reversed(proven_faults(facts, SPLITTING, group.nodes, 0)):
         until = last_effect(fault) + GRACE_NS
-        overlaps = [one for one in _overlaps(facts, loss.group) if fault.inject_begin <= one.begin <= until]
+        overlaps = [one for one in leader_overlaps(facts, loss.group) if fault.inject_begin <= one.begin <= until]
         end = max((one.end for one in overlaps), default=0)
         if overlaps and fault.inject_begin <= loss.first_ack and loss.last_ack <= end + BEHIND_NS:
             leaders = joined(sorted({node for one in overlaps for node in one.nodes}))
@@ -71,12 +62,6 @@ def allowed_split(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation
     return None
 
 
-def _overlaps(facts: Facts, group: str) -> Iterator[Overlap]:
-    for earlier, later in combinations(leaderships(facts, group), 2):
-        if earlier.node != later.node and later.first <= earlier.last:
-            yield Overlap((earlier.node, later.node), later.first, min(earlier.before, later.before))
-
-
 def unsynchronised_successor(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """A follower discarded the messages at its restart, and took over when the leader that had them was stopped."""
     meta = facts.history.meta
@@ -100,7 +85,9 @@ def unsynchronised_successor(facts: Facts, loss: Loss, group: GroupMeta) -> Loss
                 f"At {at(leader.first)} it took over from {former.node} without {pronoun(loss)}.",
             )
             change = meta.claims.to_copy or Remedy()
-            return LossExplanation("unsynchronised-successor", story, change, (restarts[-1], stops[0]))
+            faults = (restarts[-1], stops[0])
+            unpromised = "the settings let a restarted follower take over without the older messages"
+            return LossExplanation("unsynchronised-successor", story, change, faults, unpromised=unpromised)
     return None
 
 

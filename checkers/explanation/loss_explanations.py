@@ -243,7 +243,7 @@ def died_in_memory(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanatio
     return LossExplanation(
         "died-in-memory",
         (
-            f"{sent_text(loss)}, just before {loss.holder} was killed at {at(fault.inject_end)}.",
+            f"{sent_text(loss)}, just before {loss.holder} {struck_text(fault)} at {at(fault.inject_end)}.",
             f"{loss.holder} had not written that to its file yet{weakness.because}.",
         ),
         weakness.change,
@@ -414,7 +414,8 @@ def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     kill = _first_kill(facts, loss, group)
     if kill is None or faults_in_reach(facts, loss, TAKES_COPIES, group.nodes) or _flips(facts, loss, group):
         return None
-    story = [f"{sent_text(loss)}, and the only replica, {group.nodes[0]}, was killed at {at(kill.inject_end)}."]
+    struck = f"{struck_text(kill)} at {at(kill.inject_end)}"
+    story = [f"{sent_text(loss)}, and the only replica, {group.nodes[0]}, {struck}."]
     slow_disks = proven_faults(facts, [Effect.SLOWS_DISK], group.nodes, 0)
     if meta.claims.written:
         story.append(f"A kill should not lose them: {meta.claims.by or 'the system'} claims that they were written.")

@@ -50,6 +50,10 @@ def struck_text(fault: Window) -> str:
         return "was stopped for its restart"
     if fault.effects == {Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED}:
         return "lost its power"
+    if destroys_disk(fault):
+        return "lost its disk"
+    if fault.is_orderly_stop:
+        return "was stopped with SIGTERM"
     return "was killed" if fault.only_kills else f"was hit by {fault.title}"
 
 

@@ -16,7 +16,7 @@ class LossExplanation:
     the sentences blame. `reason` says without a subject why the messages were acknowledged too early.
 
     The first sentence of `story` lacks its subject, the lost messages. `missing_topic` is a sentence if the whole topic
-    is gone.
+    is gone. `unpromised` is a clause if the settings allow this loss at every level of acknowledgement.
     """
 
     cause: str
@@ -26,6 +26,7 @@ class LossExplanation:
     reason: str = ""
     afterword: tuple[str, ...] = ()
     missing_topic: str = ""
+    unpromised: str = ""
 
     def sentences(self, loss: Loss, subject: str = "", *, with_reason: bool = True) -> list[Sentence]:
         """Return all sentences about a loss. `subject` names its messages in place of a pronoun."""

@@ -9,7 +9,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.explanation.loss_evidence import Loss, destroys_disk, fatal_fault
+from checkers.explanation.loss_evidence import Loss, fatal_fault
 from checkers.explanation.loss_sentences import pronoun, sent_text, struck_text
 from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.facts import Facts
@@ -61,8 +61,7 @@ def explain_by_follower_ahead(facts: Facts, loss: Loss, group: GroupMeta) -> Los
     words = facts.history.meta.words
     node = successor.node
     ends = f"{_log_end(first):,} against {_log_end(shorter):,} at {at(shorter.time)}"
-    harm = "lost its disk" if destroys_disk(fault) else struck_text(fault)
-    struck = f"{loss.holder} {harm} at {at(fault.inject_end)}"
+    struck = f"{loss.holder} {struck_text(fault)} at {at(fault.inject_end)}"
     story = (
         f"{sent_text(loss)}, after {node} had come back with a longer log than its {words.leader} ({ends}).",
         f"{node} kept its own records in place of the {words.leader}'s, and took over after {struck}.",

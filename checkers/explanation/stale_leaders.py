@@ -40,7 +40,7 @@ def stale_leader(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation 
     if absence is None:
         return None
     them = pronoun(loss)
-    state = _absence_text(absence)
+    state = "down" if absence.has(Effect.ENDS_PROCESS) else "paused"
     sent = f"{sent_text(loss)}, and {loss.holder} acknowledged {them} while {leader.node} was {state}."
     takeover = f"{takeover_text(leader)} without {them}."
     if stop is None:
@@ -53,19 +53,14 @@ def _kept_away(facts: Facts, loss: Loss, leader: Successor, fault: Window, stop:
     """Tell whether a fault kept the next leader from the messages, until their holder's `stop` or its own takeover."""
     if not fault.injected.holds or fault.inject_begin > loss.first_ack:
         return False
-    if (loss.holder, leader.node) in (fault.cut or ()):
-        return stop is not None and stop.inject_end <= fault.heal_begin
-    if not fault.has(*SILENCES) or leader.node not in fault.targets:
+    if not fault.has(*SILENCES) or leader.node not in fault.targets or fault.heal_begin > leader.since:
         return False
-    answers = facts.answers.statuses(leader.node, fault.inject_end, leader.since)
-    for status in (status for status in answers if status.group == loss.group):
+    statuses = facts.answers.statuses(leader.node, fault.inject_end, leader.since + 1)
+    answers = [status for status in statuses if status.group == loss.group]
+    for status in answers:
         is_holder_down = stop is not None and stop.covers(status.time)
         if not is_holder_down and (not status.leads or status.time < loss.first_ack):
             return False  # it was back, and may have copied
-    return bool(answers) or loss.last_ack <= fault.heal_begin
-
-
-def _absence_text(fault: Window) -> str:
-    if fault.has(Effect.ENDS_PROCESS):
-        return "down"
-    return "paused" if fault.has(Effect.FREEZES_PROCESS) else "cut off"
+    if stop is None or stop.inject_begin > fault.heal_end:  # both ran for a while, unless it led at its first answer
+        return bool(answers) and answers[0].leads
+    return True

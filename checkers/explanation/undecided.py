@@ -138,12 +138,7 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
             short.append((facts.queue_name(queue), *ends))
         elif DrainRule.HEALED not in rules:
             unread.append((facts.queue_name(queue), doubts[0].detail))
-    for lost in recorded_values(facts.history, LOST_LEADER, LostLeader):
-        groups.pop(lost.group, None)  # more time would not help, and another sentence says why
-    for group, why in groups.items():
-        remedy = "More time would show whether it recovers: recover_within in the plan's [drain]."
-        state = f"{group or 'The cluster'} was not ready again when the run ended ({why})."
-        yield Sentence(SentenceKind.NOT_RECOVERED, f"{state} {remedy}", standalone=state)
+    yield from _not_ready_sentences(facts, groups)
     undecided = facts.history.sends.value[facts.lost.undecided]
     if limits := facts.retention.settings(facts.history, undecided[~facts.retention.beyond_limits(undecided)]):
         if doubtful := int(facts.retention.doubtful[undecided].sum()):
@@ -162,6 +157,16 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
             yield f"The same holds for {joined([name for name, _, _ in short[1:]], 3)}."
     if unread:
         yield _unread_text(facts, unread)
+
+
+def _not_ready_sentences(facts: Facts, reasons: Mapping[str, str]) -> Iterator[Sentence]:
+    """Yield a sentence for each of these groups that more time might have made ready."""
+    without_leader = {lost.group for lost in recorded_values(facts.history, LOST_LEADER, LostLeader)}
+    remedy = "More time would show whether it recovers: recover_within in the plan's [drain]."
+    for group, why in reasons.items():
+        if group not in without_leader:
+            state = f"{group or 'The cluster'} was not ready again when the run ended ({why})."
+            yield Sentence(SentenceKind.NOT_RECOVERED, f"{state} {remedy}", standalone=state)
 
 
 def _unread_text(facts: Facts, unread: Sequence[tuple[str, str]]) -> str:

@@ -96,6 +96,13 @@ class Window:
         return self.has_only(Effect.ENDS_PROCESS)
 
     @property
+    def is_orderly_stop(self) -> bool:
+        """Tell whether the fault asked its targets to shut down. Only then does its proof say how they ended."""
+        evidence = self.evidence.get("inject")
+        proofs = [evidence.get(node) for node in self.targets] if isinstance(evidence, Mapping) else []
+        return self.only_kills and any(isinstance(proof, Mapping) and "ended_by" in proof for proof in proofs)
+
+    @property
     def is_command(self) -> bool:
         """Tell whether the fault is an operator's command. It is over when the command has ended."""
         return self.has(Effect.RUNS_COMMAND)

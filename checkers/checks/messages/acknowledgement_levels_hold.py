@@ -19,11 +19,12 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.claims import Claims
-from checkers.explanation.loss_faults import blames, causing_faults
+from checkers.explanation.loss_faults import blames, causing_faults, explained_losses
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, TAKES_STORE, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.message_order import IN_FLIGHT_NS
+from checkers.facts.splits import possible_splits
 from checkers.facts.term_leaders import acknowledgements
 from checkers.facts.text import send_text, value_text
 from checkers.facts.weaker_promises import weaker_promises
@@ -64,6 +65,10 @@ def level_promise_text(level: Level, meta: GroupMeta, elects: str, claims: Claim
     if level.kind == WEAK:
         return "nothing"
     outlives = "kills, pauses, partitions" if level.flushed or in_page_cache else "pauses and partitions"
+    if claims.may_split and len(meta.nodes) > 1:
+        if not level.flushed and not in_page_cache:
+            return "nothing: a kill may lose it, and a pause or a partition may leave two leaders"
+        outlives = "kills (but no pause or partition, which may leave two leaders)"
     outlives += " and power loss" if level.flushed else ""
     because = "" if claims.to_sync is None else claims.to_sync.because
     unsynced = because if in_page_cache else ", and a kill may do the same harm"
@@ -175,6 +180,11 @@ class _Judge:
                 last = int(acks.begin[mine[acks.node[mine] == node]].max())
                 self._later.setdefault(name, []).append((last, acks.nodes[node]))
         self._successions = _successions(facts)
+        self._splits = [possible_splits(facts, name) for name in self.names]
+        self._unpromised: dict[int, str] = {}
+        for loss, explanation in explained_losses(facts):
+            if explanation.unpromised:
+                self._unpromised |= dict.fromkeys(loss.rows.tolist(), explanation.unpromised)
         marks = {instant for window in facts.windows for instant in (window.inject_end, window.heal_end)}
         marks |= {until for changes in self._successions.values() for until, _ in changes}
         self._marks = sorted({*marks, *(last for acknowledgers in self._later.values() for last, _ in acknowledgers)})
@@ -202,6 +212,10 @@ class _Judge:
         if number < 0:
             return True, "its group is not known, so it counts as promised"
         acked = self.facts.history.time_of(int(self.facts.history.sends.returned[row]))
+        if any(begin <= acked <= end for begin, end in self._splits[number]):
+            return False, "the settings allowed two leaders then, and keep the messages of only one"
+        if row in self._unpromised:
+            return False, self._unpromised[row]
         node = int(self.facts.history.sends.node[row])
         key = (level, number, node, bisect_left(self._marks, acked), bisect_left(self._marks, self._stored(row)))
         if key not in self._known:

@@ -54,7 +54,7 @@ def _leading_sentences(outcome: Outcome) -> str:
 def failed_check_clauses(outcome: Outcome) -> tuple[str, ...]:
     """Return a clause in plain words for what each failed check of an invalid run has found, up to `REASONS` of them.
     They are for readers who do not know the names of the checks."""
-    lines = [sentence for sentence in outcome.sentences if sentence.finding and outcome.verdict == INVALID]
+    lines = [sentence for sentence in outcome.sentences if _is_finding(sentence) and outcome.verdict == INVALID]
     meanings = (meaning_of(line.check, line.finding) or f"The check {line.check} failed" for line in lines)
     return tuple(dict.fromkeys(map(first_clause, meanings)))[:REASONS]
 
@@ -62,10 +62,15 @@ def failed_check_clauses(outcome: Outcome) -> tuple[str, ...]:
 def _summarize_checks(reasons: Sequence[Sentence], outcome: Outcome) -> Sequence[Sentence]:
     """Return `reasons`, the sentences of a verdict, with the lines of the failed checks replaced by one summary in
     plain words. If such a line comes first, nothing is replaced, since those lines are then all that is known."""
-    if not (findings := failed_check_clauses(outcome)) or reasons[0].finding:
+    if not (findings := failed_check_clauses(outcome)) or _is_finding(reasons[0]):
         return reasons
     summary = f"The report {'also ' if lost_count(outcome) else ''}shows that {', and that '.join(findings)}."
-    return distinct_sentences(summary if sentence.finding else sentence for sentence in reasons)
+    return distinct_sentences(summary if _is_finding(sentence) else sentence for sentence in reasons)
+
+
+def _is_finding(sentence: Sentence) -> bool:
+    """Return whether a sentence is the line of a check that counts a finding."""
+    return bool(sentence.finding) and sentence.kind is not SentenceKind.RESULT
 
 
 def _join_first_reasons(reasons: Sequence[str]) -> str:

@@ -1,0 +1,51 @@
+"""Finds the times in which a group had two leaders, or may have had them by its claims."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import combinations
+from typing import Final, NamedTuple
+
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.leaderships import leaderships
+from checkers.facts.loss_causes import GRACE_NS
+from checkers.facts.serving_conditions import last_effect
+
+SETTLING_NS: Final = 2_000_000_000
+"""For so long after a split, clients may still get answers from the side that is discarded."""
+SPLITTING: Final = (Effect.CUTS_NETWORK, Effect.FREEZES_PROCESS)
+
+
+class Overlap(NamedTuple):
+    """Two nodes both called themselves the leader from `begin` on, and one had stopped by `end`."""
+
+    nodes: tuple[str, str]
+    begin: int
+    end: int
+
+
+def possible_splits(facts: Facts, group: str) -> list[tuple[int, int]]:
+    """Return the spans in which the claims allow a group two leaders: from a fault that keeps its replicas apart until
+    shortly after that is over and only one leader is left."""
+    meta = facts.history.meta
+    nodes = set(meta.groups[group].nodes)
+    if not meta.claims.may_split or len(nodes) < 2:
+        return []
+    spans = []
+    for fault in facts.windows:
+        if not (fault.injected.holds and fault.has(*SPLITTING, Effect.DEGRADES_NETWORK) and fault.touches(nodes)):
+            continue
+        over = last_effect(fault)
+        ends = [one.end for one in leader_overlaps(facts, group) if fault.inject_begin <= one.begin <= over + GRACE_NS]
+        separates = fault.has(Effect.FREEZES_PROCESS) or any(nodes.issuperset(pair) for pair in fault.cut or ())
+        if ends or separates:
+            spans.append((fault.inject_begin, max([over, *ends]) + SETTLING_NS))
+    return spans
+
+
+def leader_overlaps(facts: Facts, group: str) -> Iterator[Overlap]:
+    """Yield the times in which two nodes both reported that they led a group."""
+    for earlier, later in combinations(leaderships(facts, group), 2):
+        if earlier.node != later.node and later.first <= earlier.last:
+            yield Overlap((earlier.node, later.node), later.first, min(earlier.before, later.before))
