@@ -109,6 +109,7 @@ class History:
     """Remarks on how the file was read, such as members that were ignored and operations that were left out."""
     _open: AmbiguousHistory | None = field(default=None, repr=False)
     _reads_alone: bool = field(default=False, repr=False)
+    _not_judged: str = field(default="", repr=False)
 
     @classmethod
     def read(
@@ -149,6 +150,7 @@ class History:
             imported.notes,
             imported.open,
             judges_reads_alone(options.assume, model),
+            imported.not_judged,
         )
 
     @classmethod
@@ -340,7 +342,7 @@ def check(
         name = model if isinstance(model, str) else type(model).__name__
         return Decision(
             model=name, validity=Validity.UNKNOWN, method="none", why="there is nothing to decide", engine="none",
-            operations=no_operations, reasons=(NOTHING,), decided=0.0,
+            operations=no_operations, reasons=(loaded._not_judged or NOTHING,), decided=0.0,
         )  # fmt: skip
 
     def judge(interpreted: History, contract: Delivery | None, state: Any) -> Decision:
@@ -429,7 +431,7 @@ def minimal(
 
     if complete.findings and not is_invalid(list(permissive.operations)):
         note = f"the file itself reports {anomaly}: these are the operations that prove it"
-        return Minimal(tuple(witness_operations(decision)), len(permissive), 1, (note,))
+        return Minimal(tuple(witness_operations(decision)), len(permissive), 1, (note,), needs_file=True)
     prefix = decision.prefix
     pure: Callable[[Operation], bool] | None = getattr(model, "pure", None)
     partition: Callable[[Operation], Hashable] | None = getattr(model, "partition", None)

@@ -281,8 +281,13 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     def allows_copies(self) -> bool:
         """Whether a message may be stored any number of times: the client library resends by itself, or brokers store
         it at least once, when its transaction is committed or its time has come."""
+        return self.claims.resends or self.brokers_store_copies
+
+    @property
+    def brokers_store_copies(self) -> bool:
+        """Whether brokers put a message into its queue some time after its send, and at least once."""
         is_checked_back = self.workload == "transactions" and self.claims.transactions == "checked-back"
-        return self.claims.resends or is_checked_back or self.workload == "timers"
+        return is_checked_back or self.workload == "timers"
 
     @property
     def has_transactions(self) -> bool:

@@ -18,11 +18,12 @@ Mark = tuple[str, int | None, Hashable]
 @dataclass(frozen=True, slots=True)
 class FileAnomaly:
     """An anomaly other than a lack of linearizability: its name, the marks of the operations that prove it, and a
-    sentence about it."""
+    sentence about it. Operations of another object than a log are named by the `lines` of their invocations."""
 
     anomaly: str
     marks: tuple[Mark, ...]
     text: str
+    lines: tuple[int, ...] = ()
 
 
 def with_findings(decision: Decision, findings: Sequence[FileAnomaly]) -> Decision:
@@ -32,15 +33,16 @@ def with_findings(decision: Decision, findings: Sequence[FileAnomaly]) -> Decisi
     counts = {**decision.counts, **Counter(finding.anomaly for finding in findings)}
 
     def explain() -> Explanation:
-        rows: dict[Mark, int] = {}
+        has_marks = any(finding.marks for finding in findings)
+        rows: dict[Hashable, int] = {}
         for row in range(len(decision.operations)):
             op = decision.operations.operation(row)
             if op is not None:
-                rows.setdefault(mark(op), row)
-        finding_witnesses = tuple(
-            Witness(finding.anomaly, tuple(rows[each] for each in finding.marks if each in rows), finding.text)
-            for finding in findings
-        )
+                rows.setdefault(mark(op) if has_marks else op.invoked_line, row)
+        finding_witnesses = []
+        for finding in findings:
+            proof = tuple(rows[each] for each in finding.marks or finding.lines if each in rows)
+            finding_witnesses.append(Witness(finding.anomaly, proof, finding.text))
         explanation = decision.explain() if decision.explain is not None else Explanation()
         return replace(explanation, witnesses=(*explanation.witnesses, *finding_witnesses))
 

@@ -58,6 +58,8 @@ class Minimal:
     of: int
     checks: int
     notes: tuple[str, ...] = ()
+    needs_file: bool = False
+    """Whether the anomaly is in parts of the file that the operations lack, so that these alone are legal."""
 
 
 def minimize(

@@ -68,7 +68,7 @@ def svg_text(path: Path, result: ModelResult) -> str:
     operations_text = f"{len(result.history)} operations of {path.name}"
     subtitle = (
         operations_text
-        if result.small is None
+        if result.small is None or result.small.needs_file
         else f"{len(result.small.operations)} of {operations_text}; they are invalid alone"
     )
     return picture.svg(_diagram(result), title, subtitle)
@@ -215,10 +215,13 @@ def _anomalies_text(decision: Decision) -> Iterator[str]:
 
 def _minimal_text(options: CheckOptions, result: ModelResult, minimal_history: Minimal) -> Iterator[str]:
     size = f"{len(minimal_history.operations)} of {minimal_history.of}"
-    yield f"minimal:  {size} operations are invalid alone (* marks the counter-example)"
+    predicate = "show the anomaly" if minimal_history.needs_file else "are invalid alone"
+    yield f"minimal:  {size} operations {predicate} (* marks the counter-example)"
     yield picture.text(_diagram(result))
     for note in minimal_history.notes:
         yield f"note:     {note}"
+    if minimal_history.needs_file:
+        return
     arguments = ["lab", "check", str(result.small_path), "--model", options.model]
     if options.init is not None:
         arguments += ["--init", options.init]

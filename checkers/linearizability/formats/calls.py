@@ -12,6 +12,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
+from checkers.linearizability.findings import FileAnomaly
 from checkers.linearizability.formats.ambiguities import Omission
 from checkers.linearizability.formats.recording import FAIL, INFO, INVOKE, NUMBER_MAX, OK
 from checkers.linearizability.formats.source import FormatError
@@ -110,6 +111,8 @@ class RawHistory:
     """Where the operations allow more than the file does. With a doubt a history is never valid."""
     omissions: list[Omission] = field(default_factory=list)
     """What was left out and may have changed the object. With an omission a history is neither valid nor invalid."""
+    findings: list[FileAnomaly] = field(default_factory=list)
+    """The anomalies in those parts of the file that the calls do not have."""
     from_jepsen: bool = False
     """Whether the harness is Jepsen or one modelled on it, some of whose checkers promise less than our models."""
     failed_cas: Literal["dropped", "observed", "open"] = "open"

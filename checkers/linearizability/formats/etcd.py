@@ -1,8 +1,8 @@
 """Reads operations as etcd's robustness tests save them (`client-N/operations.json`), as transactions of steps.
 
 A range is a read of each key in it, a put or a delete a write, and the answer of a transaction says which branch ran.
-Revoking a lease deletes the keys that are attached to it; as in etcd's own model, no lease expires by itself. Revisions
-are not judged, so of a condition only "the key does not exist" is, and reads of old revisions are left out.
+Revoking a lease deletes the keys that are attached to it; as in etcd's own model, no lease expires by itself. The
+condition "the key does not exist" is a read. `etcd_revisions` judges the revisions; reads of old ones are left out.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from checkers.linearizability.formats.ambiguities import Omission
 from checkers.linearizability.formats.calls import RawHistory, value_text
+from checkers.linearizability.formats.etcd_revisions import Answer, answer_of, has_placeholders, revision_anomalies
 
 Object = Mapping[str, Any]
 Steps = list[list[Any]]
@@ -25,7 +26,8 @@ SILENT: Final = frozenset({"leaseGrant", "defragment", "compact"})
 TO_THE_END: Final = "\0"
 """The end of a range that has all keys from its start on."""
 
-NOTE: Final = "keys and values of etcd are judged; its revisions, and conditions on them, are not"
+NOTE: Final = "etcd's keys, values and the revisions of its answers are judged; versions of keys and watches are not"
+NO_REVISIONS_NOTE: Final = "only etcd's keys and values are judged: the answers have no revisions, or all the same one"
 
 
 def as_whole_operations(raw_history: RawHistory, objects: Iterator[tuple[int, Object]]) -> Iterator[tuple[int, Object]]:
@@ -46,7 +48,12 @@ def as_whole_operations(raw_history: RawHistory, objects: Iterator[tuple[int, Ob
             except (AttributeError, KeyError, TypeError):
                 raw_history.problems.add(line, "not an operation of etcd's reports: a member is missing or is damaged")
         reader.keys = sorted(set(reader.keys))
-    raw_history.notes += [NOTE, *(f"{count} × {name} left out" for name, count in reader.left_out.items())]
+    if reader.answers and not has_placeholders(reader.answers):
+        raw_history.notes.append(NOTE)
+        raw_history.findings += revision_anomalies(reader.answers)
+    else:
+        raw_history.notes.append(NO_REVISIONS_NOTE)
+    raw_history.notes += [f"{count} × {name} left out" for name, count in reader.left_out.items()]
     yield from reader.operations
 
 
@@ -60,6 +67,7 @@ class _Reader:
     revoked: set[int] = field(default_factory=set)
     left_out: Counter[str] = field(default_factory=Counter)
     operations: list[tuple[int, Object]] = field(default_factory=list)
+    answers: list[Answer] = field(default_factory=list)
 
     def collect_keys(self, _line: int, report: Object) -> None:
         """Note the keys and the leases of a report."""
@@ -82,11 +90,14 @@ class _Reader:
         )
         error = error or ("" if response else "no answer")
         branches = [steps for steps in self._branches(line, request, None if error else response) if steps]
+        client = report.get("ClientId", report.get("ClientID", 0))
+        if not error and (answer := answer_of(line, client, report)) is not None:
+            self.answers.append(answer)
         if len(branches) > 1:
             self.raw_history.doubts.append(f"the transaction of line {line} has no answer, and either branch writes")
         for steps in branches:
             operation = {
-                "process": report.get("ClientId", report.get("ClientID", 0)), "f": "txn", "start": report["Call"],
+                "process": client, "f": "txn", "start": report["Call"],
                 "end": report.get("Return"), "result": None if error else steps, "error": error,
                 "argument": [[name, key, None if name == "r" else value] for name, key, value in steps],
             }  # fmt: skip

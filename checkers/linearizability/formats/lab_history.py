@@ -1,9 +1,12 @@
-"""Reads the lab's own histories (format 1) as operations on one log, or one queue, for each message queue.
+"""Reads the lab's own histories as operations on one log, or one queue, for each message queue.
 
 As append-log, every send is an append, every message in an answer a read of its offset, `end` a read at the end of the
 log, and an offset that a complete drain skipped a read that found nothing there. As fifo-queue, the first delivery of a
 message dequeues it, since reading a log removes nothing. A send that was answered with another status than SEND_OK is
 pending. An empty poll is left out, since a broker may return nothing while there are messages.
+
+Positions may begin anywhere and have gaps: if messages were seen at 1, 2 and 5, they get the offsets 0, 1 and 2. Both
+`lab check --model append-log` and the page of a run take their operations from `as_logs`.
 
 A file is read once, into columns; an operation becomes an object when it is accessed.
 """
@@ -11,7 +14,7 @@ A file is read once, into columns; an operation becomes an object when it is acc
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any, Final
 
@@ -19,6 +22,8 @@ import msgspec
 import numpy as np
 
 from checkers.drain_rules import DrainRule
+from checkers.facts.commands import removing_commands
+from checkers.facts.fault_windows import phases, windows
 from checkers.history.builder import REGISTER_READ, RULE_RETIRED, SET_READ, HistoryBuilder
 from checkers.history.columns import DRAIN, FAIL, HANDLE, INFO, OK, History
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader
@@ -59,18 +64,53 @@ def read(source: Source, model: str, *, reader: CompiledReader | None = COMPILED
     builder, lines = _events(source, reader)
     history = builder.build()
     mistakes = [(breach.index, breach.text) for breach in history.breaches if breach.rule < RULE_RETIRED]
-    mistakes += [(index, SHAPE) for index in (*builder.malformed, *_out_of_range(history))]
+    mistakes += [(index, SHAPE) for index in (*builder.malformed, *_out_of_range(history, model))]
     mistakes += [(event.index, NO_MESSAGES) for name in (SET_READ, REGISTER_READ) for event in history.lab(name)]
     if mistakes:
         index, reason = min(mistakes)
         raise source.error(lines[index], reason)
-    return LabOperations(history, _log(history) if model == "append-log" else _fifo(history), lines)
+    return as_logs(history, lines) if model == "append-log" else LabOperations(history, _fifo(history), lines)
 
 
-def as_logs(history: History) -> dict[str, Operations]:
-    """Return the columns of each queue of a loaded history as a log. Operations without a queue are left out."""
-    rows = _log(history)
-    return LabOperations(history, rows.at(np.flatnonzero(rows.queue >= 0)), range(1, len(history) + 1)).parts()
+def why_no_logs(history: History) -> str:
+    """Return why the queues of a run cannot be judged as logs; empty if they can."""
+    meta = history.meta
+    sends = history.sends
+    if meta.brokers_store_copies or (meta.client_resends and _has_copies(history)):
+        return "a message of this run may be stored more than once, unlike one of a log"
+    if not (sends.offset >= 0).any() and ((sends.type == OK).any() or not len(history.entries.offset)):
+        return f"the answers to sends have no {meta.words.position}"
+    if ((sends.queue < 0) & (sends.type != FAIL)).any():
+        return "some sends of this run do not name their queue"
+    return ""
+
+
+def _has_copies(history: History) -> bool:
+    """Return whether some message was seen at two places."""
+    rows, _ = _log(history)
+    placed = rows.at(np.flatnonzero((rows.offset != NULL) & (rows.value != NULL)))
+    by_value = placed.at(np.argsort(placed.value))
+    is_elsewhere = (np.diff(by_value.offset) != 0) | (np.diff(by_value.queue) != 0)
+    return bool((is_elsewhere & (np.diff(by_value.value) == 0)).any())
+
+
+def as_logs(history: History, lines: Sequence[int] | None = None) -> LabOperations:
+    """Return the operations of a loaded history on logs without gaps. `lines` has the line of each event."""
+    rows, positions = _log(history)
+    offsets = rows.offset.copy()
+    renumbered = {}
+    for queue, places in _places_by_queue(rows.queue).items():
+        known = positions.get(queue, np.zeros(0, np.int64))
+        if len(known) and known[-1] >= len(known):
+            placed = places[offsets[places] != NULL]
+            offsets[placed] = np.searchsorted(known, offsets[placed])
+            renumbered[history.queues[queue]] = _renumbering_text(known, history.meta.words.position)
+    return LabOperations(history, replace(rows, offset=offsets), lines or range(1, len(history) + 1), renumbered)
+
+
+def _renumbering_text(positions: Int, word: str) -> str:
+    gaps = ", and the gaps are not counted" if positions[-1] - positions[0] >= len(positions) else ""
+    return f"Offset 0 stands for the recorded {word} {positions[0]}{gaps}."
 
 
 def _events(source: Source, reader: CompiledReader | None) -> tuple[HistoryBuilder, Sequence[int]]:
@@ -96,13 +136,16 @@ def _events(source: Source, reader: CompiledReader | None) -> tuple[HistoryBuild
     return builder, sorted({*range(1, last)}.difference(blank)) if blank else range(1, builder.count + 1)
 
 
-def _out_of_range(history: History) -> list[int]:
-    """Return the events with an offset or a length out of range, or without a queue."""
+def _out_of_range(history: History, model: str) -> list[int]:
+    """Return the events with an offset or a length out of range, or without a queue that the model needs."""
     sends, reads, entries, ends = history.sends, history.reads, history.entries, history.ends
-    is_invalid = (entries.offset < 0) | (entries.offset >= NEVER)
+    is_log = model == "append-log"  # `why_no_logs` then deals with missing queues and positions
+    lowest = -1 if is_log and history.meta.claims.by else 0  # a system file need not tell positions
+    lacks_queue = (sends.queue < 0) & (not is_log)
+    is_invalid = (entries.offset < lowest) | (entries.offset >= NEVER)
     invalid_events = (
         reads.returned[entries.read[is_invalid]],
-        np.maximum(sends.invoked, sends.returned)[(sends.queue < 0) | (sends.offset >= NEVER)],
+        np.maximum(sends.invoked, sends.returned)[lacks_queue | (sends.offset >= NEVER)],
         ends.returned[(ends.queue < 0) | (ends.length < 0) | (ends.length >= NEVER)],
     )
     return [int(events.min()) for events in invalid_events if len(events)]
@@ -160,9 +203,10 @@ def _sends(history: History, code: Code) -> _Rows:
     )  # fmt: skip
 
 
-def _log(history: History) -> _Rows:
+def _log(history: History) -> tuple[_Rows, dict[int, Int]]:
+    """Return the operations with their recorded positions, and by queue all positions that have had a message."""
     reads, entries, ends = history.reads, history.entries, history.ends
-    usable = np.flatnonzero(((reads.type != FAIL) & (reads.kind != HANDLE))[entries.read])
+    usable = np.flatnonzero(((reads.type != FAIL) & (reads.kind != HANDLE))[entries.read] & (entries.offset >= 0))
     read = entries.read[usable]
     messages_read = _Rows.of(
         code=int(Code.LOG_READ), outcome=OK, queue=reads.queue[read], call=reads.invoked[read],
@@ -172,20 +216,43 @@ def _log(history: History) -> _Rows:
         code=int(Code.LOG_END), outcome=OK, queue=ends.queue, call=ends.invoked, event=ends.returned, value=NULL,
         offset=ends.length, node=ends.node,
     )  # fmt: skip
-    drain, missing = _skipped(history)
+    appends = _sends(history, Code.APPEND)
+    positions = _positions([appends, messages_read])
+    drain, missing = _skipped(history, positions)
     skipped = _Rows.of(
         code=int(Code.LOG_END), outcome=OK, queue=reads.queue[drain], call=reads.invoked[drain],
         event=reads.returned[drain], value=NULL, offset=missing, node=reads.node[drain],
     )  # fmt: skip
-    return _in_order([_sends(history, Code.APPEND), messages_read, ends_read, skipped])
+    rows = _in_order([appends, messages_read, ends_read, skipped])
+    return rows.at(np.flatnonzero(rows.queue >= 0)), positions
 
 
-def _skipped(history: History) -> tuple[Int, Int]:
-    """Return the offsets that complete drains skipped, and the rows of those drains."""
+def _places_by_queue(queue: Int) -> dict[int, Int]:
+    """Return for each queue number the places at which a column has it."""
+    order = np.argsort(queue, kind="stable")
+    spans = np.split(order, np.flatnonzero(np.diff(queue[order])) + 1)
+    return {int(queue[span[0]]): span for span in spans if len(span)}
+
+
+def _positions(parts: Sequence[_Rows]) -> dict[int, Int]:
+    """Return for each queue the distinct positions of these operations, in ascending order."""
+    queue = np.concatenate([part.queue[part.offset != NULL] for part in parts])
+    offset = np.concatenate([part.offset[part.offset != NULL] for part in parts])
+    return {number: np.unique(offset[places]) for number, places in _places_by_queue(queue).items()}
+
+
+def _may_be_trimmed(history: History) -> bool:
+    """Return whether a limit, a consumer or a command was allowed to remove the beginning of a log."""
+    claims = history.meta.claims
+    return bool(claims.limits or claims.consuming_removes or removing_commands(windows(history, phases(history))))
+
+
+def _skipped(history: History, positions: Mapping[int, Int]) -> tuple[Int, Int]:
+    """Return the rows of complete drains, and for each a position that it skipped although a message was there."""
     reads, entries = history.reads, history.entries
     lab_events = [*history.nemesis, *history.lab("drain-step")]
     untrimmed = {_untrimmed_scope(event) for event in lab_events if isinstance(event.process, str)} - {None}
-    if history.meta.claims.limits:  # the lab does not ask a system file what it has trimmed
+    if _may_be_trimmed(history):  # the lab does not ask a system file what it has trimmed
         untrimmed.clear()
     drains: list[Int] = []
     skipped: list[Int] = []
@@ -193,13 +260,9 @@ def _skipped(history: History) -> tuple[Int, Int]:
     for row in np.flatnonzero(is_complete).tolist():
         offsets = entries.offset[reads.start[row] : reads.stop[row]]
         first = 0 if untrimmed & {"*", history.queues[reads.queue[row]]} else int(offsets.min())
-        offsets = np.concatenate([[first - 1], offsets if bool((np.diff(offsets) > 0).all()) else np.unique(offsets)])
-        missing = np.zeros(0, np.int64)
-        for place in np.flatnonzero(np.diff(offsets) > 1).tolist():
-            hole = np.arange(offsets[place] + 1, min(offsets[place + 1], offsets[place] + 1 + SKIPPED_MAX))
-            missing = np.concatenate([missing, hole])[:SKIPPED_MAX]
-            if len(missing) == SKIPPED_MAX:
-                break
+        known = positions.get(int(reads.queue[row]), offsets[:0])
+        passed = known[np.searchsorted(known, first) : np.searchsorted(known, offsets.max())]
+        missing = passed[~np.isin(passed, offsets)][:SKIPPED_MAX]
         drains.append(np.full(len(missing), row, np.int64))
         skipped.append(missing)
     no_rows = [np.zeros(0, np.int64)]
@@ -227,25 +290,29 @@ def _fifo(history: History) -> _Rows:
 
 
 class LabOperations(LazyOperations):
-    """The operations of a history of the lab in the order of their invocations, made when they are accessed."""
+    """The operations of a history of the lab in the order of their invocations, made when they are accessed.
 
-    def __init__(self, history: History, rows: _Rows, lines: Sequence[int]) -> None:
-        self._history = history
+    `renumbered` has a sentence for each queue whose offsets are not its recorded positions.
+    """
+
+    def __init__(
+        self, history: History, rows: _Rows, lines: Sequence[int], renumbered: Mapping[str, str] | None = None
+    ) -> None:
+        self.renumbered = renumbered or {}
+        self.history = history
         self._lines = lines
         self._rows = rows
 
     def parts(self) -> dict[str, Operations]:
         """Return the columns of each queue, in the order in which the queues first occur."""
-        rows, queues = self._rows, self._history.queues
-        order = np.argsort(rows.queue, kind="stable")
-        bounds = np.flatnonzero(np.diff(rows.queue[order], prepend=-1) != 0)
-        spans = sorted(np.split(order, bounds[1:]), key=lambda span: int(span[0])) if len(order) else []
+        rows, queues = self._rows, self.history.queues
+        spans = sorted(_places_by_queue(rows.queue).values(), key=lambda span: int(span[0]))
         return {queues[rows.queue[span[0]]]: self._columns(span) for span in spans}
 
     def _columns(self, span: Int) -> Operations:
         kept = span[self._rows.outcome[span] != FAIL]
         rows = self._rows.at(kept)
-        value, names = _renumber(rows.value, self._history.values)
+        value, names = _renumber(rows.value, self.history.values)
         return Operations(
             call=rows.call,
             ret=np.where((rows.outcome == INFO) | (rows.event < 0), NEVER, rows.event),
@@ -261,7 +328,7 @@ class LabOperations(LazyOperations):
         return len(self._rows.call)
 
     def operation_at(self, place: int) -> Operation:
-        rows, history = self._rows, self._history
+        rows, history = self._rows, self.history
         code, outcome = Code(int(rows.code[place])), _OUTCOMES[int(rows.outcome[place])]
         call, event = int(rows.call[place]), int(rows.event[place])
         number, at, node = int(rows.value[place]), int(rows.offset[place]), int(rows.node[place])

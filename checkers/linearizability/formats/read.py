@@ -46,6 +46,9 @@ CHANGING_ASSUMPTIONS: Final = frozenset({"set-reads", "counter-reads"})
 COLUMNS_FROM: Final = 20_000
 """From how many operations on a history is decided as columns. Smaller ones are objects, which every check examines."""
 
+RENUMBERED_NOTES: Final = 8
+"""For so many queues of a run, a note says how their offsets differ from the recorded positions."""
+
 
 @dataclass(frozen=True, slots=True)
 class Options:
@@ -110,7 +113,7 @@ class Imported:
 
     `columns` holds the operations as columns if the model has a fast encoding, else None; `parts` holds the columns of
     each object by its key if there are several. `open` gives the operations under other interpretations. `notes` tell
-    what was left out or converted.
+    what was left out or converted. `not_judged` says why there are no operations if the model does not apply.
     """
 
     path: str
@@ -121,6 +124,7 @@ class Imported:
     parts: Mapping[str, Operations] | None = None
     open: AmbiguousHistory | None = None
     notes: Sequence[str] = ()
+    not_judged: str = ""
 
 
 def read_operations(path: Path | str, model: str | None, options: Options = Options()) -> Imported:
@@ -243,9 +247,16 @@ def _lab(source: Source, model: str | None) -> Imported:
             "checkers of the lab judge it",
         )
     lab_operations = lab_history.read(source, model)
-    if len(lab_operations) >= COLUMNS_FROM:
-        return Imported(str(source.path), "lab", lab_operations, None, len(lab_operations), lab_operations.parts())
-    return Imported(str(source.path), "lab", list(lab_operations), None, len(lab_operations))
+    path = str(source.path)
+    count = len(lab_operations)
+    if model == "append-log" and (reason := lab_history.why_no_logs(lab_operations.history)):
+        return Imported(path, "lab", [], None, count, not_judged=reason)
+    notes = [f"{queue}: {text}" for queue, text in lab_operations.renumbered.items()]
+    if len(notes) > RENUMBERED_NOTES:
+        notes = [f"the offsets of {len(notes)} queues are counted from 0 and without gaps, unlike the recorded ones"]
+    if count >= COLUMNS_FROM:
+        return Imported(path, "lab", lab_operations, None, count, lab_operations.parts(), notes=notes)
+    return Imported(path, "lab", list(lab_operations), None, count, notes=notes)
 
 
 def detect(source: Source) -> Format:

@@ -146,6 +146,7 @@ class Semantics:
             self.calls = keys.with_nested_swaps(self.calls)
         if model in keys.QUEUES:
             self.calls = queue_calls.single_value_calls(self.raw_history, self.calls, lenient=self._may_promise_less())
+        self.findings += self.raw_history.findings
         self._find_ambiguities()
         self.raw_history.raise_problems()
         return self.operations({ambiguity.name: ambiguity.usual_value for ambiguity in self.ambiguities})

@@ -10,6 +10,7 @@ from typing import Any, Final
 from checkers.linearizability.checker import QUEUES
 from checkers.linearizability.decision import Dependency, Witness
 from checkers.linearizability.encoding import is_pending, return_time
+from checkers.linearizability.formats import etcd_revisions
 from checkers.linearizability.operations import Operation, Operations
 from checkers.linearizability.sentences import operation_text
 from checkers.report.history_page import cycles, register_anomalies
@@ -91,6 +92,8 @@ def _name(evidence: Evidence) -> str:
 def _by_model(evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     model, anomaly, proof = evidence.model, evidence.witness.anomaly, evidence.proof
     cycle: Sequence[Dependency] = evidence.witness.cycle
+    if anomaly in etcd_revisions.ANOMALIES:  # the operations do not show their revisions
+        return
     if cycle:
         yield from cycles.describe(anomaly, proof, cycle)
     elif anomaly == "lost-update":

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from checkers.api import Decision, Minimal, Operation, minimal, witness_operations
 from checkers.linearizability.encoding import is_pending
+from checkers.linearizability.formats import etcd_revisions
 from checkers.linearizability.subhistory import prefix_until
 from checkers.report.history_page.anomalies import SEARCHED, Evidence, describe
 from checkers.report.history_page.checked import CheckedHistory, identity, key_name
@@ -106,7 +107,8 @@ def _described(
     known = set() if finding.suffices else set(map(identity, example))
     added = {id(op): op for op in spoken_of if identity(op) not in known}
     operations = sorted([*(() if finding.suffices else example), *added.values()], key=lambda op: op.invoked)
-    key = key_name(checked.key_of(operations[-1])) if operations else ""
+    is_about_key = bool(operations) and witness.anomaly not in etcd_revisions.ANOMALIES
+    key = key_name(checked.key_of(operations[-1])) if is_about_key else ""
     return CounterExample(tuple(operations), finding, witness.anomaly, key)
 
 

@@ -15,10 +15,9 @@ from markupsafe import Markup
 
 from checkers.api import Decision, History, Operation, check
 from checkers.facts.facts import Facts
-from checkers.history.columns import FAIL
 from checkers.linearizability.checker import decide
 from checkers.linearizability.decision import Budget
-from checkers.linearizability.formats.lab_history import as_logs
+from checkers.linearizability.formats.lab_history import as_logs, why_no_logs
 from checkers.linearizability.operations import NULL, Code, Int, Operations
 from checkers.report.assets import pack_data
 from checkers.report.history_page.checked import CheckedHistory
@@ -65,14 +64,10 @@ class QueueSection:
 
 def queue_section(facts: Facts) -> QueueSection:
     """Judge each queue of a run."""
-    sends = facts.history.sends
-    if facts.history.meta.allows_copies:
-        return QueueSection([], not_judged="a message of this run may be stored more than once, unlike one of a log")
-    if not (sends.offset >= 0).any():
-        return QueueSection([], not_judged=f"the answers to sends have no {facts.history.meta.words.position}")
-    if ((sends.queue < 0) & (sends.type != FAIL)).any():
-        return QueueSection([], not_judged="some sends of this run do not name their queue")
-    queues = [_Queue(name, rows) for name, rows in as_logs(facts.history).items() if len(rows)]
+    if reason := why_no_logs(facts.history):
+        return QueueSection([], not_judged=reason)
+    logs = as_logs(facts.history)
+    queues = [_Queue(name, rows, logs.renumbered.get(name, "")) for name, rows in logs.parts().items() if len(rows)]
     ranks = {"invalid": 0, "unknown": 1, "valid": 2}
     queues.sort(key=lambda queue: (ranks[queue.decision.verdict], len(queue.name), queue.name))
     size = OPERATIONS_IN_VIEWS // max(1, min(len(queues), VIEWS_MAX))
@@ -84,25 +79,15 @@ def queue_section(facts: Facts) -> QueueSection:
 
 
 class _Queue:
-    """One queue with its decision. If its offsets have gaps, as after a deletion, they are counted without the gaps."""
+    """One queue with its decision. `renumbering` says how its offsets differ from the recorded positions."""
 
-    def __init__(self, name: str, rows: Operations) -> None:
+    def __init__(self, name: str, rows: Operations, renumbering: str) -> None:
         assert rows.b is not None
-        offsets = rows.b
-        is_placed = (offsets != NULL) & (rows.f != Code.LOG_END)
-        known = np.unique(offsets[is_placed])
-        self.has_gaps = bool(len(known)) and int(known[-1]) >= len(known)
-        self.offsets: Int = (
-            np.where(offsets == NULL, NULL, np.searchsorted(known, offsets)) if self.has_gaps else offsets
-        )
-        is_in_gap = (rows.f == Code.LOG_END) & ~np.isin(offsets, known) & (self.offsets < len(known))
-        kept = np.flatnonzero(~is_in_gap)
-        assert rows.a is not None
-        self.name, self.length, self.offsets = name, len(known), self.offsets[kept]
-        self.rows = replace(
-            rows, call=rows.call[kept], ret=rows.ret[kept], f=rows.f[kept], a=rows.a[kept], b=self.offsets,
-            row_source=np.asarray(rows.row_source)[kept].tolist(),
-        )  # fmt: skip
+        self.name = name
+        self.rows = rows
+        self.renumbering = renumbering
+        self.offsets: Int = rows.b
+        self.length = int(rows.b[(rows.b != NULL) & (rows.f != Code.LOG_END)].max(initial=-1)) + 1
         self.decision: Decision = decide(MODEL, self.rows, budget=BUDGET)
 
     def result(self) -> QueueResult:
@@ -126,7 +111,7 @@ class _Queue:
         scope = f"The view has all {shown:,} operations."
         if shown < len(self.rows):
             scope = f"The view has {shown:,} of {len(self.rows):,} operations: those at offsets {first} to {last}."
-        scope += " The queue's offsets have gaps, so they are counted from 0 without them." if self.has_gaps else ""
+        scope = f"{scope} {self.renumbering}".rstrip()
         result = replace(self.result(), scope=scope, data=pack_data(excerpt.data))
         if example is None:
             return result
@@ -156,10 +141,7 @@ class _Queue:
         is_inside |= (offsets == NULL) & np.isin(rows.a, rows.a[is_inside])
         operations = []
         for row in np.flatnonzero(is_inside).tolist():
-            op, offset = rows.operation(row), int(offsets[row])
+            op = rows.operation(row)
             assert op is not None
-            if self.has_gaps and offset != NULL:
-                argument = op.argument if op.f == "append" else [offset, None]
-                op = msgspec.structs.replace(op, argument=argument, result=[offset, op.result[1]])
             operations.append(msgspec.structs.replace(op, key=None))
         return operations

@@ -101,7 +101,7 @@ def test_all_that_can_happen(untrimmed: bool, reader: CompiledReader | None, tmp
         judged(path, model, reader)
     operations = lab_history.read(Source.open(path), "append-log", reader=reader)
     skipped = [op.argument[0] for op in operations if op.f == "read" and op.process == 8 and op.result[1] is None]
-    assert skipped == ([5] if not untrimmed else [0, 1, 2, 3, 5])
+    assert skipped == ([0, 1] if untrimmed else [])  # the positions 0 and 2; no message was at the odd ones
 
 
 RUNS: dict[str, Callable[[], list[Event]]] = {

@@ -11,6 +11,8 @@ import pytest
 from checkers.facts.facts import Facts, gather
 from checkers.history.builder import load_history
 from checkers.report.history_page import run_queues
+from tests.released.programs import typed
+from tests.unit.checkers.story import QUEUE, Story
 
 GOLDEN = Path(__file__).parents[3] / "golden/histories"
 
@@ -53,3 +55,36 @@ def test_a_run_that_may_store_copies_is_not_judged() -> None:
     section = run_queues.queue_section(facts)
     assert not section.queues
     assert "more than once" in section.not_judged
+
+
+SENT = "0>s(a) 0<s(a)@1 0>s(b) 0<s(b)@5000 0>s(c) 0<s(c)@5003"
+RESENDS = {"claims": {"resends": True}}
+# events, keys of the meta event, the positions of a final read, and the verdict
+LOGS = {
+    "gaps": (f"{SENT} 1>end 1<end=5004", {}, [1, 5000, 5003], "valid"),
+    "a stale end in a gap": (f"{SENT} 1>end 1<end=5001", {}, [], "invalid"),
+    "a loss after a long gap": (SENT, {}, [1, 5003], "invalid"),
+    "a lost beginning": (SENT, {}, [5000, 5003], "invalid"),
+    "a consumed beginning": (SENT, {"claims": {"consuming_removes": True}}, [5000, 5003], "valid"),
+    "positions go back": (f"{SENT} 0>s(d) 0<s(d)@7", {}, [], "invalid"),
+    "resends without a copy": (SENT, RESENDS, [1, 5000, 5003], "valid"),
+    "resends with a copy": (f"{SENT} 1>poll 1<poll=[5002:c]", RESENDS, [], "unknown"),
+    "transactions": (SENT, {"workload": "transactions"}, [], "unknown"),
+}
+
+
+@pytest.mark.parametrize("name", LOGS)
+def test_the_command_and_the_page_agree(name, tmp_path):
+    events, meta, final_read, verdict = LOGS[name]
+    story = Story(**meta).tell(events)
+    messages = {event.offset: event.value for event in story.events if event.offset}
+    story.add(9, "invoke", "drain", None, queue=QUEUE)
+    story.add(9, "ok", "drain", {QUEUE: [[at, messages[at]] for at in final_read]}, queue=QUEUE, complete=True)
+    story.add("lab", "info", "drain-step", {"rule": "D10", "scope": "*", "ok": True})
+    path = tmp_path / "history.jsonl"
+    path.write_bytes(msgspec.json.Encoder().encode_lines(story.events))
+    section = run_queues.queue_section(gather(load_history(path), None))
+    done = typed("lab", "check", str(path), "--model", "append-log", "--report", str(tmp_path / "page.html"))
+    assert done.code == {"valid": 0, "invalid": 1, "unknown": 3}[verdict], done
+    assert [queue.verdict for queue in section.queues] == ([] if verdict == "unknown" else [verdict])
+    assert section.not_judged in done.output

@@ -1,0 +1,204 @@
+"""Judges the revisions in etcd's answers.
+
+If a delete is answered with revision 4 and a read that begins later with 3, the store has gone back, even if all values
+fit. Each change gets a revision of its own, and a key's `ModRevision` is that of its last put. The rules use only
+answered requests, so a request with an unknown outcome never causes a finding.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from checkers.linearizability.findings import FileAnomaly
+from checkers.linearizability.formats.calls import value_text
+
+GOES_BACK: Final = "revision-goes-back"
+REUSED: Final = "revision-reused"
+WRONG_MOD_REVISION: Final = "wrong-mod-revision"
+WRONG_BRANCH: Final = "wrong-branch"
+ANOMALIES: Final = (GOES_BACK, REUSED, WRONG_MOD_REVISION, WRONG_BRANCH)
+
+_LINEARIZABLE_REQUESTS: Final = ("range", "txn", "leaseGrant", "leaseRevoke")
+"""Compaction and defragmentation answer with the revision of one member, which may lag."""
+
+KeyRevision = tuple[str, int]
+
+
+@dataclass(slots=True, kw_only=True)
+class Answer:
+    """An answered request, with the revision of the store after it."""
+
+    line: int
+    client: Any
+    called: float
+    returned: float
+    revision: int
+    put: set[str] = field(default_factory=set)
+    deleted: set[str] = field(default_factory=set)
+    read: list[KeyRevision] = field(default_factory=list)
+    met_conditions: list[KeyRevision] = field(default_factory=list)
+    failed_conditions: list[KeyRevision] = field(default_factory=list)
+    """At least one of these did not hold."""
+
+    @property
+    def is_change(self) -> bool:
+        """Whether the request has certainly made a new revision."""
+        return bool(self.put or self.deleted)
+
+    @property
+    def revision_before(self) -> int:
+        """The revision of the state that the request found."""
+        return self.revision - 1 if self.is_change else self.revision
+
+
+def answer_of(line: int, client: Any, report: Mapping[str, Any]) -> Answer | None:
+    """Return what the report of a successful request says about revisions; None if it has no linearizable one."""
+    request = report["Input"]
+    response = report["Output"]
+    revision = response.get("Revision") or 0
+    is_old_read = request["Type"] == "range" and request["Range"].get("Revision")
+    has_times = all(isinstance(report.get(name), int | float) for name in ("Call", "Return"))
+    if revision <= 0 or request["Type"] not in _LINEARIZABLE_REQUESTS or is_old_read or not has_times:
+        return None
+    if report["Return"] < report["Call"]:  # Go's harnesses write 0 or -1 for an unknown time
+        return None
+    answer = Answer(line=line, client=client, called=report["Call"], returned=report["Return"], revision=revision)
+    if request["Type"] == "range":
+        _add_reads(answer, response.get("Range") or {})
+    elif request["Type"] == "txn":
+        _add_transaction(answer, request["Txn"], response.get("Txn") or {})
+    return answer
+
+
+def _add_reads(answer: Answer, result: Mapping[str, Any]) -> None:
+    for pair in result.get("KVs") or ():
+        if (pair.get("ModRevision") or 0) > 0 and pair["Key"] not in answer.put:
+            answer.read.append((pair["Key"], pair["ModRevision"]))
+
+
+def _add_transaction(answer: Answer, request: Mapping[str, Any], response: Mapping[str, Any]) -> None:
+    has_failed = response.get("Failure")
+    conditions = request.get("Conditions") or ()
+    expected = [
+        (str(one["Key"]), one["ExpectedRevision"]) for one in conditions if (one.get("ExpectedRevision") or 0) > 0
+    ]
+    if not has_failed:
+        answer.met_conditions = expected
+    elif len(expected) == len(conditions):
+        answer.failed_conditions = expected
+    results = iter(response.get("Results") or ())
+    for operation in request.get("OperationsOnFailure" if has_failed else "OperationsOnSuccess") or ():
+        result = next(results, None) or {}
+        kind = operation.get("Type")
+        if kind == "put-operation":
+            answer.put.add(operation["Put"]["Key"])
+        elif kind == "delete-operation" and result.get("Deleted"):
+            answer.deleted.add(operation["Delete"]["Key"])
+        elif kind == "range-operation" and not operation["Range"].get("Revision"):
+            _add_reads(answer, result)
+
+
+def has_placeholders(answers: Sequence[Answer]) -> bool:
+    """Return whether a report has a constant in place of its revisions, as one that was converted or written by hand
+    may: at least three answers, several of them to changes, and all with the same number."""
+    is_constant = len(answers) >= 3 and len({answer.revision for answer in answers}) == 1
+    return is_constant and sum(answer.is_change for answer in answers) > 1
+
+
+def revision_anomalies(answers: Sequence[Answer]) -> list[FileAnomaly]:
+    """Return the anomalies among these answers.
+
+    The revisions of keys are judged only if those of the store are in order, since they have no meaning otherwise.
+    """
+    by_call = sorted(answers, key=lambda answer: answer.called)
+    changes = _Changes(by_call)
+    anomalies = list(_against_real_time(by_call)) or list(changes.shared_revisions(by_call))
+    if not anomalies:
+        for answer in by_call:
+            anomalies += changes.contradictions(answer)
+    return anomalies
+
+
+def _against_real_time(by_call: Sequence[Answer]) -> Iterator[FileAnomaly]:
+    """Compare each answer with the highest revision that had been returned before its call."""
+    waiting = sorted(by_call, key=lambda answer: answer.returned, reverse=True)
+    highest: Answer | None = None
+    for answer in by_call:
+        while waiting and waiting[-1].returned < answer.called:
+            earlier = waiting.pop()
+            if highest is None or earlier.revision > highest.revision:
+                highest = earlier
+        if highest is None or answer.revision_before >= highest.revision:
+            continue
+        after = f"after process {highest.client} had got revision {highest.revision}"
+        if answer.revision < highest.revision:
+            yield _anomaly(GOES_BACK, answer, f"got revision {answer.revision} {after}", highest)
+        else:
+            yield _anomaly(REUSED, answer, f"got revision {answer.revision} for a change that began {after}", highest)
+
+
+class _Changes:
+    """The answered changes, by their revisions and their keys."""
+
+    def __init__(self, answers: Sequence[Answer]) -> None:
+        self._by_revision = {answer.revision: answer for answer in reversed(answers) if answer.is_change}
+        self._revisions = sorted(self._by_revision)
+        self._revisions_of_key: dict[str, list[int]] = {}
+        for revision in self._revisions:
+            change = self._by_revision[revision]
+            for key in change.put | change.deleted:
+                self._revisions_of_key.setdefault(key, []).append(revision)
+
+    def shared_revisions(self, answers: Sequence[Answer]) -> Iterator[FileAnomaly]:
+        """Yield an anomaly for each change that has the revision of another one."""
+        for answer in answers:
+            if answer.is_change and (first := self._by_revision[answer.revision]) is not answer:
+                text = f"got revision {answer.revision} for a change, as did process {first.client} for another"
+                yield _anomaly(REUSED, answer, text, first)
+
+    def contradictions(self, answer: Answer) -> Iterator[FileAnomaly]:
+        """Yield the anomalies of the keys' revisions that one request has read, or has had as conditions."""
+        for key, revision in answer.read:
+            yield from self._refutation(WRONG_MOD_REVISION, answer, "read", key, revision)
+        for key, revision in answer.met_conditions:
+            yield from self._refutation(WRONG_BRANCH, answer, "passed a comparison of", key, revision)
+        failed = answer.failed_conditions
+        if failed and all(self._is_unchanged(key, revision, answer.revision_before) for key, revision in failed):
+            key, revision = failed[0]
+            text = f"failed a comparison of {value_text(key)} with revision {revision}, which that key still had"
+            yield _anomaly(WRONG_BRANCH, answer, text, self._by_revision[revision])
+
+    def _refutation(self, name: str, answer: Answer, verb: str, key: str, revision: int) -> Iterator[FileAnomaly]:
+        """Yield an anomaly if the key cannot have had this revision when the request ran."""
+        last = self._last_change(key, answer.revision_before)
+        writer = self._by_revision.get(revision)
+        if revision > answer.revision_before:
+            reason = f"the store was at revision {answer.revision_before}"
+        elif last > revision:
+            reason = f"revision {last} had changed it"
+            writer = self._by_revision[last]
+        elif writer is not None and key not in writer.put:
+            reason = "that revision did not put it"
+        else:
+            return
+        yield _anomaly(name, answer, f"{verb} {value_text(key)} with revision {revision}, but {reason}", writer)
+
+    def _last_change(self, key: str, until: int) -> int:
+        """Return the revision of a key's last answered change up to a revision; 0 if there is none."""
+        revisions = self._revisions_of_key.get(key, [])
+        count = bisect_right(revisions, until)
+        return revisions[count - 1] if count else 0
+
+    def _is_unchanged(self, key: str, since: int, until: int) -> bool:
+        """Return whether revision `since` put a key, and all later ones up to `until` are known to have spared it."""
+        known = bisect_right(self._revisions, until) - bisect_right(self._revisions, since)
+        is_last = self._last_change(key, until) == since and key in self._by_revision[since].put
+        return is_last and known == until - since
+
+
+def _anomaly(name: str, answer: Answer, predicate: str, other: Answer | None) -> FileAnomaly:
+    lines = (answer.line,) if other is None else (other.line, answer.line)
+    return FileAnomaly(name, (), f"process {answer.client} {predicate}", lines)
