@@ -17,6 +17,7 @@ from typing import Any, Final
 from lab.interpreter import python_command
 from lab.systems.rabbitmq import erlang, split_cluster
 from lab.systems.rabbitmq.erlang import DISTRIBUTION_PORT
+from lab.systems.rabbitmq.queue_state import QUORUM_MEMBERS
 from lab.systems.system_files.api import Node
 
 CALL_S: Final = 30.0
@@ -34,11 +35,11 @@ case {lists:member(Node, rabbit_nodes:all()), erlang:function_exported(rabbit_db
   {false, _} -> ok;
   {true, true} -> ok = rabbit_db_cluster:forget_member(Node, false);
   {true, false} -> ok = rabbit_mnesia:forget_cluster_node(Node, false) end, true"""
-GROW: Final = """
+GROW: Final = f"""
 [ok = rabbit_quorum_queue:add_member(Host, Name, Node, 20000)
  || Queue <- rabbit_amqqueue:list(), amqqueue:get_type(Queue) == rabbit_quorum_queue,
-    Members <- [maps:get(nodes, amqqueue:get_type_state(Queue))], not lists:member(Node, Members),
-    length(Members) < GroupSize, {resource, Host, _, Name} <- [amqqueue:get_name(Queue)]], true"""
+    Members <- [{QUORUM_MEMBERS}], not lists:member(Node, Members),
+    length(Members) < GroupSize, {{resource, Host, _, Name}} <- [amqqueue:get_name(Queue)]], true"""
 
 
 def commands(

@@ -1,14 +1,17 @@
 """Erlang expressions for the state of a queue, since rabbitmqctl takes seconds to start. In them Resource and Queue are
 the queue's name and record."""
 
-QUORUM_STATUS = """
+QUORUM_MEMBERS = """(fun(#{nodes := Uids}) when is_map(Uids) -> maps:keys(Uids); (#{nodes := Names}) -> Names end)
+  (amqqueue:get_type_state(Queue))"""
+"""The list of a quorum queue's nodes. From 4.3 on, the record has a map from each node to the id of its replica."""
+_ROLE = """
 {Name, _} = amqqueue:get_pid(Queue),
-Members = maps:get(nodes, amqqueue:get_type_state(Queue)),
 Role = [element(2, Row) || Row <- ets:lookup(ra_state, Name)],
 case {Role, catch ra:local_query({Name, node()}, fun erlang:is_tuple/1, 2000)} of
   {[leader], {ok, {{Index, Term}, _}, _}} -> [node(), Term, Members, Index];
   {[follower], {ok, {{Index, Term}, _}, {_, Leader}}} when Leader =/= node() -> [Leader, Term, Members, Index];
   _ -> [null, 0, Members, 0] end"""
+QUORUM_STATUS = f"Members = {QUORUM_MEMBERS}, {_ROLE}"
 CLASSIC_STATUS = """
 Home = node(amqqueue:get_pid(Queue)),
 Serves = {ok, Queue} == rabbit_amqqueue:lookup(Resource) andalso lists:member(Home, [node() | nodes()]),

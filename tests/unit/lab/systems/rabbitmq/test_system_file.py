@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.errors import PlanError
+from lab.errors import PlanError, SetupError
 from lab.plans.planfile import build_plan
 from lab.systems.rabbitmq import download, empty_node, server
 from lab.systems.rabbitmq import system as rabbitmq
@@ -185,11 +185,23 @@ def test_a_node_says_which_queues_have_had_consumers():
 def test_the_server_comes_from_apt_only_if_that_has_the_version(candidate, source, tmp_path, monkeypatch):
     write(tmp_path / "bin/apt-cache", f"#!/bin/sh\necho '  Candidate: {candidate}'\n")
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
+    monkeypatch.setattr(download.platform, "machine", lambda: "x86_64")
     used = []
     monkeypatch.setattr(download, "_unpack_from_apt", lambda *arguments: used.append("apt"))
     monkeypatch.setattr(download, "fetch_from_conda_forge", lambda *arguments: used.append("conda"))
     download.SERVER.download("3.10.8", tmp_path)
     assert used == [source]
+
+
+def test_arm64_gets_a_release_that_is_built_for_it(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(download.platform, "machine", lambda: "aarch64")
+    fetched = []
+    monkeypatch.setattr(download, "fetch_from_conda_forge", lambda package, version, scratch: fetched.append(version))
+    download.SERVER.download(download.default_version(), tmp_path)
+    with pytest.raises(SetupError, match="ARM64"):
+        download.SERVER.download("3.10.8", tmp_path)
+    assert fetched == ["3.13.7"]
 
 
 def test_a_node_whose_raft_supervisor_has_ended_gave_up_until_its_next_start(tmp_path):
