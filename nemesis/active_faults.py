@@ -30,6 +30,8 @@ class ActiveFaults:
         """The links and the impairment of each fault that was healed while other faults cut all these links."""
         self.moments: dict[str, Mapping[str, object]] = {}
         """The evidence of the moment for which each injected fault has waited, if it has."""
+        self.unfinished_changes: dict[tuple[str, ...], str] = {}
+        """For the nodes whose addition or removal has begun and is not proven, the id of that step."""
         self.generation = 0
         self.network_lock = asyncio.Lock()
         """Held during a lever call and its entry here, so that no measurement falls between the two."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
-from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.fault import Done, FaultError, Proof, UnsupportedError, check_removal_allowed, noting_steps
 from nemesis.kind import Kind
 from nemesis.request import FaultSpec, Request
 from nemesis.waiting import poll
@@ -68,7 +68,9 @@ class AddGroup(_GroupChange):
         groups, begun_ns = self._groups(world), world.now_ns()
         if groups.is_used(self.asked):
             raise FaultError(f"{self.asked} has the topic already")
-        what = await groups.open(self.asked)
+        with noting_steps(*groups.nodes(self.asked)) as steps:
+            steps.append(f"began to create the topic on {self.asked}")
+            what = await groups.open(self.asked)
         return Done(tuple(groups.nodes(self.asked)), what, world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
@@ -91,13 +93,18 @@ class RemoveGroup(_GroupChange):
         groups, begun_ns = self._groups(world), world.now_ns()
         if not groups.is_used(self.asked) or world.endings is None:
             raise FaultError(f"{self.asked} is not in use")
-        steps, nodes = [await groups.close(self.asked)], groups.nodes(self.asked)
-        self._closed = await self._prove_routes(world, READ_ONLY)
-        if reason := self._closed.evidence.get("reason"):
-            raise FaultError(f"{self.asked} was not closed: {reason}")
-        steps.append(await groups.await_consumed(self.asked))
-        running = (node for node in reversed(nodes) if world.processes.state(node) is NodeState.RUNNING)
-        steps += [await world.endings.terminate(node, world.patience.end_s, fault_id) for node in running]
+        nodes = groups.nodes(self.asked)
+        check_removal_allowed(world, *nodes)
+        with noting_steps(*nodes) as steps:
+            steps.append(f"began to revoke the write permission of {self.asked}")
+            steps[-1] = await groups.close(self.asked)
+            self._closed = await self._prove_routes(world, READ_ONLY)
+            if reason := self._closed.evidence.get("reason"):
+                raise FaultError(f"{self.asked} was not closed: {reason}")
+            steps.append(await groups.await_consumed(self.asked))
+            for node in reversed(nodes):
+                if world.processes.state(node) is NodeState.RUNNING:
+                    steps.append(await world.endings.terminate(node, world.patience.end_s, fault_id))
         return Done(tuple(nodes), "; ".join(steps), world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:

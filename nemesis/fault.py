@@ -6,18 +6,23 @@ never raises: what could not be proven is ``verified: false`` with the reason in
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum
 from typing import Final, Protocol
 
+from nemesis.effects import Effect
 from nemesis.vocabulary import MODULES, effects_of
-from nemesis.world import World
+from nemesis.world import LeverError, World
 
 NO_EFFECT: Final = "no_effect"
 """The key in the evidence of a proven healing that says why the fault has tested nothing."""
 UNKNOWN_OUTCOME: Final = "unknown_outcome"
 """The key in the evidence of a request that says which other failure has kept it from being confirmed."""
+HALF_DONE: Final = "half_done"
+"""The key in the evidence of a step that failed after it had begun to act on its targets."""
+CHANGES_MEMBERS: Final = (Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP)
 
 
 class Action(StrEnum):
@@ -49,6 +54,39 @@ class MissedError(FaultError):
 
 class MomentMissedError(MissedError):
     """The moment that a fault waited for did not come in time. Nothing was touched."""
+
+
+class HalfDoneError(LeverError):
+    """A change of several steps has failed after some of them. Its record gets the ``targets`` and those ``steps``."""
+
+    def __init__(self, reason: str, targets: Sequence[str], steps: Sequence[str]) -> None:
+        super().__init__(reason)
+        self.targets = tuple(targets)
+        self.steps = tuple(steps)
+
+
+@contextmanager
+def noting_steps(*targets: str) -> Iterator[list[str]]:
+    """Yield a list for the descriptions of the steps that are done to these nodes. Once it has an entry, a failure in
+    the block is raised as `HalfDoneError`, so that the record does not say that nothing was done."""
+    steps: list[str] = []
+    try:
+        yield steps
+    except HalfDoneError as error:
+        raise HalfDoneError(str(error), targets, [*steps, *error.steps]) from error
+    except (FaultError, LeverError) as error:
+        if not steps:
+            raise
+        raise HalfDoneError(str(error), targets, steps) from error
+
+
+def check_removal_allowed(world: World, *nodes: str) -> None:
+    """Raise FaultError if the addition or removal of other nodes is unfinished, since one more removal could then cost
+    the quorum. The nodes of an unfinished change may be removed: that completes or undoes it."""
+    unfinished = world.ledger.unfinished_changes
+    if unfinished and nodes not in unfinished:
+        others, step = next(iter(unfinished.items()))
+        raise FaultError(f"{', '.join(nodes)} must stay, since step {step} is only half done for {', '.join(others)}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -233,9 +271,13 @@ class FaultRun:
             proof = await prove()
         except UnsupportedError as error:
             proof = Proof(Verified.UNSUPPORTED, {"reason": str(error)})
+        except HalfDoneError as error:
+            done = Done(error.targets, "; ".join(error.steps), self.world.now_ns(), {HALF_DONE: True})
+            proof = Proof.of(False, reason=str(error), error=type(error).__name__)
         except Exception as error:  # a broken lever or probe must not end the run: it makes the verdict unknown
             proof = Proof.of(False, reason=str(error) or repr(error), error=type(error).__name__)
             is_missed = isinstance(error, MissedError) and action is Action.INJECT and done is nothing
+        self._note_change_of_members(done, proof)
         return Record(
             self.id,
             action,
@@ -251,6 +293,16 @@ class FaultRun:
             done.t_begun_ns,
             skipped=is_missed and self.world.ledger.skips_missed,
         )
+
+    def _note_change_of_members(self, done: Done, proof: Proof) -> None:
+        """Keep the ledger's list of unfinished additions and removals up to date."""
+        kind = self.fault.kind
+        if not done.targets or kind not in MODULES or not effects_of(kind).has(*CHANGES_MEMBERS):
+            return
+        if proof.verified is Verified.TRUE:
+            self.world.ledger.unfinished_changes.pop(done.targets, None)
+        else:
+            self.world.ledger.unfinished_changes[done.targets] = self.id
 
     def _refused(self, action: Action, reason: str) -> Record:
         now = self.world.now_ns()

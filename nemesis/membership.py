@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
-from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified
+from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified, check_removal_allowed
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
 from nemesis.request import FaultSpec, Request
@@ -122,6 +122,7 @@ class Add:
         """Take the node out again; its process runs on and must not disturb the group."""
         if self.permanent:
             return Done((), "nothing to heal: it is meant to last", world.now_ns())
+        check_removal_allowed(world, self._node)
         what = await _members(world).leave(self._node)
         return Done((self._node,), what, world.now_ns())
 
@@ -147,11 +148,13 @@ class Remove:
         self.permanent = not back
         self._stop = stop
         self._by_elected = by_elected
+        self._was_requested = False
         self._groups: Sequence[str] = ()
         self._node = ""
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Remove one node. Raises FaultError if the word means several or one that does not vote."""
+        """Remove one node. Raises FaultError if the word means several or one that does not vote, or if an earlier
+        change of members is half done."""
         del fault_id
         members = _members(world)
         roles = await roles_for(LEADER, world)
@@ -164,7 +167,9 @@ class Remove:
         if not any(self._node in configuration.voters for configuration in known):
             raise FaultError(f"{self._node} is not a voter of {group}")
         seen = [await moment_of(world, Moment.ELECTED, self._groups[0])] if self._by_elected else []
+        check_removal_allowed(world, self._node)
         begun_ns = world.now_ns()
+        self._was_requested = True
         what = await members.leave(self._node, stop=self._stop, by=seen[0].node if seen else "")
         return Done(nodes, what, world.now_ns(), election_evidence(*seen) if seen else {}, t_begun_ns=begun_ns)
 
@@ -176,6 +181,8 @@ class Remove:
         """Add the node again if it shall come back; it keeps its disk."""
         if self.permanent:
             return Done((), "nothing to heal: it is meant to last", world.now_ns())
+        if not self._was_requested:
+            return Done((), "nothing to heal: no node was removed", world.now_ns())
         what = await _members(world).join(self._node)
         return Done((self._node,), what, world.now_ns())
 

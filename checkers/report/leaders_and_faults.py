@@ -24,6 +24,7 @@ def faults(facts: Facts) -> list[dict[str, Any]]:
             "id": clipped(window.id),
             "title": clipped(window.title),
             "targets": [clipped(name) for name in window.targets],
+            "on": ", ".join(map(clipped, window.targets)) or ("all" if window.injected.holds else "no known node"),
             "from": _seconds(window.inject_begin),
             "to": _seconds(window.heal_end) if window.heal_seen or not window.permanent else None,
             "sure": [_seconds(window.inject_end), _seconds(window.heal_begin)],

@@ -140,7 +140,8 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
         return ["Faults: none", ""]
     rows = []
     for fault in verdict.faults:
-        targets = ", ".join(fault["targets"]) or "all"
+        has_failed = fault["injection proven"] in ("false", "unsupported")
+        targets = ", ".join(fault["targets"]) or ("–" if has_failed else "all")
         begin, end = fault["from"][0], fault["to"][1]
         duration = f"{begin:.1f}–{end:.1f} s" if fault["healed"] else f"{begin:.1f} s on"
         targets_width = max(14, width // 5)

@@ -14,7 +14,7 @@ from lab.plans.planfile import build_plan, read_plan
 from lab.recording.rundir import RunDir
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
-from nemesis.fault import NO_EFFECT
+from nemesis.fault import HALF_DONE, NO_EFFECT
 
 CHANCE_WORDS: Final = ("one", "broker", "minority", "majority", "follower", "slave", "namesrv")
 """The targets that are drawn from the seed. A plan with fewer faults draws other nodes for those that remain."""
@@ -39,7 +39,7 @@ class Injection(msgspec.Struct, frozen=True):
     def is_unfinished(self, *effects: Effect) -> bool:
         """Return whether it was to have one of these effects, and the lab did not get to its end. A fault that was
         carried out has targets, even if its proof has failed."""
-        return effects_of(self.kind).has(*effects) and not self.targets
+        return effects_of(self.kind).has(*effects) and (not self.targets or HALF_DONE in self.evidence)
 
 
 def injections(folder: RunDir) -> list[Injection]:

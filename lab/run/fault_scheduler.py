@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Protocol
+from typing import Final, Protocol
 
 from checkers.facts.restarts import ROLL
 from checkers.text.escaping import visible_line
@@ -17,9 +17,12 @@ from lab.recording.journal import Journal
 from lab.workloads.load_clock import LoadClock
 from nemesis import catalogue
 from nemesis.effects import Effect, Effects, Need
-from nemesis.fault import Action, Fault, FaultRun, Record, Verified, start_value
+from nemesis.fault import CHANGES_MEMBERS, Action, Fault, FaultRun, Record, Verified, start_value
 from nemesis.roll import Roll, Surroundings
 from nemesis.world import World
+
+OVERLAP_NS: Final = 1_000_000_000
+"""Changes of members that are planned less than this apart are meant to overlap."""
 
 MakeFault = Callable[[FaultPlan], Fault]
 Permanent = Callable[[Record], Awaitable[None]]
@@ -320,6 +323,9 @@ class FaultScheduler:
         overdue = []
         for earlier in self._faults:
             course = self._courses[earlier.id]
+            is_under_way = course.released.reached.is_set() and not course.over.reached.is_set()
+            if is_under_way and _needs_outcome_of(fault, earlier):
+                overdue.append(course)
             if earlier.heal_ns is None or not earlier.at_ns < earlier.heal_ns <= fault.at_ns:
                 continue
             ends_nodes = restarts_nodes(earlier.effects) and course.begun.reached.is_set()
@@ -374,6 +380,13 @@ class FaultScheduler:
             return {"reaction": await self._service.reaction(load_clock, fault.until, record, leaders, end_ns)}
         await load_clock.until(end_ns)
         return None
+
+
+def _needs_outcome_of(fault: FaultPlan, earlier: FaultPlan) -> bool:
+    """Return whether a fault is a removal that must wait for a lasting change of members, which may stay half done."""
+    removes = fault.effects.has(Effect.REMOVES_MEMBER, Effect.REMOVES_GROUP)
+    is_lasting_change = earlier.heal_ns is None and not earlier.until and earlier.effects.has(*CHANGES_MEMBERS)
+    return removes and is_lasting_change and earlier.at_ns + OVERLAP_NS <= fault.at_ns
 
 
 def make_fault(fault: FaultPlan) -> Fault:

@@ -2,13 +2,14 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from lab.plans.topology import Group, majority
 from lab.run.guarantees import SendGuarantees
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
 from lab.systems.interface.contract import Membership, View
+from nemesis.fault import HalfDoneError, noting_steps
 from nemesis.world import Configuration, LeverError, NodeState
 
 START_S: Final = 20.0  # time limit until a node that joins answers
@@ -16,11 +17,17 @@ LEADER_S: Final = 10.0  # time limit until the group has a leader that accepts t
 PAUSE_S: Final = 0.1
 LINGER_S: Final = 1.0  # between the removal of a node and its end
 TERMINATE_S: Final = 5.0
+ERRORS_SHOWN: Final = 3
 
 Call = Callable[[str, str], Awaitable[str]]
 """An admin call to the leader (first argument) about a node (second argument)."""
 IsDone = Callable[[View, str], bool]
 """Returns whether the leader's status shows that the requested change has already been made."""
+
+
+class _FailedCall(NamedTuple):
+    node: str
+    error: str
 
 
 class Members:
@@ -67,12 +74,12 @@ class Members:
     async def join(self, node: str) -> str:
         """Start the node if it does not run, wait until it answers, and have the leader add it. Raises LeverError."""
         cluster = self._cluster
-        steps = []
-        if cluster.supervisor.state(node) is not NodeState.RUNNING:
-            cluster.supervisor.declare(cluster.system.prepare(node))
-            steps.append(await cluster.supervisor.start(node))
-        await self._answers(node)
-        steps.append(await self._ask_leader(node, self._calls.add_member, _is_voter))
+        with noting_steps(node) as steps:
+            if cluster.supervisor.state(node) is not NodeState.RUNNING:
+                cluster.supervisor.declare(cluster.system.prepare(node))
+                steps.append(await cluster.supervisor.start(node))
+            await self._answers(node)
+            steps.append(await self._ask_leader(node, "add", self._calls.add_member, _is_voter))
         self._added.add(node)
         self._may_be_out.discard(node)
         if node in self._roles.left:
@@ -92,17 +99,19 @@ class Members:
             self._guarantees.weaken(group, majority(self._voters(group)))  # before the change takes effect
         # A removal may have several steps with an election between them, and must not be left half done.
         recover_s = self._cluster.system.declaration.recover_s
-        done = await self._ask_leader(node, self._calls.remove_member, _is_removed, first=by, least_s=recover_s)
-        if node not in self._roles.left:
-            self._roles.left.append(node)
-        if stop and self._cluster.supervisor.state(node) is NodeState.RUNNING:
-            await asyncio.sleep(LINGER_S)
-            done = f"{done}; {await self._cluster.supervisor.terminate(node, TERMINATE_S)}"
-        return done
+        remove = self._calls.remove_member
+        with noting_steps(node) as steps:
+            steps.append(await self._ask_leader(node, "remove", remove, _is_removed, first=by, least_s=recover_s))
+            if node not in self._roles.left:
+                self._roles.left.append(node)
+            if stop and self._cluster.supervisor.state(node) is NodeState.RUNNING:
+                await asyncio.sleep(LINGER_S)
+                steps.append(await self._cluster.supervisor.terminate(node, TERMINATE_S))
+        return "; ".join(steps)
 
     async def transfer(self, node: str) -> str:
         """Ask the present leader to transfer the leadership to this node. Raises LeverError."""
-        return await self._ask_leader(node, self._calls.hand_over, _is_leader)
+        return await self._ask_leader(node, "hand over to", self._calls.hand_over, _is_leader)
 
     async def replace(self, lost: str, spare: str) -> Sequence[str]:
         """Remove a node whose disk is lost from its group, and add an empty node instead; return a description of each
@@ -125,7 +134,7 @@ class Members:
         return group
 
     async def _ask_leader(
-        self, node: str, call: Call, is_done: IsDone, *, first: str = "", least_s: float = 0.0
+        self, node: str, verb: str, call: Call, is_done: IsDone, *, first: str = "", least_s: float = 0.0
     ) -> str:
         """Have the group's leader make the change. If it is deposed meanwhile, the next leader is asked, until
         `LEADER_S` and ``least_s`` seconds have passed.
@@ -133,15 +142,19 @@ class Members:
         A leader that was deposed meanwhile may have made the change. So after a failure the next leader's status is
         checked first, also if the call has used up the time. ``first`` names a node that is asked before all others,
         even if it does not serve as leader yet.
+
+        Raises HalfDoneError if a node was asked to ``verb`` this one, since a failed call may have had an effect.
         """
         within_s = max(LEADER_S, least_s)
         group = self._group(node)
         refused = ""
+        failed_calls: list[_FailedCall] = []
         if first:
             try:
                 return await call(first, node)
             except LeverError as error:
                 refused = str(error)
+                failed_calls.append(_FailedCall(first, refused))
         deadline = self._cluster.clock.monotonic() + within_s
         last_error: LeverError | None = None
         while True:
@@ -149,13 +162,18 @@ class Members:
             if leader is not None and refused and is_done(leader, node):
                 return f"{leader.node} reports that the change is made, after {refused}"
             if last_error is not None:
-                raise last_error
+                if not failed_calls:
+                    raise last_error
+                steps = _unconfirmed_steps(f"{verb} {node}", failed_calls, leader)
+                raise HalfDoneError(str(last_error), [node], steps) from last_error
             try:
                 if leader is None:
                     raise LeverError(f"{group.name} has no leader")
                 return await call(leader.node, node)
             except LeverError as error:
                 refused = str(error)
+                if leader is not None:
+                    failed_calls.append(_FailedCall(leader.node, refused))
                 if self._cluster.clock.monotonic() >= deadline:
                     last_error = error
             await asyncio.sleep(PAUSE_S)
@@ -178,6 +196,16 @@ class Members:
             if has_ended or self._cluster.clock.monotonic() >= deadline:
                 raise LeverError(f"{node} was started but does not answer")
             await asyncio.sleep(PAUSE_S)
+
+
+def _unconfirmed_steps(request: str, calls: Sequence[_FailedCall], leader: View | None) -> list[str]:
+    """Describe a request that never succeeded: who was asked, the first different errors, and the present members."""
+    asked = ", ".join(dict.fromkeys(call.node for call in calls))
+    errors = list(dict.fromkeys(call.error for call in calls))[:ERRORS_SHOWN]
+    steps = [f"asked {asked} to {request}, which failed and may have partly taken effect ({'; then '.join(errors)})"]
+    if leader is not None and leader.voters:
+        steps.append(f"{leader.node} now lists the members {', '.join(sorted(leader.voters))}")
+    return steps
 
 
 def _is_voter(leader: View, node: str) -> bool:

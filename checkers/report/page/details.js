@@ -149,7 +149,7 @@ class OperationDetails {
     if (!fault) return [];
     const sent = endOf(this.run, this.run.sends.operation[row]);
     const words = fault.sure[0] >= sent ? "the fault that caused the loss" : "the fault that caused the loss, which had begun before";
-    return [{ at: fault.from, kind: "gone", text: `${fault.title} on ${fault.targets.join(", ") || "all"}: ${words}`, fault }];
+    return [{ at: fault.from, kind: "gone", text: `${fault.title} on ${fault.on}: ${words}`, fault }];
   }
 
   // The replicas that held the message when all logs were read at the end.
@@ -201,7 +201,7 @@ class OperationDetails {
     const all = [...moments];
     for (const fault of faults) {
       if (fault.from >= from && fault.from <= to && !known.has(fault)) {
-        all.push({ at: fault.from, kind: "fault", text: `fault: ${fault.title} on ${fault.targets.join(", ") || "all"}` });
+        all.push({ at: fault.from, kind: "fault", text: `fault: ${fault.title} on ${fault.on}` });
       }
       if (fault.healed && fault.to >= from && fault.to <= to) all.push({ at: fault.to, kind: "fault", text: `healed: ${fault.title}` });
     }

@@ -112,7 +112,7 @@ class Timeline {
     return lanes.map((lane, number) => {
       const parts = lane.flatMap(({ fault, end, text, left, right, inside, before, room }) => {
         const until = fault.to === null ? "permanent" : `healed at ${secondsText(fault.to, 2)}`;
-        const tip = `${fault.title} on ${fault.targets.join(", ") || "all"} at ${secondsText(fault.from, 2)}, ${until}`;
+        const tip = `${fault.title} on ${fault.on} at ${secondsText(fault.from, 2)}, ${until}`;
         const kind = fault.proven ? (fault.to === null ? "fault.for-good" : "fault") : "fault.unproven";
         const bar = this.part(kind, inside ? text : "", tip, left, right - left, [fault.from, end]);
         if (inside) return [bar];

@@ -58,3 +58,8 @@ def stream_and_servers(node: Node, topic: str) -> tuple[dict[str, Any], int]:
     """Return the configuration of a stream, and how many servers the cluster has."""
     report = monitoring(node, "jsz?streams=true&config=true")
     return stream_in(report, topic)["config"], report.get("meta_cluster", {}).get("cluster_size", 1)
+
+
+def metadata_leader(node: Node) -> str | None:
+    """Return the name of the server that leads the cluster's metadata, as far as a node knows."""
+    return monitoring(node, "jsz").get("meta_cluster", {}).get("leader") or None

@@ -16,16 +16,16 @@ import nats.errors
 from lab.interpreter import python_command
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.systems.interface.programs import Habit, ProgramGuide
-from lab.systems.nats import programs
+from lab.systems.nats import members, programs
 from lab.systems.nats.clients import Client, Consumer, join_group, open_client
 from lab.systems.nats.connections import CLIENT_PORT, connect, monitoring, request
 from lab.systems.nats.options import checked_values, stream_config
 from lab.systems.nats.pending import pending_messages
 from lab.systems.nats.promise import promise_of
 from lab.systems.nats.read_back import reported_settings
-from lab.systems.nats.servers import SYSTEM_LOGIN, server_program, why_unsupported
+from lab.systems.nats.servers import server_program, why_unsupported
 from lab.systems.nats.settings import DECLARED
-from lab.systems.nats.status import status_of, stream_and_servers, stream_state
+from lab.systems.nats.status import status_of, stream_state
 from lab.systems.nats.store import stored_messages
 from lab.systems.nats.topic_changes import LIMIT, alter, offered_changes, reported_value
 from lab.systems.system_files.api import (
@@ -41,10 +41,8 @@ from nemesis.topic_lever import TopicChange
 
 __all__ = ["Client", "Consumer", "System"]
 
-ON_ALL_SERVERS = "NATS chooses where a replica goes, so the stream must have one on every server"
 STEP_DOWNS = 12
 DELETIONS = 20  # attempts to delete the streams while leaders are elected
-REMOVAL_S = 0.5  # until the servers have usually applied a removal
 BLOCK_BYTES = 8 << 20  # the largest file of a stream
 INDEX_PERIOD_S = 150.0  # two minutes, and up to 30 s at random
 
@@ -169,33 +167,10 @@ class System:
                 await asyncio.sleep(1)
 
     async def add_member(self, leader: Node, node: Node, topic: str) -> None:
-        """Raise the number of replicas. NATS chooses the server, so the new one must be the only one without."""
-        config, servers = stream_and_servers(leader, topic)
-        if servers > config["num_replicas"] + 1:
-            raise RuntimeError(ON_ALL_SERVERS)
-        if node.name not in self.status(leader, topic).members:
-            if servers <= config["num_replicas"]:
-                raise RuntimeError(f"{node.name} has not joined the cluster")
-            await request(leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": servers}, timeout_s=5)
+        await members.add(leader, node, topic)
 
     async def remove_member(self, leader: Node, node: Node, topic: str) -> None:
-        """Remove the server from the cluster, and lower the number of replicas to those that remain."""
-        config, servers = stream_and_servers(leader, topic)
-        if servers > config["num_replicas"]:
-            raise RuntimeError(ON_ALL_SERVERS)
-        if not leader.settings.members_change:
-            raise RuntimeError("only the system account may remove a server, and only a cluster with spares has one")
-        if leader.name == node.name:
-            await request(leader, f"STREAM.LEADER.STEPDOWN.{topic}", {}, timeout_s=5)
-            raise RuntimeError(f"{node.name} was the leader")  # the lab asks the next one
-        if servers == config["num_replicas"]:
-            await request(leader, "SERVER.REMOVE", {"peer": node.name}, timeout_s=5, **SYSTEM_LOGIN)
-            await asyncio.sleep(REMOVAL_S)
-        if self.status(leader, topic).members:  # it names none as soon as a replica is missing
-            raise RuntimeError(f"the stream still has a replica on {node.name}")
-        await request(
-            leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": config["num_replicas"] - 1}, timeout_s=5
-        )
+        await members.remove(leader, node, topic)
 
     async def client(self, nodes: Sequence[Node]) -> Client:
         return await open_client(nodes)

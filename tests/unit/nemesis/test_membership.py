@@ -114,3 +114,15 @@ def test_a_fault_of_the_leader_waits_for_the_end_of_an_election() -> None:
     appointed.role_reports.of["broker-a-0"] = (Role.SLAVE, 1)
     appointed.world = dataclasses.replace(appointed.world, members=None)
     assert "nobody is broker-a/leader now" in str(run(appointed, "kill:broker-a/leader")[0].evidence["reason"])
+
+
+def test_after_an_unproven_change_only_its_own_node_may_be_removed():
+    fake = FakeWorld()
+    fake.members.uncommitted = ["broker-a-0"]
+    assert run(fake, "add:broker-a")[0].verified is Verified.FALSE
+    fake.members.uncommitted = []
+    refused, healed = run(fake, "remove:broker-a-1,back=yes")
+    assert (refused.verified, refused.targets, healed.targets) == (Verified.FALSE, (), ())
+    assert fake.members.left == []
+    run(fake, "add:broker-a,back=yes")  # the same spare
+    assert run(fake, "remove:broker-a-1")[0].verified is Verified.TRUE

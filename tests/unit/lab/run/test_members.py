@@ -19,6 +19,7 @@ from lab.run.running_cluster import RunningCluster
 from lab.systems.interface.contract import Views
 from lab.systems.rocketmq.calls import NodeStatus, RaftView
 from lab.systems.rocketmq.views import view_of
+from nemesis.fault import HalfDoneError
 from nemesis.world import LeverError, NodeState
 
 GROUP = Group("broker-a", ("broker-a-0", "broker-a-1", "broker-a-2"), ("broker-a-3",))
@@ -271,3 +272,14 @@ def test_a_new_leader_is_asked_first_and_then_whoever_leads() -> None:
     cluster = FakeCluster()
     asyncio.run(levers(cluster, FakeCalls(cluster, refusals=1)).leave("broker-a-2", by="broker-a-1"))
     assert "broker-a-0 removes broker-a-2" in cluster.done
+
+
+def test_a_failed_addition_says_that_the_node_was_started_and_who_was_asked(monkeypatch):
+    monkeypatch.setattr(members, "LEADER_S", 0.0)
+    cluster = FakeCluster()
+    with pytest.raises(HalfDoneError) as failure:
+        asyncio.run(levers(cluster, FakeCalls(cluster, refusals=1)).join("broker-a-3"))
+    assert failure.value.targets == ("broker-a-3",)
+    started, asked, _ = failure.value.steps
+    assert started == "started broker-a-3"
+    assert asked.startswith("asked broker-a-0 to add broker-a-3")

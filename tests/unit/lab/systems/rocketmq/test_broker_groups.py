@@ -41,6 +41,7 @@ def test_a_group_that_stays_writable_is_not_stopped(tmp_path, monkeypatch):
     verdict = simulate({**TWO_GROUPS, "fault": [{"kind": "remove-group", "at": "3s"}]}, tmp_path).verdict
     assert verdict.valid.word == "unknown"
     assert "broker-b was not closed" in str(verdict.faults)
+    assert "broker-b-0" in verdict.faults[0]["targets"]
 
 
 @pytest.mark.thorough
