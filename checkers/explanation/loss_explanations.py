@@ -16,6 +16,7 @@ import numpy as np
 
 from checkers.explanation.command_explanations import AFTER_COMMAND, explain_by_command
 from checkers.explanation.diverged_replicas import SPLIT_BRAIN, allowed_split, split_brain, unsynchronised_successor
+from checkers.explanation.failing_disks import restart_on_failing_disk, with_failing_disk
 from checkers.explanation.idle_consumers import discarded_while_idle
 from checkers.explanation.limit_explanations import eviction_text, last_eviction_ns
 from checkers.explanation.lone_leaders import acknowledged_alone, only_copy_destroyed, with_lone_leader
@@ -399,7 +400,7 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
         return with_lone_leader(facts, loss, group, explanation, copied_until=loss.last_ack - BEHIND_NS) or explanation
     weakness = responsible_settings(meta, group).to_write
     if weakness is None or not weakness.change or meta.claims.written or not fault.only_kills:
-        return explanation
+        return with_failing_disk(facts, explanation, node)
     reason = f"{words.acknowledged} without waiting for the disk{weakness.because}"
     return replace(explanation, change=weakness.change, reason=reason)
 
@@ -422,7 +423,8 @@ def killed_unsynced(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     elif any(slow.covers(kill.inject_begin) for slow in slow_disks):
         story.append("Its disk was slow then, so writes had to wait.")
     reason = f"{meta.words.acknowledged} without waiting for the disk{weakness.because}"
-    return LossExplanation("killed-unsynced", tuple(story), weakness.change, (kill,), reason)
+    explanation = LossExplanation("killed-unsynced", tuple(story), weakness.change, (kill,), reason)
+    return with_failing_disk(facts, explanation, group.nodes[0])
 
 
 def _first_kill(facts: Facts, loss: Loss, group: GroupMeta) -> Window | None:
@@ -583,6 +585,7 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     corrupted,
     gap_after_power_cut,
     stale_leader,
+    restart_on_failing_disk,
     held_back,
     torn_transaction,
 )

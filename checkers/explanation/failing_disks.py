@@ -1,0 +1,61 @@
+"""Explains the loss of messages by a node that was stopped or started while its disk was full or failed."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
+
+from checkers.explanation.loss_evidence import Loss, destroys_disk, faults_in_reach, first_leader_after
+from checkers.explanation.loss_sentences import pronoun, sent_text, struck_text
+from checkers.explanation.loss_story import LossExplanation
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
+from checkers.history.meta import GroupMeta
+from checkers.text.formatting import at
+
+RESTART_ON_FAILING_DISK: Final = "restart-on-failing-disk"
+_STATES: Final = {"ENOSPC": "was full", "EROFS": "was read-only", "EIO": "returned I/O errors"}
+"""By the name of the error, with which the proof of the fault begins."""
+
+
+def restart_on_failing_disk(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """A node was restarted during a fault of its disk, and was the first to lead afterwards."""
+    for stop in faults_in_reach(facts, loss, [Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS], group.nodes):
+        node = group.nodes[0] if len(group.nodes) == 1 else first_leader_after(facts, loss.group, stop)
+        if node in stop.targets and stop.heal_seen and _disk_fault(facts, stop, node) is not None:
+            story = (
+                f"{sent_text(loss)}, and {node} {struck_text(stop)} at {at(stop.inject_end)}.",
+                f"{node} came back without {pronoun(loss)} at {at(stop.heal_end)}.",
+            )
+            return with_failing_disk(facts, LossExplanation(RESTART_ON_FAILING_DISK, story, faults=(stop,)), node)
+    return None
+
+
+def with_failing_disk(facts: Facts, explanation: LossExplanation, node: str) -> LossExplanation:
+    """Add the fault that a node's disk had at its stop or its next start, if any, to an explanation whose only fault is
+    that stop, and whose first sentence ends with it."""
+    (stop,) = explanation.faults
+    disk = _disk_fault(facts, stop, node)
+    if disk is None:
+        return explanation
+    evidence = disk.evidence.get("inject")
+    proof = evidence.get(node) if isinstance(evidence, Mapping) else None
+    error = str(proof.get("file")).partition(" ")[0] if isinstance(proof, Mapping) else ""
+    when = "while" if disk.inject_begin <= stop.inject_end else "and started again while"
+    first, *others = explanation.story
+    first = f"{first.removesuffix('.')}, {when} its disk {_STATES.get(error, 'was failing')}."
+    return replace(explanation, story=(first, *others), faults=(disk, stop))
+
+
+def _disk_fault(facts: Facts, stop: Window, node: str) -> Window | None:
+    """Return the proven fault of a node's disk that lasted when the node was stopped, or started again."""
+    if destroys_disk(stop):
+        return None
+    for fault in facts.windows:
+        is_disk_fault = fault.has(Effect.FAILS_DISK) and fault.injected.holds and node in fault.targets
+        instants = (stop.inject_end, stop.heal_begin)
+        if is_disk_fault and any(fault.inject_end <= instant <= fault.heal_begin for instant in instants):
+            return fault
+    return None
