@@ -14,6 +14,7 @@ MODULES: Final = {
     "bisect": "bisect",
     "cluster_commands": "up status inject hurt heal promote exec down serve admin",
     "fetch": "fetch",
+    "logs": "logs",
     "machine_commands": "doctor clean",
     "monitor": "monitor",
     "pipeline_commands": "try ci shrink",
@@ -55,6 +56,7 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
     "Break a cluster by hand": {
         "up": "Start a cluster in the background",
         "status": "The nodes with their state and role, and the active faults",
+        "logs": "What a node has logged, also in a finished run",
         "exec": "Run a command, such as mqadmin, on one of its hosts",
         "inject": "Inject a fault now",
         "heal": "Heal one fault, or all",

@@ -23,7 +23,6 @@ from lab.batch.real_search.result_text import render_spared, render_subject, spa
 from lab.batch.real_search.search import Limits, Search
 from lab.batch.real_search.search_runs import SearchRun, remove_other_runs
 from lab.batch.result_file import ResultFile
-from lab.commands.search_run import FOLDER
 from lab.errors import PlanError, SetupError
 from lab.finished_runs.index_page import write_index
 from lab.generator.crash_plans import crashing_kind
@@ -36,6 +35,7 @@ from lab.plans.mistakes import Source
 from lab.plans.plan import Nemesis, Plan, names_folder
 from lab.plans.planfile import plan_tables, value_text
 from lab.plans.system_names import is_compose_file
+from lab.recording.rundir import SEARCH
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
 from lab.systems import envelope_of
@@ -99,7 +99,7 @@ def run_real_search(
     check_plan(plan_of_seed(limits.first))
     asks_for = "" if file_moments is CrashSeeds.SOME else f" {file_moments}"
     asked = hashlib.sha256(f"{plan_digest(base)} {as_written}{asks_for}".encode()).hexdigest()[:8]
-    parent = out / FOLDER / f"{base.name}-{asked}"
+    parent = out / SEARCH / f"{base.name}-{asked}"
     versions = {**checked.versions, "programs": product_of(checked).programs_digest(checked)}
     with ResultFile(parent / "results.jsonl", versions, SearchRun, show, fresh=fresh) as results:
         name = results.results[0].search if results.results else datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")

@@ -164,9 +164,16 @@ def show(run: str | None, check: str | None) -> None:
 
     Ends with 0 whatever the verdict is.
     """
+    from lab.commands.older_run import print_newer_work
     from lab.commands.run_and_judge import parse_show_arguments, show_run
+    from lab.recording.rundir import RunDir
 
-    end(ExitCode.VALID, show_run(*parse_show_arguments(run, check)))
+    path, shown_check = parse_show_arguments(run, check)
+    try:
+        end(ExitCode.VALID, show_run(path, shown_check))
+    finally:  # below the tables, which fill several screens
+        if run in (None, "latest", shown_check):
+            print_newer_work(RunDir(path).history, RUNS)
 
 
 @click.command()

@@ -28,11 +28,11 @@ from lab.plans.duration import Duration
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.plan import MAX_TIME_LIMIT, PLAN_NAME, ClusterTable, Plan
 from lab.plans.planfile import stands_for_default_plan, write_plan
+from lab.recording.rundir import SEARCH
 from lab.show import show_for
 from lab.systems.rocketmq.variations import variant
 from nodes.compiled import digest
 
-FOLDER: Final = "search"
 """Subfolder of the runs; it has a folder for each searched plan."""
 DRAWS: Final = 30
 """How often the values of a variant are drawn before the search gives up on a plan that they contradict."""
@@ -118,7 +118,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
     tables.pop("seed", None)
     base = plan_of_tables(tables, source)
     asked = hashlib.sha256(f"{plan_digest(base)} {options.as_written}".encode()).hexdigest()[:8]
-    folder, show, result = out / FOLDER / f"{base.name}-{asked}", show_for(), SearchResult()
+    folder, show, result = out / SEARCH / f"{base.name}-{asked}", show_for(), SearchResult()
 
     def plan_of(seed: int) -> Plan:
         if options.as_written:

@@ -90,13 +90,19 @@ def open_(name: str | None) -> None:
 
     By default it is the latest run, or the assessment that this run belongs to.
     """
+    from lab.commands.older_run import print_newer_work
     from lab.finished_runs.assessments import assessment_page
     from lab.finished_runs.browser import show_assessment, show_report
     from lab.finished_runs.run_folders import require_run
 
     if (page := assessment_page(name, RUNS)) is not None:
+        if name is None:
+            print_newer_work(page, RUNS)
         end(ExitCode.VALID, show_assessment(page))
-    end(ExitCode.VALID, show_report(require_run(name or "latest", RUNS)))
+    folder = require_run(name or "latest", RUNS)
+    if name in (None, "latest"):
+        print_newer_work(folder.history, RUNS)
+    end(ExitCode.VALID, show_report(folder))
 
 
 def _terminal_width() -> int | None:

@@ -176,9 +176,14 @@ def _read_row(folder: RunFolder, stamps: FileStamps) -> StoredRun:
     return replace(row, state=INTERRUPTED if outcome.interrupted else JUDGED, outcome=outcome)
 
 
+def is_running(folder: RunDir) -> bool:
+    """Return whether the process of a run, or of a cluster in the background, is still alive."""
+    owner = owner_of(folder.manifest)
+    return owner is not None and owner.alive()
+
+
 def _state_without_verdict(path: Path) -> str:
     folder = RunDir(path)
-    owner = owner_of(folder.manifest)
-    if owner is not None and owner.alive():
+    if is_running(folder):
         return RUNNING
     return NOT_JUDGED if folder.history.exists() else INTERRUPTED

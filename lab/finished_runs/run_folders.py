@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.errors import PlanError
-from lab.recording.rundir import LATEST, UP, RunDir
+from lab.recording.rundir import LATEST, SEARCH, UP, RunDir
 
 PREVIOUS: Final = "previous"
 ASSESSMENT_RUNS: Final = "assessment.jsonl"
@@ -62,7 +62,7 @@ def folders_without_run(runs: Path) -> list[str]:
     """Return folders among the runs that contain no run, so that users do not miss results there."""
     folders = []
     for folder in _folders(runs):
-        if folder.name == UP or holds_run(folder) or os.path.isfile(folder / ASSESSMENT_RUNS):
+        if folder.name in (UP, SEARCH) or holds_run(folder) or os.path.isfile(folder / ASSESSMENT_RUNS):
             continue
         subfolders = list(_folders(folder))
         without_run = [subfolder for subfolder in subfolders if not _is_run(subfolder, folder.name)]

@@ -10,6 +10,7 @@ from lab.cluster.privileges.permissions import READABLE, SHARED, make_folders
 from lab.errors import SetupError
 
 LATEST = "latest"
+SEARCH = "search"  # the folder of all searches among the runs
 UP = "up"
 """Replaces the plan's name for clusters that run in the background."""
 META = "meta"

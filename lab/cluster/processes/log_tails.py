@@ -2,7 +2,7 @@
 
 import contextlib
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import BinaryIO, Final
 
@@ -41,6 +41,17 @@ class LogTails:
                 self._incomplete_lines[inode] = rest[:LINE_MOST]
                 lines += complete
         return lines
+
+    def all_fresh(self, *, with_incomplete: bool = False) -> Iterator[bytes]:
+        """Yield the lines up to the present end of the files, however many they are. ``with_incomplete`` adds a last
+        line without a line break, as a node that was killed may leave it."""
+        yield from self.fresh()
+        unread = max((os.fstat(file.fileno()).st_size - file.tell() for file in self._files.values()), default=0)
+        for _ in range(0, unread, READ_MOST):
+            yield from self.fresh()
+        if with_incomplete:
+            yield from filter(None, self._incomplete_lines.values())
+            self._incomplete_lines.clear()
 
     def close(self) -> None:
         """Close the files."""

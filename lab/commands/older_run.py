@@ -1,0 +1,37 @@
+"""Tells users of `lab open` and `lab show` that the result which they get by default is not their newest work."""
+
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+
+import click
+
+from checkers.text.escaping import visible
+from lab.cluster_server.control_socket import running_clusters
+from lab.finished_runs.index_page import INDEX
+from lab.recording.rundir import META, SEARCH
+
+
+def print_newer_work(shown: Path, runs: Path) -> None:
+    """Print to stderr which clusters in `runs` are still up, and which search is newer than the file `shown`."""
+    for clause in _newer_work(shown, runs):
+        click.echo(visible(f"lab: this is an older run ({shown.parent}); {clause}"), err=True)
+
+
+def _newer_work(shown: Path, runs: Path) -> Iterator[str]:
+    shown_s = _changed_s(shown) or _changed_s(shown.parent)
+    for cluster in running_clusters(runs):
+        next_step = "`lab down` judges it" if cluster.journal(META).exists() else "`lab status` shows it"
+        yield f"the cluster {cluster.path.name} is still up, and {next_step}"
+    results = max((runs / SEARCH).glob("*/results.jsonl"), key=_changed_s, default=None)
+    if results is not None and _changed_s(results) > shown_s:
+        result = max(results.parent.glob(f"*/{INDEX}"), default=results.parent)
+        yield f"a search has run since: {shlex.quote(str(result))}"
+
+
+def _changed_s(path: Path) -> float:
+    """Return when a file was last changed, as Unix time; 0 if it does not exist."""
+    try:
+        return path.stat().st_mtime
+    except OSError:
+        return 0.0

@@ -1,0 +1,68 @@
+"""Reads the logs of one node for `lab logs`, from the folder of a running cluster or of a finished run."""
+
+import glob
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Final
+
+from checkers.node_logs.reading import OURS, log_files
+from checkers.report.run_description import secrets_of_run
+from checkers.text.escaping import visible
+from checkers.text.passwords import masked_text
+from lab.cluster.privileges.permissions import regular_files
+from lab.cluster.processes.log_tails import LogTails
+from lab.errors import PlanError
+from lab.plans.synonyms import did_you_mean, meant_word
+from lab.recording.rundir import RunDir
+
+POLL_S: Final = 0.1
+
+
+def node_log_lines(run: RunDir, node: str, should_follow: Callable[[], bool]) -> Iterator[str]:
+    """Yield all lines that a node has logged, and then new ones for as long as `should_follow` returns True.
+
+    Of several files, each gets a heading as with `tail`. Passwords are masked, and control characters escaped.
+    Raises PlanError if the run has no such node.
+    """
+    run = RunDir(run.path.resolve())
+    folder = _node_folder(run, node)
+    secrets = secrets_of_run(run.path)
+    tails: dict[Path, LogTails] = {}
+    shown_file = None
+    try:
+        while True:
+            is_last_round = not should_follow()  # asked before the reading, so that the last lines are not missed
+            for path in _log_files(folder):
+                if path not in tails:
+                    tails[path] = LogTails(run.path, [glob.escape(str(path.relative_to(run.path)))], from_start=True)
+            for path, tail in tails.items():
+                for line in tail.all_fresh(with_incomplete=is_last_round):
+                    if path != shown_file and len(tails) > 1:
+                        yield visible(f"==> {path.relative_to(folder)} <==")
+                    shown_file = path
+                    yield visible(masked_text(line.decode(errors="replace").removesuffix("\r"), secrets))
+            if is_last_round:
+                return
+            time.sleep(POLL_S)
+    finally:
+        for tail in tails.values():
+            tail.close()
+
+
+def _node_folder(run: RunDir, node: str) -> Path:
+    names = sorted(path.name for path in run.nodes.glob("*") if path.is_dir() and not path.is_symlink())
+    if not names or run.nodes.is_symlink():
+        raise PlanError(f"{run.path} has no logs of nodes")
+    if node not in names:
+        hint = did_you_mean(meant_word(node, names))
+        raise PlanError(visible(f"no node is called {node}{hint}; the nodes are {', '.join(names)}"))
+    return run.node(node)
+
+
+def _log_files(folder: Path) -> list[Path]:
+    """Return the logs in a node's folder. Our own nodes write each event twice, so their JSON file is left out, unless
+    a simulation has written nothing else."""
+    files = [*log_files(folder), *regular_files(folder, "log/*"), *regular_files(folder, "logs/*")]
+    has_text = any(path.stat().st_size for path in regular_files(folder, "stderr"))
+    return [path for path in files if path.name != OURS or not has_text]
