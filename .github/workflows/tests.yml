@@ -21,6 +21,9 @@ jobs:
         python: ["3.11", "3.12", "3.13", "3.14"]
         # The parts of .ci/run for a change, and `make test-all` at night or on request.
         part: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["quick", "slow", "headlines"]' || '["all"]') }}
+        include:
+          - python: "3.14"
+            part: wheel
     env:
       PART: ${{ matrix.part }}
     steps:
@@ -38,7 +41,7 @@ jobs:
           cache: false
       - uses: mamba-org/setup-micromamba@v2
       - name: Check out Porcupine for its histories
-        if: matrix.part != 'headlines'
+        if: matrix.part != 'headlines' && matrix.part != 'wheel'
         uses: actions/checkout@v4
         with:
           repository: anishathalye/porcupine
@@ -46,7 +49,7 @@ jobs:
           path: build/porcupine
           persist-credentials: false
       - name: Convert those histories
-        if: matrix.part != 'headlines'
+        if: matrix.part != 'headlines' && matrix.part != 'wheel'
         run: python3 -m tests.porcupine_histories build/porcupine "$RUNNER_TEMP/histories"
       - name: Run the tests as root, since power cuts need loop devices
         run: |

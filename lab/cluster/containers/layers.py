@@ -30,13 +30,12 @@ _HEADERS: Final = (
 class BoundedEntry(tarfile.TarInfo):
     """An entry of a tar file that refuses huge extended headers, which `tarfile` would read into memory."""
 
-    @classmethod
-    def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Any:
-        """Return the entry that this block describes. Raises ValueError."""
-        entry = super().frombuf(buf, encoding, errors)
-        if entry.size < 0 or (entry.type in _HEADERS and entry.size > HEADER_BYTES_MAX):
-            raise ValueError(f"it has a header of {entry.size} bytes; the limit is {HEADER_BYTES_MAX}")
-        return entry
+    def _proc_member(self, archive: tarfile.TarFile) -> Any:
+        """Read the rest of the entry. Raises ValueError. The source of `tarfile` names this method as the one to
+        override; newer versions no longer call `frombuf`."""
+        if self.size < 0 or (self.type in _HEADERS and self.size > HEADER_BYTES_MAX):
+            raise ValueError(f"it has a header of {self.size} bytes; the limit is {HEADER_BYTES_MAX}")
+        return super()._proc_member(archive)  # type: ignore[misc]
 
 
 def resolved(root: Path, path: str) -> Path:

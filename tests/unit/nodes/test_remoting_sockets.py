@@ -206,7 +206,7 @@ def test_a_oneway_request_gets_no_answer_at_all() -> None:
         (struct.pack(">I", 0x7FFFFFFF), "larger than"),
         (struct.pack(">II", 8, 2) + b"{]" + b"..", "header is not JSON"),
         (struct.pack(">II", 6, 2 | 7 << 24) + b"{}", "unknown header serialization 7"),
-        (struct.pack(">II", 100_004, 100_000) + b"[" * 100_000, "recursion depth"),
+        (struct.pack(">II", 100_004, 100_000) + b"[" * 100_000, "header is not JSON"),
         (b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", "larger than"),
     ],
 )

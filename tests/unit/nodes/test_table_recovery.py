@@ -155,7 +155,7 @@ DAMAGE = {
     "lines swapped": lambda lines: [lines[0], lines[2], lines[1]],
     "bit in the last line": lambda lines: [*lines[:2], flipped(lines[2], 40)],
     "no JSON": lambda lines: [*lines, line(b"\xff{")],
-    "deep JSON": lambda lines: [*lines[:2], line(lines[2][9:-2] + b',"x":' + b"[" * 10**5 + b"]" * 10**5 + b"}")],
+    "deep JSON": lambda lines: [*lines[:2], line(lines[2][9:-2] + b',"x":' + b"[" * 10**6 + b"]" * 10**6 + b"}")],
     "negative queues": lambda lines: [*lines[:2], line(lines[2][9:-1].replace(b'Nums":3', b'Nums":-3'))],
 }
 

@@ -77,8 +77,9 @@ def test_a_request_too_many_is_refused_where_all_others_are_being_answered(metri
     for thread in scrapes:
         thread.start()
         assert metrics.asked.acquire(timeout=PATIENCE_S)
-    with pytest.raises(urllib.error.HTTPError, match="503"):
+    with pytest.raises(urllib.error.HTTPError, match="503") as refusal:
         scrape(port)
+    refusal.value.close()
     metrics.ready.set()
     for thread in scrapes:
         thread.join()

@@ -104,4 +104,5 @@ def _ask(url: str, body) -> str:
         with urllib.request.urlopen(url, body, timeout=60) as answer:
             return str(answer.status)
     except urllib.error.HTTPError as error:
-        return str(error.code)
+        with error:
+            return str(error.code)
