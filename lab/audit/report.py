@@ -2,6 +2,7 @@
 
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
@@ -12,7 +13,7 @@ from lab.audit.result import Audit, Audits, Group
 from lab.audit.screen import summary
 from lab.audit.screen.entries import Entry, Fold, Selection, cache_evidence, is_plain_cache, select_findings
 from lab.audit.screen.entry_text import NOT_JUDGED, Style, entry_lines
-from lab.audit.screen.folded_errors import folded_error_lines
+from lab.audit.screen.folded_errors import brief_error_lines, folded_error_lines
 from lab.audit.screen.forecast_text import all_outcome_lines, harmful_outcome_lines, is_harmful
 from lab.audit.screen.source_lines import SourceLines
 from lab.audit.screen.wrapping import wrap_text
@@ -51,6 +52,7 @@ def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = Fa
     assumptions and the verdict. Minor findings are only counted or named, unless ``shows_all``."""
     selection = select_findings(audit, shows_all=shows_all)
     folded = [entry for entry in selection.entries if entry.fold is not Fold.NONE]
+    folded_findings = chain(*(entry.findings for entry in folded), selection.cache_findings)
     in_full = [entry for entry in selection.entries if entry.fold is Fold.NONE]
     topics = frozenset(str(topic) for group in audit.groups for topic in group.topics)
     style = Style(SourceLines(source), audit.noun, topics, shows_all)
@@ -58,7 +60,7 @@ def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = Fa
     assumed = summary.assumed_sentences(audit, shows_all=shows_all)
     assumed_lines = wrap_text(f"Assumed: {' '.join(assumed)}") if assumed else []
     paragraphs = [
-        [*_wrap_sentences(judged), *folded_error_lines(folded)],
+        [*_wrap_sentences(judged), *brief_error_lines(folded_findings, style), *folded_error_lines(folded)],
         [] if shows_all else wrap_text(summary.cache_sentence(audit, selection), hanging=0),
         *entry_paragraphs(in_full, style),
         *(_full_forecasts(audit) if shows_all else _short_forecast(audit)),
@@ -84,8 +86,10 @@ def audit_markdown(audit: Audit, *, shows_all: bool = False) -> str:
         if sentences:
             blocks += [f"### {title}", "\n".join(f"* {escape_markdown(sentence)}" for sentence in sentences)]
     blocks.append(escape_markdown(summary.cache_sentence(audit, selection)))
+    cache_errors = [Entry((finding,)) for finding in selection.cache_findings if finding.is_error]
+    entries = [*selection.entries, *cache_errors]
     for title, is_omission in (("Findings", False), (NOT_JUDGED.capitalize(), True)):
-        if table := findings_table([entry for entry in selection.entries if entry.is_omission is is_omission]):
+        if table := findings_table([entry for entry in entries if entry.is_omission is is_omission]):
             blocks += [f"### {title}", table]
     for group in _forecast_groups(audit):
         blocks += _forecast_markdown(audit, group, shows_all=shows_all)

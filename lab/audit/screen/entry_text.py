@@ -43,6 +43,32 @@ def problem_text(finding: Finding) -> str:
     return ", ".join(filter(None, (finding.problem, finding.condition)))
 
 
+def brief_error_line(findings: Sequence[Finding], style: Style) -> str:
+    """Return one line for folded errors of one kind: the place of the first, and its setting as the file has it, or
+    else its problem."""
+    finding = findings[0]
+    places: dict[Place, None] = {}
+    for other in findings:
+        places |= dict.fromkeys(_finding_places(other))
+    place = next(iter(_finding_places(finding)), None)
+    where = finding.where if place is None else style.sources.title(place)
+    if len(places) > 1:
+        where += f" and {len(places) - 1:,} more"
+    setting = "" if place is None else _setting_text(finding, place, style)
+    return printable(f"error[{finding.kind}]: {where}: {setting or problem_text(finding)}")
+
+
+def _setting_text(finding: Finding, place: Place, style: Style) -> str:
+    """Return the line that gives a finding's setting, or that the file lacks it; empty if it has no setting."""
+    if place.default_of and place.key:
+        return f"{place.key} is not set"
+    quotes = style.sources.quotes(place, (place.key, place.key.rpartition(".")[2]), finding.problem)
+    if place.line not in quotes:
+        return ""
+    text, _, _ = fit_quote(quotes[place.line], WIDTH // 2)
+    return text.strip()
+
+
 def _finding_lines(entry: Entry, style: Style) -> Iterator[str]:
     """Yield the lines of an error, a warning or a note: its heading, the quoted line, other places and topics, the
     effect, the fix, and the command that shows it."""

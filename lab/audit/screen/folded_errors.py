@@ -1,14 +1,21 @@
-"""Renders the folded errors of a screen as one line: the kind of deployment, the defaults, and what is assumed."""
+"""Renders the folded errors of a screen: a line with the setting and the place of each, and one with their causes."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from checkers.text.escaping import printable
 from lab.audit.screen.entries import Entry, Fold, join_ids
-from lab.audit.screen.entry_text import problem_text
-from lab.findings.finding import Footprint
+from lab.audit.screen.entry_text import Style, brief_error_line, problem_text
+from lab.findings.finding import Finding, Footprint
+from lab.settings.grouping import grouped
 
 _DESCRIPTIONS: Final = {Footprint.ONE_NODE: "a single node", Footprint.ONE_HOST: "a single host"}
+
+
+def brief_error_lines(findings: Iterable[Finding], style: Style) -> list[str]:
+    """Return one line for each kind of error among these folded findings."""
+    errors = [finding for finding in findings if finding.is_error]
+    return [brief_error_line(alike, style) for alike in grouped(errors, lambda error: error.kind).values()]
 
 
 def folded_error_lines(entries: Sequence[Entry]) -> list[str]:

@@ -146,11 +146,18 @@ def test_the_definition_of_a_kind_is_no_topic(tmp_path):
     assert audit_source(tmp_path, AuditOptions()).worst.exit_code == 0
 
 
-def test_evident_errors_share_one_line(tmp_path):
+def test_each_evident_error_has_one_line_with_its_place(tmp_path):
     written(tmp_path, lone(f"{ROCKETMQ}, command: 'sh mqbroker -n n:9876'", "/home/rocketmq/store", "rw"))
-    (line,) = (line for line in screen(tmp_path).splitlines() if line.startswith(("error", "Folded error")))
-    accepted = line.rpartition("--accept ")[2]
-    assert {*accepted.split(",")} == errors_in(audit_source(tmp_path, AuditOptions()).worst)
+    _, *lines, summary = screen(tmp_path).partition("\n\n")[0].splitlines()
+    accepted = summary.rpartition("--accept ")[2].split(",")
+    assert {*accepted} == errors_in(audit_source(tmp_path, AuditOptions()).worst)
+    assert sorted(line.partition(": ")[0] for line in lines) == sorted(f"error[{kind}]" for kind in accepted)
+    assert all("compose.y" in line for line in lines)
+
+
+def test_a_folded_error_shows_its_setting(tmp_path):
+    (tmp_path / "redis.conf").write_text("maxmemory 1gb\nmaxmemory-policy allkeys-lru\n")
+    assert "error[eviction]: redis.conf:2: maxmemory-policy allkeys-lru" in screen(tmp_path).splitlines()
 
 
 def test_sarif_has_paths_from_the_root_of_the_repository(tmp_path, monkeypatch):
