@@ -227,6 +227,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """For each advised setting that no option changes, a sentence with the line to add to the user's files."""
     vendor_advice: dict[str, str] = msgspec.field(default_factory=dict)
     """For each advised setting against which the vendor advises, a sentence with what the vendor recommends."""
+    restart_hazards: dict[str, str] = msgspec.field(default_factory=dict)
+    """For each KEY=VALUE that loses messages if a restart deploys it, a clause with the harm and what avoids it."""
 
     # --- Limits.
     untried_faults: dict[str, str] = msgspec.field(default_factory=dict)

@@ -92,6 +92,7 @@ class Change:
     has_groups: bool = False  # of a change of the topology: the advised cluster has several groups of brokers
     hunks: tuple[Hunk, ...] = ()  # the lines of the patch, or else the setting in the syntax of its native file
     needs_of_clients: str = ""  # of another mode: what the application must change with it
+    restart_warning: str = ""  # a sentence, if a restart that deploys the change loses messages
 
     def __str__(self) -> str:
         """Return "setting=value", or a phrase such as "3 replicas" for a change of the topology."""
@@ -111,6 +112,7 @@ class Change:
             "kind": self.kind.value,
             "lines": [{"where": hunk.where, "removed": hunk.removed, "added": hunk.added} for hunk in self.hunks],
             "needs_of_clients": self.needs_of_clients or None,
+            "restart_warning": self.restart_warning or None,
         }
 
 
@@ -556,6 +558,16 @@ class Assessment:
     def __bool__(self) -> bool:
         """Return whether the verdict is valid, so that `assert assessment` is a gate."""
         return self.verdict == VALID
+
+    def __str__(self) -> str:
+        """Return the verdict, that of each event, and the path of the page."""
+        lines = [self.verdict]
+        for candidate in self.candidates:
+            lines.append(f"{candidate.name}:")
+            lines += (f"  {row.event}: {row.verdict}" for row in candidate.rows)
+        if self.page is not None:
+            lines.append(f"page: {self.page}")
+        return "\n".join(lines)
 
     def to_json(self) -> dict[str, Any]:
         """Return what `--json` prints."""

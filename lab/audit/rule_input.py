@@ -15,6 +15,7 @@ from lab.settings.assignments import Layer, slot_of
 from lab.settings.declared import Scope
 from lab.settings.deployment import Fact
 from lab.settings.formats.text_files import Place, places_text
+from lab.settings.restart_hazards import restart_warning
 from lab.systems.config_parsing.inventory import Guess, TopicId
 
 
@@ -54,11 +55,12 @@ def match_at_setting(
 
 def _advice_text(subject: Subject, change: Remedy, fixes: Sequence[Fix]) -> str:
     """Return the advice for a ``change`` as one clause: the changed topology, the changed settings (``fixes``), a
-    caveat about known defects that the change brings, and what clients need for it."""
+    caveat about known defects that the change brings, what clients need for it, and the harm of a restart."""
     phrases = [*Remedy(topology=change.topology).phrases(), *map(str, fixes)]
     verb = "run " if change.needs_other_members and MODE not in change.topology else ""
     advice = with_caveat(verb + listed(phrases), subject.plan, change)
-    return "; ".join(filter(None, (advice, subject.needs_of_clients(change))))
+    warning = restart_warning(subject.values, change.settings)
+    return "; ".join(filter(None, (advice, subject.needs_of_clients(change), warning)))
 
 
 def _setting_places(subject: Subject, setting: str, location: Location | None) -> tuple[Place, ...]:

@@ -1,7 +1,7 @@
 """Checks the versions and settings that rolls give to the nodes, in the same way as those that the nodes begin with."""
 
 from collections.abc import Iterator
-from itertools import chain
+from itertools import chain, pairwise
 
 from msgspec.structs import replace
 
@@ -11,6 +11,7 @@ from lab.plans.mistakes import Mistake
 from lab.plans.plan import Plan
 from lab.settings.assignments import role_and_key
 from lab.settings.declared import Scope
+from lab.settings.restart_hazards import hazards_between
 from lab.settings.sentences import shadowed_sentences
 from lab.systems.interface.changes import changes_of, rolled_plans
 from lab.systems.registry import product_of
@@ -28,11 +29,17 @@ def roll_mistakes(plan: Plan) -> Iterator[Mistake]:
 
 
 def roll_remarks(plan: Plan) -> list[str]:
-    """Return a sentence for each value that has no effect after a roll, unless it had none from the start."""
+    """Return a sentence for each value that has no effect after a roll, unless it had none from the start, and for
+    each that loses messages if a restart deploys it."""
     product = product_of(plan)
     stages = [plan, *rolled_plans(plan, product.resolved_settings(plan), product.changed)]
-    first, *later = (shadowed_sentences(product.resolved_settings(stage)) for stage in stages)
-    return [f"after the roll, {sentence}" for sentence in dict.fromkeys(chain(*later)) if sentence not in first]
+    values = [product.resolved_settings(stage) for stage in stages]
+    first, *later = map(shadowed_sentences, values)
+    remarks = [f"after the roll, {sentence}" for sentence in chain(*later) if sentence not in first]
+    for before, after in pairwise(values):
+        for name, hazard in hazards_between(before, after).items():
+            remarks.append(f"the roll sets {name}={hazard.value}, but {hazard.warning}")
+    return list(dict.fromkeys(remarks))
 
 
 def checked_change(plan: Plan, change: Change) -> Plan:

@@ -14,6 +14,7 @@ from lab.plans.plan import FAST_HEAL, Plan
 from lab.plans.topology import NAMESRV, site_latencies
 from lab.recording.event import FORMAT
 from lab.run.testcluster import TestCluster
+from lab.settings.restart_hazards import possible_hazards
 from lab.settings.sentences import shadowed_sentences, shown_settings
 
 LINUX_TCP: Final = "Downtimes include the back-off of Linux's own TCP, which may be as long as the cut before it."
@@ -33,7 +34,8 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
     caveats += shadowed_sentences(cluster.settings)
     if claims.transactions != "checked-back" and (open_s := plan.load.transaction_time.s):
         caveats.append(f"Latencies and downtimes include the {open_s:g} s for which each transaction stays open.")
-    claims = msgspec.structs.replace(claims, caveats=caveats)
+    hazards = {f"{name}={hazard.value}": hazard.warning for name, hazard in possible_hazards(cluster.settings).items()}
+    claims = msgspec.structs.replace(claims, caveats=caveats, restart_hazards=hazards)
     late_threads = [thread.number for thread in threads_of(plan, topology).of(Kind.LATE)]
     zones = {zone: list(hosts) for zone, hosts in topology.sites.items()}
     value = {

@@ -48,6 +48,20 @@ class Deviation:
 
 
 @dataclass(frozen=True, slots=True)
+class RestartHazard:
+    """A value that loses messages if a running server gets it by a restart."""
+
+    value: str
+    harm: str  # a clause
+    first_step: str  # an imperative clause: what avoids the harm
+
+    @property
+    def warning(self) -> str:
+        """The harm and the step as one clause."""
+        return f"{self.harm}, so {self.first_step}"
+
+
+@dataclass(frozen=True, slots=True)
 class Candidates:
     """Settings whose names the user chooses, such as the keys of policies, and of which one may supply a value."""
 
@@ -81,6 +95,7 @@ class Setting:
     meaning: Callable[[str], object] = str.casefold
     """Returns equal results for values that mean the same, such as 2m and 120s. It may raise ValueError."""
     note: str = ""  # a sentence for a user whose value does not count, because of `role` or `overrides`
+    restart_hazard: RestartHazard | None = None  # audits, advice and runs warn of a change to that value
 
     @property
     def keys(self) -> tuple[str, ...]:

@@ -92,12 +92,13 @@ def _labelled_cautions(assessment: Assessment) -> dict[str, str]:
 
 def _candidate_cautions(candidate: Candidate) -> list[str]:
     """Return the sentences without which the results of one cluster could mislead, each once: what was tested, what the
-    runs cannot show, and which runs were surprising or resumed."""
+    runs cannot show, which runs were surprising or resumed, and which advice a restart must not deploy."""
     texts = [
         *candidate.configuration.topic_lines,
         *(f"{finding.where}: {finding.sentence}" for finding in findings_beyond_runs(candidate)),
         *summary.condition_texts(candidate),
         *summary.contradicted_forecast_texts(candidate),
+        *(change.restart_warning for change in candidate.changes),
     ]
     if disputed := [row.event for row in candidate.rows if any(run.verdict != row.verdict for run in row.other_runs)]:
         texts.append(f"Another run of {listed(disputed)} had a different verdict; see the row's details.")

@@ -22,6 +22,7 @@ from lab.events.exposures import defects_after_advice, exposures_of
 from lab.events.known_defects import known_defects_of
 from lab.plans.plan import Plan
 from lab.settings.assignments import role_and_key
+from lab.settings.restart_hazards import restart_warning
 from lab.systems.config_parsing.configuration import Location
 from lab.systems.registry import product_named, product_of
 
@@ -195,6 +196,7 @@ def _describe_change(candidate: CandidateRuns, setting: str, value: str) -> Chan
         places=_setting_locations(candidate, setting),
         edit=baseline.claims.edits.get(setting, ""),
         vendor=baseline.claims.vendor_advice.get(setting, ""),
+        restart_warning=sentence(restart_warning(baseline.checked.settings, {setting: value})),
         kind=kind,
         hunks=native_hunks(candidate.configuration, baseline.plan, baseline.checked.settings, setting, value),
     )

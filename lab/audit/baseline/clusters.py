@@ -9,6 +9,7 @@ from typing import Final
 
 from lab.audit.baseline.guesses import align_guesses, newly_guessed_findings
 from lab.audit.baseline.regressions import changed_omission_findings, new_findings
+from lab.audit.baseline.restarts import unsafe_restart_findings
 from lab.audit.baseline.rules import not_compared_finding
 from lab.audit.baseline.topics import topic_differences
 from lab.audit.result import Audit, merge_findings
@@ -45,6 +46,7 @@ def cluster_differences(
     counted = {Counted.IF_VERSION_CHANGED} if new.version != old.version else set()
     if _has_measures(new) and _has_measures(old):
         findings += topic_differences(new, old, topic)
+        findings += unsafe_restart_findings(new.groups[0].judged.subject, old.groups[0].judged.subject)
     elif old.configuration is None and new.configuration is not None:
         counted = set()  # too little is known of a baseline that was refused
     else:

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from lab.audit.baseline.rules import UNSAFE_RESTART
 from lab.errors import ExitCode
 from lab.findings.finding import Finding
 
@@ -43,7 +44,13 @@ class BaselineComparison:
     @property
     def removed(self) -> list[Finding]:
         """The topics, clients and clusters that are gone, and whose messages no operator deletes."""
-        return [finding for finding in self.findings if not (finding.is_error or finding.is_undecided)]
+        others = (finding for finding in self.findings if not (finding.is_error or finding.is_undecided))
+        return [finding for finding in others if finding.rule != UNSAFE_RESTART.id]
+
+    @property
+    def warnings(self) -> list[Finding]:
+        """The changes that promise no less, but lose messages if a restart deploys them."""
+        return [finding for finding in self.findings if finding.rule == UNSAFE_RESTART.id]
 
     @property
     def answer(self) -> Answer:
@@ -61,5 +68,10 @@ class BaselineComparison:
 
     def to_json(self) -> dict[str, Any]:
         """Return the comparison as plain JSON values."""
-        parts = {"regressions": self.regressions, "not_compared": self.not_compared, "removed": self.removed}
+        parts = {
+            "regressions": self.regressions,
+            "not_compared": self.not_compared,
+            "removed": self.removed,
+            "warnings": self.warnings,
+        }
         return {"answer": self.answer.value} | {key: [*map(Finding.to_json, part)] for key, part in parts.items()}

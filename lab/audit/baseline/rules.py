@@ -51,7 +51,13 @@ CLUSTER_REMOVED: Final = Rule[None](
     change="restore it if it still runs",
     counted=Counted.NEVER,
 )
-RULES: Final = (PROMISES_LESS, NOT_COMPARED, TOPIC_REMOVED, CLIENT_REMOVED, CLUSTER_REMOVED)
+UNSAFE_RESTART: Final = Rule[None](
+    id="unsafe-restart",
+    finds="a change that loses messages if a restart deploys it, such as turning on Valkey's `appendonly`",
+    severity=Severity.RISK,
+    counted=Counted.NEVER,
+)
+RULES: Final = (PROMISES_LESS, NOT_COMPARED, UNSAFE_RESTART, TOPIC_REMOVED, CLIENT_REMOVED, CLUSTER_REMOVED)
 
 
 def not_compared_finding(problem: str, place: str, *, change: str = "", topics: tuple[str, ...] = ()) -> Finding:

@@ -3,7 +3,7 @@
 import re
 from typing import Any, Final
 
-from lab.settings.declared import ByVersion, Declarations, Deviation, Scope, Setting, TopicKind
+from lab.settings.declared import ByVersion, Declarations, Deviation, RestartHazard, Scope, Setting, TopicKind
 from lab.settings.resolved import Resolved
 from lab.systems.interface.versions import version_numbers
 from lab.systems.valkey.download import SERVER
@@ -90,9 +90,14 @@ def _secret(name: str, *spellings: str) -> Setting:
     return Setting(name, spellings=spellings, secret=True, deciding=False, meaning=lambda text: text.strip("\"'"))
 
 
+_IGNORED_SNAPSHOT: Final = RestartHazard(
+    "yes",
+    "a server that restarts into appendonly ignores its snapshot and loses its messages",
+    "first run `CONFIG SET appendonly yes` on each server and wait for the rewrite",
+)
 DECLARED: Final = Declarations(
     # Persistence
-    _server("appendonly", "no", lab=Deviation("yes", _FOR_AOF)),
+    _server("appendonly", "no", lab=Deviation("yes", _FOR_AOF), restart_hazard=_IGNORED_SNAPSHOT),
     _server("appendfsync", "everysec"),
     _server("no-appendfsync-on-rewrite", "no"),
     _server("save", ByVersion({(): "", KEEPS_SNAPSHOTS_SINCE: USUAL_SNAPSHOTS}), lab=Deviation("", _FOR_AOF)),
