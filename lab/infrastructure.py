@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import socket
 import time
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import KW_ONLY, dataclass, field
 from pathlib import Path
@@ -59,6 +59,7 @@ class NodeSpec:
     ping: bytes = b""  # an encoded request that a serving node answers at once
     _: KW_ONLY
     ping_s: float = ASK_TIMEOUT_S  # how long the answer may take while the node starts
+    answers: Callable[[float], Awaitable[bool]] | None = None  # takes the place of `ping`, and gets a time limit
     store: Path | None = None  # the folder that ``destroy`` deletes
     env: Mapping[str, str] = field(default_factory=dict)  # added to the lab's own environment
     whole_env: bool = False  # `env` replaces the lab's own environment
@@ -342,6 +343,10 @@ class Infrastructure(Protocol):
     ) -> None:
         """Begin to write samples of all running processes to the run's folder; `extras` returns further values of a
         node."""
+        ...
+
+    async def write_file_operations(self) -> None:
+        """Write how often each kind of file operation has come so far, if they are watched. `close` does so, too."""
         ...
 
     async def end_sampling(self) -> None:

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 import msgspec
 
+from checkers.node_logs.json_lines import readable_line
 from checkers.node_logs.kinds import kind_of_line
 from checkers.safe_files import open_regular
 
@@ -128,7 +129,7 @@ def _server_entries(node: str, lines: Iterable[str], start: Start) -> list[LogEn
     entries: list[LogEntry] = []
     has_exception = False
     for whole_line in lines:
-        line = whole_line[:TEXT_CHARS].rstrip()
+        line = readable_line(whole_line)[:TEXT_CHARS].rstrip()
         if entries and _EXCEPTION.match(line):
             if not has_exception:
                 entries[-1] = replace(entries[-1], text=f"{entries[-1].text} {line}"[:TEXT_CHARS])

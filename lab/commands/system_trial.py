@@ -192,7 +192,12 @@ class _Trial:
                 raise self._status_failure("; ".join(dict.fromkeys(reasons)))
             return next((node for node, view in views[groups[0].name].items() if view.leads), groups[0].nodes[0])
 
-        return await self._until_done(ask)
+        try:
+            return await self._until_done(ask)
+        except CallFailedError as failure:
+            if failure.is_mistake:
+                raise
+            raise SetupError(self._cluster.with_logged_lines(str(failure))) from None
 
     async def _expect_leader(self) -> None:
         if not all(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections import Counter
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -62,6 +63,7 @@ class LocalInfrastructure:
         self._plan = plan
         self._topology = topology
         self._folder = folder
+        self._file_operations: Counter[str] = Counter()
         self._may = may
         self._log_files = log_files
         self._with_limits = LIMITS in may or has_effect(plan, Need.RESOURCE_LIMITS)
@@ -173,6 +175,13 @@ class LocalInfrastructure:
         if self._sampler is not None:
             await self._sampler.stop()
 
+    async def write_file_operations(self) -> None:
+        """See `lab.infrastructure.Infrastructure`."""
+        if self.files is not None:
+            with contextlib.suppress(LeverError):
+                self._file_operations.update(await self.files.take_counts())
+                write_file_operations(self._folder, self._file_operations, self.files.crashes)
+
     async def close(self) -> None:
         """See `lab.infrastructure.Infrastructure`."""
         if self._stores is not None and self._stores.failing is not None:
@@ -180,7 +189,8 @@ class LocalInfrastructure:
         if self._supervisor is not None:
             await self._supervisor.stop()
         if self.files is not None:
-            await self._close_file_gate(self.files)
+            await self.write_file_operations()
+            await self.files.close()
         if self.machines is not None:
             self.machines.close()
         if self.limits is not None:
@@ -213,11 +223,6 @@ class LocalInfrastructure:
         except (LeverError, OSError) as error:
             raise SetupError(f"the nodes' file operations cannot be watched: {error}") from None
         return gate
-
-    async def _close_file_gate(self, gate: FileGate) -> None:
-        with contextlib.suppress(LeverError):
-            write_file_operations(self._folder, await gate.take_counts(), gate.crashes)
-        await gate.close()
 
     def _make_machines(self, parent_thread: ParentThread) -> Machines:
         """Give each host its own processes and folders. Raises SetupError."""

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Final, TypeVar
 
+from checkers.node_logs.json_lines import readable_line
 from lab.cluster.processes.log_tails import LogTails
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
@@ -73,7 +74,7 @@ class NodeWatch:
             while True:
                 for node, tail in tails.items():
                     if (line := next(filter(pattern.matches, tail.fresh()), None)) is not None:
-                        return Sighting(node, line.decode(errors="replace").strip()[:SHOWN_MOST])
+                        return Sighting(node, readable_line(line.decode(errors="replace").strip())[:SHOWN_MOST])
                 await asyncio.sleep(LOG_POLL_S)
         finally:
             for tail in tails.values():

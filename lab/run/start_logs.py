@@ -47,6 +47,21 @@ def cause_since(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int]
     return " | ".join(_PREFIX.sub("", line) for line in cause.split(" | "))
 
 
+def logged_lines(folders: Mapping[str, Path], patterns: Sequence[str]) -> list[tuple[str, str]]:
+    """Return nodes with what they have logged, for a cluster that does not get ready. ``folders`` are by node.
+
+    These are the lines that tell a cause; if no node has one, their last lines. Each kind of line comes once.
+    """
+    lines = {node: cause_since(folder, patterns, {}) for node, folder in folders.items()}
+    if not any(lines.values()):
+        lines = {node: cause_since(folder, patterns, {}, has_exited=True) for node, folder in folders.items()}
+    by_kind: dict[str, tuple[str, str]] = {}
+    for node, line in lines.items():
+        if line:
+            by_kind.setdefault(_NUMBER.sub("", line), (node, line))
+    return list(by_kind.values())
+
+
 def _cause_of_exit(fresh: Sequence[str], known: Counter[str]) -> str:
     """Earlier starts may have failed in the same way. What was logged more often than their last line is harmless."""
     last = last_line("\n".join(fresh))

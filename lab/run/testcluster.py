@@ -14,10 +14,13 @@ from typing import Final
 
 import msgspec
 
+from checkers.text.escaping import visible_line
+from checkers.text.passwords import masked_line, masked_text, secrets_in
 from lab.errors import SetupError
 from lab.infrastructure import Clock, Hosts, Infrastructure, Network, NodeExit, NodeNotReadyError, NodeProcesses
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plan_checks.simulation import refuse_simulated
+from lab.plans.planfile import plan_tables
 from lab.plans.topology import Group, site_latencies
 from lab.recording.randomness import random_stream
 from lab.recording.rundir import RunDir
@@ -31,6 +34,7 @@ from lab.run.operator_actions import Operator
 from lab.run.refusals import start_unless_refused
 from lab.run.restarts import NodeRestarts
 from lab.run.roles import Roles
+from lab.run.start_logs import logged_lines
 from lab.run.startup import ClusterStartup
 from lab.run.topic_operator import TopicOperator
 from lab.systems import product_of
@@ -214,9 +218,24 @@ class TestCluster:
             await startup.start_nodes([role for role in roles if role.after_topics])
             await infrastructure.settle()
         except (NodeNotReadyError, LeverError, OSError) as error:
-            raise SetupError(str(error)) from None
+            raise SetupError(self.with_logged_lines(str(error))) from None
+        except SetupError as error:
+            error.args = (self.with_logged_lines(str(error)),)
+            raise
         self._is_supervising = True
         infrastructure.begin_sampling(lambda: {**self.running_nodes(), **self.client_pids()}, self._sample_extras)
+
+    def with_logged_lines(self, complaint: str) -> str:
+        """Return the complaint that the cluster is not ready, followed by the nodes' log lines that may tell why."""
+        folders = {node: self.folder.node(node) for node in self.topology.nodes}
+        secrets = secrets_in(plan_tables(self.plan))
+        file = product_of(self.plan).system_file(self.plan)  # a compose file has further passwords
+        lines = [complaint]
+        for node, line in logged_lines(folders, self.system.declaration.log_files or USUAL_LOG_FILES):
+            line = line if file is None else file.masked(line)
+            if line not in complaint:
+                lines.append(f"{node} logged: {visible_line(masked_line(masked_text(line, secrets)))}")
+        return "\n".join(lines)
 
     def running_nodes(self) -> dict[str, int]:
         """Return the process ids of all nodes that run now, apart from the helpers of a compose file."""

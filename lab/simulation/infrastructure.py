@@ -72,6 +72,9 @@ class SimulatedInfrastructure:
     ) -> None:
         """Take no samples: simulated processes have no memory, files or threads of their own."""
 
+    async def write_file_operations(self) -> None:
+        """Do nothing: the file operations of simulated nodes are not watched."""
+
     async def end_sampling(self) -> None:
         """See `begin_sampling`."""
 

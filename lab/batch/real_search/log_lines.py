@@ -7,6 +7,7 @@ that only a failed run has often point to its cause.
 from pathlib import Path
 from typing import Final
 
+from checkers.node_logs.json_lines import readable_line
 from checkers.node_logs.kinds import LINE_CHARS, kind_of_line
 from checkers.node_logs.reading import first_lines, log_files
 
@@ -20,7 +21,7 @@ def log_kinds(nodes: Path) -> dict[str, str]:
     kinds: dict[str, str] = {}
     for path in log_files(nodes):
         node = path.relative_to(nodes).parts[0]
-        for line in first_lines(path, None, FILE_BYTES):
+        for line in map(readable_line, first_lines(path, None, FILE_BYTES)):
             if (kind := kind_of_line(line)) not in kinds:
                 kinds[kind] = f"{node}: {line[:LINE_CHARS]}"
                 if len(kinds) == MOST_KINDS:

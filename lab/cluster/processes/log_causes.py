@@ -3,6 +3,8 @@
 import re
 from typing import Final
 
+from checkers.node_logs.json_lines import readable_line
+
 LINES_READ: Final = 400
 LINES_SEARCHED: Final = 4000
 """For the one line with the cause. The reports of one crash of an Erlang process fill hundreds of lines."""
@@ -84,7 +86,7 @@ def is_message(line: str) -> bool:
 
 def _telling_lines(output: str, most: int = LINES_READ) -> list[str]:
     last_lines = _COLOUR.sub("", output).splitlines()[-most:]
-    return [line.strip() for line in last_lines if is_message(line)]
+    return [readable_line(line.strip()) for line in last_lines if is_message(line)]
 
 
 def _cause_number(lines: list[str]) -> int | None:

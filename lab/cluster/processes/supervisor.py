@@ -21,6 +21,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 
+from checkers.node_logs.json_lines import readable_line
 from lab.cluster.cleanup.cleanup_process import CleanupProcess
 from lab.cluster.cleanup.manifest import Manifest, start_ticks
 from lab.cluster.containers.bundle import stop_signal_of
@@ -341,9 +342,17 @@ class Supervisor(NodeTable[NodeProcess]):
         return False
 
     async def port(self, node: str, timeout_s: float) -> PortState:
-        """Send the node's ping request to its port, from inside its host."""
+        """Send the node's ping request to its port, from inside its host, or ask `NodeSpec.answers` instead."""
         spec = self.spec(node)
-        return await probe_port(self.hosts, spec.host, spec.port, spec.ping, timeout_s)
+        if spec.answers is None:
+            return await probe_port(self.hosts, spec.host, spec.port, spec.ping, timeout_s)
+        is_running = self.state(node) is NodeState.RUNNING
+        if await spec.answers(max(timeout_s, spec.ping_s) if is_running else timeout_s):
+            return PortState.ANSWERS
+        if self.state(node) is NodeState.PAUSED:  # a standby may have no open port
+            return PortState.SILENT
+        connected = await probe_port(self.hosts, spec.host, spec.port, b"", timeout_s)
+        return PortState.REFUSES if connected is PortState.REFUSES else PortState.SILENT
 
     async def store_gone(self, node: str) -> bool:
         """Return whether the store folder does not exist, or is an empty mount point."""
@@ -481,6 +490,7 @@ class Supervisor(NodeTable[NodeProcess]):
             text = read_file(self.spec(node).folder / "stderr").strip()
         except OSError:
             return ""
+        text = "\n".join(map(readable_line, text.splitlines()))
         cause = cause_text(text, node) if len(text) > STDERR_TAIL else ""  # it may stand before a long stack trace
         beginning = f"; {cause}\n…" if cause else ""
         return f"{beginning}; the end of its stderr: {text[-STDERR_TAIL:]}" if text else "; its stderr is empty"
