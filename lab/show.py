@@ -107,6 +107,7 @@ class Live:
         self._console = Console(file=unprotected(sys.stderr), highlight=False)
         self._status = Status("starting", console=self._console)
         self._status.start()
+        _live_lines.add(self)
         self._now: Callable[[], float] = time.monotonic
         self._start = self._now()
 
@@ -128,10 +129,20 @@ class Live:
     def close(self) -> None:
         """Remove the live line."""
         self._status.stop()
+        _live_lines.discard(self)
 
     def count_from(self, start: float, now: Callable[[], float] = time.monotonic) -> None:
         """Count the seconds from an instant of the clock `now`."""
         self._start, self._now = start, now
+
+
+_live_lines: set[Live] = set()
+
+
+def erase_live_lines() -> None:
+    """Close all live displays of this process, so that a result or an error begins on an empty line."""
+    for live in list(_live_lines):
+        live.close()
 
 
 def show_for(out: TextIO | None = None) -> Show:

@@ -24,6 +24,7 @@ import click
 
 from lab.cluster.privileges.permissions import keep_others_from_writing
 from lab.errors import ExitCode, LabBugError, LabError, SetupError
+from lab.show import erase_live_lines
 from nodes.terminal import protect_terminals
 
 if TYPE_CHECKING:
@@ -130,7 +131,10 @@ class NearestGroup(click.Group):
     def invoke(self, ctx: click.Context) -> Any:
         """Carry the command out."""
         with _exit_on_closed_pipe():
-            return super().invoke(ctx)
+            try:
+                return super().invoke(ctx)
+            finally:
+                erase_live_lines()
 
     def main(self, *args: Any, **kwargs: Any) -> NoReturn:
         """Run the command and exit with its code. Click's code for an interrupt is 1, which means invalid here."""
@@ -188,8 +192,10 @@ class LazyCommands(MutableMapping[str, click.Command]):
         if not isinstance(command, click.Command):
             raise LabBugError(f"module {entry} has no command {name}")
         from lab.commands.as_root import add_sudo_option
+        from lab.commands.system_option import explain_system_option
 
         add_sudo_option(command)
+        explain_system_option(command)
         return command
 
     def __setitem__(self, name: str, command: click.Command) -> None:
@@ -277,6 +283,7 @@ def end(code: int, text: str) -> NoReturn:
 
     The code stays the same if the reader closed the pipe (``lab check RUN | head``); Click would exit with 1.
     """
+    erase_live_lines()
     try:
         click.echo(text)
     except OSError as error:

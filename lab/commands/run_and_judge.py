@@ -223,6 +223,10 @@ def judge_history(path: Path, only: Sequence[str]) -> tuple[Verdict, RunDir | No
     try:
         verdict = judge_file(path, list(only) or None, folder)
     except HistoryError as error:
+        from lab.commands.model_hint import missing_model_text
+
+        if folder is None and (request := missing_model_text(path)):
+            raise PlanError(request) from None
         hint = "; a history of another harness is judged as a model: lab check FILE --model fifo-queue, register, …"
         raise PlanError(f"{error}{hint if error.line == 1 and not error.truncated else ''}") from None
     except OSError as error:

@@ -12,6 +12,7 @@ from lab.discovery.found import FoundCluster, Survey
 from lab.discovery.layout import is_development
 from lab.discovery.unread import Unread, UnreadForm, shell_argument
 from lab.errors import PlanError
+from lab.plans.system_names import system_named
 from lab.settings.formats.text_files import places_text
 from lab.systems.config_parsing.dump_commands import command_lines
 from lab.systems.config_parsing.unwrapping import Form
@@ -141,8 +142,9 @@ class ClusterMenu:
         """Return the clusters that --system and --cluster select, and the selected descriptions that must be rendered
         or dumped first, such as Helm charts. Raises NoSingleCluster if nothing is selected, or if several clusters have
         the name."""
-        clusters = [cluster for cluster in self._survey.clusters if wanted.system in (None, cluster.system)]
-        unread = [form for form in self._survey.unread if wanted.system in (None, form.system)]
+        system = wanted.system and system_named(wanted.system)
+        clusters = [cluster for cluster in self._survey.clusters if system in (None, cluster.system)]
+        unread = [form for form in self._survey.unread if system in (None, form.system)]
         if not clusters and not unread:
             problem = f"has no files of {wanted.system}, but these"
             raise self.refusal(problem, self._survey.clusters, self._survey.unread)

@@ -43,6 +43,8 @@ class Source:
     """What to do instead if the plan has any mistake; the last line of a refusal."""
     origins: Origins = field(default_factory=dict)
     """Where the settings of `tables` come from, if that is not this plan's file."""
+    system_word: str = ""
+    """The system as the file spells it."""
 
     def where(self, mistake: Mistake, tables: Mapping[str, Any]) -> tuple[str, int]:
         """Return the origin and the line of a mistake. ``tables`` are those of this source, with options from the

@@ -42,7 +42,9 @@ def source_as_meant(source: Source) -> Source:
         counts = Counter(key for key, _ in dotted(source.tables[name]))
         twice = (key for key, count in counts.items() if count > 1)
         mistakes += (Mistake(f"{key} stands twice in [{name}]; keep one", (name, key)) for key in twice)
-    return replace(source, tables=as_meant(source.tables), lines=lines, mistakes=tuple(mistakes))
+    cluster = source.tables.get("cluster")
+    word = str(cluster.get("system", "")) if isinstance(cluster, Mapping) else ""
+    return replace(source, tables=as_meant(source.tables), lines=lines, mistakes=tuple(mistakes), system_word=word)
 
 
 def _switch(key: str, value: Any) -> Any:

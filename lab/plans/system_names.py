@@ -59,6 +59,13 @@ def system_named(word: str) -> str:
     return name if name in ENTRIES else OTHER_NAMES.get(name, word)
 
 
+def substitution_text(word: str, version: str) -> str:
+    """Return a remark if a word for a system names another server than the one that runs with this version."""
+    if word.strip().lower() != "redis" or version.startswith("redis-") or "/" in version:
+        return ""
+    return "the system redis runs Valkey unless the version names Redis, as in --version redis-7.2.11"
+
+
 def untested_text(system: str, version: str) -> str:
     """Return a sentence for the result if this version of a system is newer than any on which the lab was tried."""
     newest = ENTRIES[system].newest_tested if system in ENTRIES else ""

@@ -192,7 +192,7 @@ class Semantics:
         """Take the changes that were answered with `false` as failed. A user's own model gets the answer instead."""
         if self.model is not None:
             self.calls = refused_calls.mark_refused_calls(
-                self.raw_history, self.calls, self.model, _synonyms(self.model)
+                self.raw_history, self.calls, self.model, operation_synonyms(self.model)
             )
 
     def _take_keys_of_queues(self) -> None:
@@ -219,7 +219,7 @@ class Semantics:
             calls = [_as_addition(call) for call in calls]
         if all(call.f in known for call in calls):
             return calls
-        synonyms = _synonyms(self.model)
+        synonyms = operation_synonyms(self.model)
         known_calls: list[Call] = []
         harmless: Counter[str] = Counter()
         renamed: dict[str, str] = {}
@@ -393,7 +393,7 @@ class Semantics:
         return operations
 
 
-def _synonyms(model: str) -> Mapping[str, str]:
+def operation_synonyms(model: str) -> Mapping[str, str]:
     """Return the other names of a model's operations."""
     family = "queue" if model in keys.QUEUES else model.removeprefix("cas-").partition("-")[0]
     return SYNONYMS.get(family, {})

@@ -46,6 +46,18 @@ def test_a_lost_message_is_named_without_its_escape_sequences(run: Path, command
         assert written.startswith("\x1b[31m\x1b[1minvalid\x1b[0m: 1 of 3 acknowledged messages")
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("ending", "text"), [("end(0, 'table')", "table"), ("raise KeyboardInterrupt", "interrupted")])
+def test_the_live_line_is_erased_before_a_command_prints_its_end(ending: str, text: str) -> None:
+    program = (
+        "from lab.commands.console import NearestGroup, end; from lab.show import Live; group = NearestGroup()\n"
+        f"@group.command()\ndef up(): Live().line('begun'); {ending}\n"
+        "group.main(['up'])"
+    )
+    after_spinner = on_a_terminal("-c", program).decode().rpartition("starting")[2]
+    assert after_spinner.index("\x1b[2K") < after_spinner.index(text)
+
+
 def test_the_live_line_moves_the_cursor_and_what_it_quotes_does_not() -> None:
     program = (
         "from nodes.terminal import protect_terminals; from lab.show import Live; protect_terminals(); show = Live();"

@@ -1,0 +1,37 @@
+"""Tells on stderr what --system means, where the word names another server than the one that runs."""
+
+import functools
+import os
+from collections.abc import Callable
+from typing import Any, Final
+
+import click
+
+from lab.plans.system_names import substitution_text
+
+TOLD: Final = "BROKERLAB_SYSTEM_TOLD"
+"""Set for the processes of the same command, which may start again through sudo or in a user namespace."""
+
+
+def explain_system_option(command: click.Command) -> None:
+    """Let a command that has the option --system explain its value first. A second call changes nothing."""
+    has_option = any(parameter.name == "system" and "--system" in parameter.opts for parameter in command.params)
+    if has_option and command.callback is not None and not hasattr(command.callback, "explains_system"):
+        command.callback = _with_explanation(command.callback)
+
+
+def _with_explanation(callback: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(callback)
+    def carry_out(*arguments: Any, **options: Any) -> Any:
+        text = substitution_text(str(options.get("system")), str(options.get("version")))
+        if not text or TOLD in os.environ:
+            return callback(*arguments, **options)
+        click.echo(f"lab: {text}", err=True)
+        os.environ[TOLD] = "1"
+        try:
+            return callback(*arguments, **options)
+        finally:
+            del os.environ[TOLD]
+
+    vars(carry_out)["explains_system"] = True
+    return carry_out
