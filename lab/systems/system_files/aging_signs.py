@@ -6,6 +6,7 @@ from lab.errors import PlanError
 from lab.plans.aging_table import MILESTONES, AgingSign, AgingSigns
 from lab.plans.plan import Plan
 from lab.systems.system_files.system_file import SystemFile
+from lab.systems.system_files.whole_numbers import with_plain_numbers
 
 
 def aging_signs(file: SystemFile, plan: Plan) -> AgingSigns:
@@ -16,7 +17,7 @@ def aging_signs(file: SystemFile, plan: Plan) -> AgingSigns:
     if not file.has("aging_signs"):
         return {}
     method, settings = getattr(file.system, "aging_signs"), file.settings(plan)  # noqa: B009 - it is optional
-    signs: object = file.call_now("aging_signs", lambda: method(settings))
+    signs: object = file.call_now("aging_signs", lambda: with_plain_numbers(method(settings)))
     if not isinstance(signs, Mapping) or not all(word in MILESTONES and _is_sign(signs[word]) for word in signs):
         raise PlanError(
             f"{file.place(method)}: aging_signs() must return a table from {' or '.join(MILESTONES)} to an AgingSign "

@@ -18,6 +18,7 @@ from lab.systems.system_files.call_thread import CallsInLoop, CallThread, NoRetu
 from lab.systems.system_files.connection import CLOSE_S, CONNECT_S, READ_S, as_list, is_position
 from lab.systems.system_files.method_signatures import CONSUMER_METHODS
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
+from lab.systems.system_files.whole_numbers import is_whole, with_plain_numbers
 from lab.workloads.client_process import ClientProcess, Entries
 from lab.workloads.handling import handle
 from lab.workloads.load_clock import LoadClock
@@ -67,6 +68,7 @@ class Member:
         """Return the next messages; the first call joins the group."""
         consumer = await self._joined()
         deliveries = await self._call(consumer.receive, lambda: as_list(consumer.receive(RECEIVE_S)), READ_S)
+        self._file.check_numbers(consumer.receive, deliveries, Delivery)
         if not isinstance(deliveries, list) or not all(map(self._is_delivery, deliveries)):
             expected = f"a list of Delivery, with bytes as bodies and partitions below {self._load.queues},"
             raise self._file.wrong_result(consumer.receive, deliveries, expected)
@@ -113,7 +115,7 @@ class Member:
         return (
             isinstance(delivery, Delivery)
             and isinstance(delivery.body, bytes | bytearray)
-            and type(delivery.partition) is int
+            and is_whole(delivery.partition)
             and 0 <= delivery.partition < self._load.queues
             and (delivery.position is None or is_position(delivery.position))
         )
@@ -247,7 +249,7 @@ class FileConsumer:
         return entries
 
     def _entry(self, delivery: Delivery) -> list[object]:
-        return [delivery.position if self._file.has_positions else None, self._value(delivery)]
+        return [with_plain_numbers(delivery.position) if self._file.has_positions else None, self._value(delivery)]
 
     def _value(self, delivery: Delivery) -> str:
         return value_text(bytes(delivery.body), self._load.message_bytes)

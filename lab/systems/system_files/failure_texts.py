@@ -12,7 +12,7 @@ from checkers.text.passwords import masked_text
 from lab.errors import LabError, PlanError
 from lab.systems.system_files.call_thread import NoReturnError
 from lab.systems.system_files.error_kinds import error_code, is_answer
-from lab.systems.system_files.whole_numbers import is_whole
+from lab.systems.system_files.whole_numbers import NUMBER_FIELDS, is_whole
 
 Result = TypeVar("Result")
 TEXT_MAX: Final = 400
@@ -70,21 +70,32 @@ class FileSource:
 
     def wrong_result(self, method: Callable[..., Any], result: object, expected: str) -> CallFailedError:
         """Return the failure of a call whose result the contract does not allow."""
-        name = getattr(method, "__name__", "it")
-        text = f"{self.place(method)}: {name}() returned {short(result)}; {expected} is expected"
-        return CallFailedError(text, is_mistake=True)
+        return self._returned(method, short(result), expected)
+
+    def wrong_number(self, method: Callable[..., Any], result: object, expected: str) -> CallFailedError:
+        """Like `wrong_result`, for a result that should be a whole number."""
+        return self._returned(method, number_text(result), expected)
 
     def whole_number(self, method: Callable[..., Any], field: str, value: object) -> int:
         """Return one field of a method's result as a plain int. Raises CallFailedError if it is no whole number."""
-        if is_whole(value):
-            return int(value)
-        name = getattr(method, "__name__", "it")
-        text = f"{self.place(method)}: {name}() returned {field}={number_text(value)}; a whole number is expected"
-        raise CallFailedError(text, is_mistake=True)
+        if not is_whole(value):
+            raise self._returned(method, f"{field}={number_text(value)}", "a whole number")
+        return int(value)
 
-    def optional_number(self, method: Callable[..., Any], field: str, value: object) -> int | None:
-        """Like `whole_number`, for a field that may be None."""
-        return None if value is None else self.whole_number(method, field, value)
+    def check_numbers(self, method: Callable[..., Any], results: object, kind: type) -> None:
+        """Raise CallFailedError if one of the `NUMBER_FIELDS` has another type, in a list of results of the class
+        ``kind``. The caller checks everything else, including whether a field may be None."""
+        if not isinstance(results, list | tuple):
+            return
+        for result in results:
+            for field in NUMBER_FIELDS[kind]:
+                if isinstance(result, kind) and (value := getattr(result, field)) is not None:
+                    self.whole_number(method, field, value)
+
+    def _returned(self, method: Callable[..., Any], result: str, expected: str) -> CallFailedError:
+        name = getattr(method, "__name__", "it")
+        text = f"{self.place(method)}: {name}() returned {result}; {expected} is expected"
+        return CallFailedError(text, is_mistake=True)
 
     def error_text(self, error: BaseException, method: str = "", place: str = "") -> str:
         """Return an exception as one line, with the last line of this file in its traceback, or else ``place``.

@@ -9,6 +9,7 @@ from lab.systems.interface.pending import PendingMessages, PendingRange, group_c
 from lab.systems.system_files.api import Pending
 from lab.systems.system_files.connection import Connection, is_position
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
+from lab.systems.system_files.whole_numbers import with_plain_numbers
 
 EXPECTED: Final = "a list of Pending, with whole numbers as counts and (partition, first, end) as ranges"
 
@@ -56,11 +57,12 @@ class FilePending:
         answer. Raises CallFailedError."""
         connection = self._connection(first)
         try:
-            groups = await connection.pending(topic)
+            groups = with_plain_numbers(await connection.pending(topic))
         finally:
             await connection.close()
+        system: Any = self._file.system
+        self._file.check_numbers(system.pending, groups, Pending)
         if not isinstance(groups, list) or not all(map(_is_valid_pending, groups)):
-            system: Any = self._file.system
             raise self._file.wrong_result(system.pending, groups, EXPECTED)
         return groups
 

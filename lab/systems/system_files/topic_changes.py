@@ -43,7 +43,7 @@ class FileTopicChanges:
         value = await self._ask(node, "topic_value", READ_S, request.topic, request.change.value)
         if value is not None and not isinstance(value, int):
             method = getattr(self._file.system, "topic_value")  # noqa: B009 - it is optional
-            raise LeverError(str(self._file.wrong_result(method, value, "a whole number or None")))
+            raise LeverError(str(self._file.wrong_number(method, value, "a whole number or None")))
         return None if value is None else int(value)
 
     async def _ask(self, node: str, method: str, timeout_s: float, *arguments: object) -> Any:

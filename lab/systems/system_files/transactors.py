@@ -133,7 +133,7 @@ class FileTransactor:
 
     def _checked(self, method: Callable[..., Any], position: Any) -> int:
         if not is_position(position):
-            raise SetupError(str(self._file.wrong_result(method, position, "a position")))
+            raise SetupError(str(self._file.wrong_number(method, position, "a position")))
         return int(position)
 
 

@@ -1,11 +1,20 @@
 """Accepts the numbers that a system file returns. Some client libraries use subclasses of int and float for them, which
 the lab can neither write into a history nor send to another process."""
 
-import copy
 import dataclasses
-from typing import Any, TypeGuard, TypeVar, cast
+from collections.abc import Iterable
+from signal import Signals
+from typing import Any, Final, TypeGuard, TypeVar, cast
+
+from lab.systems.system_files.api import Delivery, Pending, Status
 
 Value = TypeVar("Value")
+NUMBER_FIELDS: Final[dict[type, tuple[str, ...]]] = {
+    Status: ("term", "end", "position"),
+    Delivery: ("partition", "position"),
+    Pending: ("unacknowledged", "held"),
+}
+"""The fields of results that must be whole numbers."""
 
 
 def is_whole(value: object) -> TypeGuard[int]:
@@ -14,25 +23,28 @@ def is_whole(value: object) -> TypeGuard[int]:
 
 
 def with_plain_numbers(value: Value) -> Value:
-    """Return a copy of a value with int and float in place of their subclasses, also inside of lists, tuples,
-    dictionaries and dataclasses."""
+    """Return a value with int and float in place of their subclasses, also inside of lists, tuples,
+    dictionaries and dataclasses. Only what holds such a number is copied, and signals stay as they are."""
     return cast(Value, _plain(value))
 
 
 def _plain(value: Any) -> Any:
-    if is_whole(value):
+    if is_whole(value) and not isinstance(value, Signals):
         return int(value)
     if isinstance(value, float):
         return float(value)
-    if isinstance(value, list):
-        return [_plain(item) for item in value]
-    if isinstance(value, tuple):
-        return tuple(_plain(item) for item in value)
-    if isinstance(value, dict):
-        return {key: _plain(item) for key, item in value.items()}
+    if isinstance(value, list | tuple) and (changes := _changed(enumerate(value))):
+        items = [changes.get(index, item) for index, item in enumerate(value)]
+        return items if isinstance(value, list) else tuple(items)
+    if isinstance(value, dict) and (changes := _changed(value.items())):
+        return {**value, **changes}
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        plain = copy.copy(value)
-        for field in dataclasses.fields(value):
-            object.__setattr__(plain, field.name, _plain(getattr(value, field.name)))  # it may be frozen
-        return plain
+        names = [field.name for field in dataclasses.fields(value) if field.init]
+        if changes := _changed((name, getattr(value, name)) for name in names):
+            return dataclasses.replace(value, **changes)
     return value
+
+
+def _changed(members: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
+    """Return the plain form of each member that is not plain yet, by its index, key or name."""
+    return {key: plain for key, member in members if (plain := _plain(member)) is not member}
