@@ -2,16 +2,20 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 from checkers.text.passwords import masked_line
 from lab.errors import PlanError
+from lab.plans.key_overrides import place_in_plan, set_plan_key, typed_value
 from lab.plans.plan import ClusterTable
 from lab.plans.spellings import as_meant
 from lab.plans.system_names import system_named
-from lab.settings.assignments import Layer, Origin, Slot
+from lab.settings.assignments import SETTING_TABLES, Layer, Origin, Slot
 from lab.systems.product import Choices, Product
 from lab.systems.registry import product_named
+
+_OPTION_OF_KEY: Final = {"cluster.system": "system", "cluster.version": "version", "cluster.mode": "mode"}
+"""The options that do more than set their key: they also choose the default plan, or convert the given one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,6 +51,17 @@ class RunOptions:
     monitor_alarm: str | None = None
     simulated: bool = False
     file_moments: bool = False
+
+    def __post_init__(self) -> None:
+        """Let ``--set cluster.mode=dledger`` mean ``--mode dledger``, and likewise for the system and its version."""
+        settings = []
+        for setting in self.settings:
+            key, _, text = (part.strip() for part in setting.partition("="))
+            if key in _OPTION_OF_KEY and text:
+                object.__setattr__(self, _OPTION_OF_KEY[key], typed_value(tuple(key.split(".")), text))
+            else:
+                settings.append(setting)
+        object.__setattr__(self, "settings", tuple(settings))
 
 
 def default_tables(options: RunOptions) -> dict[str, Any]:
@@ -122,7 +137,12 @@ def version_named(system: str, text: str) -> str:
 def option_origins(tables: Mapping[str, Any], options: RunOptions) -> dict[Slot, Origin]:
     """Return the origins of the values that --set has given to these tables, even if the plan had the same ones."""
     product = _product_in(tables)
-    return {(product.table_of_setting(key), key): Origin(Layer.OPTION) for key in parse_properties(options.settings)}
+    origins = {}
+    for key in parse_properties(options.settings):
+        place = place_in_plan(tables, key) or (product.table_of_setting(key), key)
+        if place[0] in SETTING_TABLES:
+            origins[place[0], place[1]] = Origin(Layer.OPTION)
+    return origins
 
 
 def parse_properties(plan_options: Sequence[str]) -> dict[str, str]:
@@ -137,7 +157,11 @@ def parse_properties(plan_options: Sequence[str]) -> dict[str, str]:
 
 
 def set_value(tables: dict[str, Any], key: str, value: object) -> None:
-    """Give a setting this value in the tables of a plan, in place of all its values there, whatever their spelling."""
+    """Give a setting this value in the tables of a plan, in place of all its values there, whatever their spelling.
+    `key` may also be a key of the plan itself, such as ``cluster.promote_as``."""
+    if place := place_in_plan(tables, key):
+        set_plan_key(tables, place, value)
+        return
     product = _product_in(tables)
     for table, replaced_key in product.declared_settings().replaced_slots(tables, key):
         del tables[table][replaced_key]

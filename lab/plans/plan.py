@@ -276,6 +276,7 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             "reconfigure (Apache's brokers only: mqadmin updateBrokerConfig without a restart, which loses messages)",
             SWITCH,
             words=PROMOTE_BYS,
+            without="call, or restart on Apache's brokers",
         ),
     ] = "call"
     returns: Annotated[

@@ -17,6 +17,8 @@ from lab.plans.plan import (
     CONTROLLERS,
     DLEDGER,
     DLEDGER_REPLICAS,
+    MASTER_SLAVE,
+    ROCKETMQ,
     SYSTEM_FILE_DEFAULTS,
     ClusterTable,
     FaultStep,
@@ -92,6 +94,8 @@ def _by_mode(tables: Mapping[str, Any]) -> Mapping[str, Any]:
     cluster = tables.get("cluster")
     if not isinstance(cluster, Mapping):
         return tables
+    if cluster.get("system") == ROCKETMQ and cluster.get("mode", MASTER_SLAVE) == MASTER_SLAVE:
+        cluster = {"promote_by": "restart", **cluster}  # the only safe way for Apache's brokers
     sizes = {
         DLEDGER: {"replicas": DLEDGER_REPLICAS},
         CONTROLLER: {"replicas": CONTROLLERS, "namesrvs": CONTROLLERS},

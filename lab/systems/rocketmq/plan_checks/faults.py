@@ -66,7 +66,8 @@ def _offered_call(plan: Plan) -> None:
     is_release, reconfigures = plan.cluster.system == ROCKETMQ, plan.cluster.promote_by == RECONFIGURE
     if is_release and not reconfigures:
         raise PlanError(
-            'Apache\'s brokers change their role safely by a restart only: set cluster.promote_by = "restart"'
+            f'cluster.promote_by = "{plan.cluster.promote_by}" is for our own nodes. Apache\'s brokers change their '
+            "role safely by a restart only: --set cluster.promote_by=restart"
         )
     if reconfigures and not is_release:
         raise PlanError(f'cluster.promote_by = "{RECONFIGURE}" is for Apache\'s brokers; our own nodes have "call"')

@@ -133,7 +133,7 @@ def test_what_fits_no_broker_is_refused() -> None:
         ({"cluster": {"version": "5.3.3"}}, "system rocketmq"),
         (
             {
-                "cluster": {"system": "rocketmq", "version": "5.3.3"},
+                "cluster": {"system": "rocketmq", "version": "5.3.3", "promote_by": "call"},
                 "fault": [{"kind": "promote", "target": "broker-a/slave", "at": "5s"}],
             },
             "promote_by",

@@ -1,0 +1,65 @@
+"""Sets a key of a plan by its name with dots, as in ``--set cluster.promote_as=same``."""
+
+import tomllib
+from collections.abc import Mapping
+from typing import Any, Final
+
+from lab.plans.mistakes import SYSTEM, value_at
+from lab.plans.plan import ClusterTable
+from lab.plans.plan_keys import Key, plan_keys
+from lab.plans.system_names import ENTRIES, OWN_NODES, system_named
+from lab.settings.assignments import ROLE_TABLES
+
+_TOP_KEYS: Final = ("seed", "time_limit", "simulated")
+_PROPERTY_TABLES: Final = ("broker", *ROLE_TABLES)
+
+
+def place_in_plan(tables: Mapping[str, Any], name: str) -> tuple[str, ...] | None:
+    """Return the place in a plan's tables that a name of --set means, or None if it names a setting of the system.
+
+    Settings may have dots, too, such as NATS' ``cluster.pool_size``. RocketMQ's have none, so there a misspelt key
+    goes into its table, where the plan's checks suggest the right one.
+    """
+    system = system_named(str(value_at(tables, SYSTEM) or OWN_NODES))
+    place = tuple(name.split(".", 2))
+    if len(place) == 1:  # a user's own system may have a setting of any such name
+        return place if name in _TOP_KEYS and system in ENTRIES else None
+    if place[0] == "fault":  # a list, whose entries have no names
+        return None
+    if key := _key_at(place):
+        return place if len(place) == 2 or isinstance(key.example, dict) else None
+    if ClusterTable(system=system).has_system_file:
+        return None
+    table_names = {key.table for key in plan_keys() if key.table}
+    return place if place[0] in (*table_names, *_PROPERTY_TABLES) else None
+
+
+def set_plan_key(tables: dict[str, Any], place: tuple[str, ...], value: object) -> None:
+    """Write a value into the tables of a plan. Text is converted to the type of the key; inner tables are copied."""
+    table = tables
+    for name in place[:-1]:
+        inner = table.get(name, {})
+        if not isinstance(inner, Mapping):  # the plan's checks report that with its line
+            return
+        table[name] = dict(inner)
+        table = table[name]
+    table[place[-1]] = typed_value(place, value) if isinstance(value, str) else value
+
+
+def typed_value(place: tuple[str, ...], text: str) -> object:
+    """Return the value that a text means for the key at this place. It is TOML, except that strings need no quotes.
+    Other text is returned as it is, so that the plan's checks say what the key takes."""
+    key = _key_at(place)
+    if key is None:
+        return text
+    try:
+        value = tomllib.loads(f"value = {text}")["value"]
+    except (ValueError, RecursionError):
+        return text
+    takes_text = isinstance(key.example, str) and not key.is_duration
+    return text if takes_text and not isinstance(value, str) else value
+
+
+def _key_at(place: tuple[str, ...]) -> Key | None:
+    path = ".".join(place[:2])
+    return next((key for key in plan_keys() if key.path == path), None)
