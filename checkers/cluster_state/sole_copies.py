@@ -9,15 +9,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 import numpy as np
 
 from checkers.cluster_state.from_history import ClusterHistory
 from checkers.cluster_state.state import ClusterState, Condition
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.facts.send_answers import sends_to
-from checkers.history.columns import NEVER, Mask
+from checkers.history.columns import NEVER, Mask, mask_of
+
+CUTTING_NS: Final = 1_000_000_000
+"""For how long a cut may already work before the lab has proven it."""
 
 _State: TypeAlias = tuple[int, ClusterState, dict[str, list[str]]]
 """When a state began, the state, and its leaders by group."""
@@ -57,8 +61,22 @@ def sole_copies(facts: Facts, cluster: ClusterHistory) -> list[SoleCopies]:
                     # The kernel of a killed node goes on sending, so these have reached another one after a cut.
                     rows &= ~facts.logs.drained[sends.value]
                 if rows.any():
+                    rows |= _lost_just_before(facts, group, node, begin)
                     found.append(SoleCopies(node, np.sort(time[sends.returned[rows]]).tolist(), end))
     return found
+
+
+def _lost_just_before(facts: Facts, group: str, node: str, begin: int) -> Mask:
+    """Mark the messages that the node acknowledged while the cut at `begin` was being made, and that are lost although
+    no other replica lost any data. Their loss shows that they had not been copied yet."""
+    history = facts.history
+    is_lost = mask_of(np.concatenate([facts.lost.lost, facts.lost.vanished]), len(history.sends))
+    others = set(history.meta.groups[group].nodes) - {node}
+    if any(window.has(*TAKES_COPIES) and window.touches(others) for window in facts.windows):
+        return np.zeros(len(is_lost), dtype=bool)
+    sent = history.events.time[history.sends.invoked]
+    is_recent: Mask = (begin - CUTTING_NS <= sent) & (sent < begin)
+    return is_lost & is_recent & sends_to(facts, group) & _sends_answered_by(facts, node)
 
 
 def _sends_answered_by(facts: Facts, node: str) -> Mask:

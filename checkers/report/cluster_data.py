@@ -12,6 +12,7 @@ from checkers.cluster_state.sole_copies import sole_copies
 from checkers.cluster_state.state import Condition, Links, NodeState, isolation_texts
 from checkers.cluster_state.table import role_and_term
 from checkers.facts.facts import Facts
+from checkers.history.meta import Meta
 from checkers.node_logs.kinds import LINE_CHARS
 from checkers.node_logs.reading import Start, log_files, node_entries
 from checkers.node_logs.unusual import first_unusual_entries
@@ -54,10 +55,20 @@ def cluster_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Sta
         "nodes": nodes,
         "groups": [[clipped(name), [number[node] for node in nodes]] for name, nodes in cluster.groups.items()],
         "helpers": [[_role_heading(role), [number[node] for node in nodes]] for role, nodes in cluster.helpers.items()],
+        "zones": _zones_json(facts.history.meta, number),
         "clients": [number[host] for host in cluster.clients],
         "links": [_links_json(time, links, cluster, number) for time, links in cluster.links],
         "moment": deciding_moment(verdict, facts, cluster) / 1e9,
     }
+
+
+def _zones_json(meta: Meta, number: dict[str, int]) -> list[tuple[str, list[int]]]:
+    """Return each availability zone with the positions of its nodes."""
+    zones = []
+    for zone, hosts in meta.zones.items():
+        positions = [position for node, position in number.items() if meta.host_of(node) in hosts]
+        zones.append((clipped(zone), positions))
+    return zones
 
 
 def _role_heading(role: str) -> str:

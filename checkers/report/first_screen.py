@@ -35,8 +35,9 @@ _WORDS: Final = {
 }
 
 
-def first_screen(summary: Summary, folder: Path | None = None) -> FirstScreen:
-    """Return the texts of the first screen for the summary of a verdict. `folder` is that of the run."""
+def first_screen(summary: Summary, folder: Path | None = None, affected: str = "") -> FirstScreen:
+    """Return the texts of the first screen for the summary of a verdict. `folder` is that of the run, and
+    `affected` says what was down in the longest outage."""
     why = summary.why or (_WORDS[summary.verdict],)
     shown = next((count for count in range(len(why), 1, -1) if sum(map(len, why[1:count])) <= CHARS), 1)
     return FirstScreen(
@@ -44,7 +45,7 @@ def first_screen(summary: Summary, folder: Path | None = None) -> FirstScreen:
         next=tuple(_paragraphs(why[1:shown])),
         more=why[shown:],
         advice=tuple(_without_local_path(command, folder) for command in summary.advice),
-        figures=tuple(_figures(summary)),
+        figures=tuple(_figures(summary, affected)),
         edits=tuple(tuple(edit.split("`")) for edit in summary.edits),
     )
 
@@ -65,12 +66,14 @@ def _paragraphs(sentences: Iterable[str]) -> Iterator[str]:
         yield from [" ".join(texts)] if is_sentence else texts
 
 
-def _figures(summary: Summary) -> Iterator[tuple[str, str, bool]]:
+def _figures(summary: Summary, affected: str) -> Iterator[tuple[str, str, bool]]:
     """Yield the figures that apply to the run."""
     if summary.acknowledged is not None:
         yield f"{summary.acknowledged:,}", "acknowledged", False
     if summary.lost is not None:
         yield f"{summary.lost:,}", "of them lost", summary.lost > 0
+    if summary.lost_undelivered is not None:
+        yield f"{summary.lost_undelivered:,}", "of the lost never reached a consumer", summary.lost_undelivered > 0
     if summary.undecided:
         yield f"{summary.undecided:,}", "undecided", True
     if summary.never_handled:
@@ -78,7 +81,8 @@ def _figures(summary: Summary) -> Iterator[tuple[str, str, bool]]:
     if summary.redelivered:
         yield f"{summary.redelivered:,}", "redelivered", False
     if summary.rto_s is not None:
-        yield outage_text(summary.rto_s), "longest outage after a fault", summary.rto_s[1] is None
+        label = f"longest outage ({affected})" if affected else "longest outage after a fault"
+        yield outage_text(summary.rto_s), label, summary.rto_s[1] is None
     # Consumers that only waited for the same outage need no figure of their own.
     outage_s = (summary.rto_s[1] or summary.rto_s[0]) if summary.rto_s else 0.0
     standstill = summary.longest_standstill_s

@@ -14,6 +14,7 @@ import msgspec
 import numpy as np
 
 from checkers.check_names import CheckCode, name_of
+from checkers.facts.downtime import longest_downtime
 from checkers.facts.drain import excluded_nodes
 from checkers.facts.facts import Facts, gather
 from checkers.facts.text import describe_event
@@ -28,11 +29,20 @@ from checkers.report.history_page.run_queues import queue_section
 from checkers.report.leaders_and_faults import faults, leaders
 from checkers.report.log_lines import log_lines
 from checkers.report.operations import operations
+from checkers.report.outage_bands import outage_bands
 from checkers.report.queue_view import queue_views
 from checkers.report.run_description import RunDescription, Start, describe_run
 from checkers.report.series import idle_spans_s, read_series
 from checkers.report.tables import fault_names, tables
-from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, loss_text, own_nodes_text, recovery_text
+from checkers.report.terminal import (
+    JUDGED_NOTHING,
+    claims_text,
+    count_label,
+    downtime_text,
+    loss_text,
+    own_nodes_text,
+    recovery_text,
+)
 from checkers.risk import NO_RISK_CELL
 from checkers.safe_files import replace_file
 from checkers.verdict import Anomaly, Record, Severity, Validity, Verdict
@@ -93,15 +103,26 @@ def _number_text(number: Any) -> str:
     return str(number)
 
 
+def _remark_in_place_of_result(history: History, record: Record) -> str:
+    """Return what a check shows instead of "valid" if it has judged nothing, or has only counted a loss."""
+    if record.judged_nothing:
+        return JUDGED_NOTHING
+    bounds = history.meta.bounds
+    has_bound = bounds.rpo_count is not None or bounds.rpo_s is not None
+    has_counted_loss = record.checker == CheckCode.LOSS_PER_FAULT and record.counts.get("lost SEND_OK")
+    return "measured" if record.valid and has_counted_loss and not has_bound else ""
+
+
 def _check(history: History, record: Record) -> dict[str, Any]:
     findings, words = _findings(history, record), history.meta.words
     finding_counts = tuple(f"{finding['count']} × {finding['type']}" for finding in findings)
+    remark = _remark_in_place_of_result(history, record)
     return {
         "name": record.name,
         "code": record.checker,
         "title": record.title,
-        "valid": "note" if record.judged_nothing else record.valid.word,
-        "result": JUDGED_NOTHING if record.judged_nothing else record.valid.word,
+        "valid": "note" if remark else record.valid.word,
+        "result": remark or record.valid.word,
         "judged_nothing": record.judged_nothing,
         "mode": record.mode,
         "reasons": record.reasons_without_anomalies,
@@ -142,7 +163,7 @@ def _run_properties(
         ("events", f"{len(history):,}"),
         ("left out of the drain", ", ".join(sorted(excluded_nodes(history))) or "no node"),
     ]
-    return [(name, value) for name, value in (*rows, *_group_rows(meta, verdict.claimed_by)) if value]
+    return [(name, value) for name, value in (*rows, *_group_rows(meta, verdict)) if value]
 
 
 def _setting_text(setting: StartedSetting) -> str:
@@ -150,12 +171,16 @@ def _setting_text(setting: StartedSetting) -> str:
     return f"{setting.name}={setting.value}{whose} ({setting.source})"
 
 
-def _group_rows(meta: Meta, claimed_by: str) -> Iterator[tuple[str, str]]:
+def _group_rows(meta: Meta, verdict: Verdict) -> Iterator[tuple[str, str]]:
     """Yield for each group its nodes, and what an acknowledgement promises there."""
+    claimed_by = verdict.claimed_by
+    weaker = {promise.group: promise for promise in verdict.summary.weaker_promises}
     for name, group in meta.groups.items():
         copies = "one copy" if group.copies == 1 else f"{group.copies} copies"
         promise = f"{meta.words.an_acknowledgement} means {copies}, {'synced' if group.is_synced else 'not synced'}"
         promise = f"{claimed_by} claims that {promise}" if claimed_by else promise
+        if name in weaker:
+            promise += f"; only {weaker[name].copies} from {weaker[name].since_s:.1f} s on"
         yield name, " · ".join(filter(None, (", ".join(group.nodes), group.role, promise)))
 
 
@@ -196,6 +221,7 @@ def _page_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Start
         "drained": (span.load_end if "load-end" in span.seen else span.end) / 1e9,
         "operations": operations(facts),
         "faults": faults(facts),
+        "outages": outage_bands(verdict),
         "idle": idle_spans_s(facts.history, span),
         "leaders": leaders(facts),
         "words": msgspec.structs.asdict(facts.history.meta.words),
@@ -205,13 +231,19 @@ def _page_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Start
     }
 
 
-def _fault(fault: Mapping[str, Any], words: Words) -> dict[str, Any]:
+def _without_folder(text: str, folder: Path | None) -> str:
+    """Return a text whose paths are relative to the run's folder, since a page may be forwarded."""
+    return text if folder is None else text.replace(f"{folder.resolve()}/", "")
+
+
+def _fault(fault: Mapping[str, Any], words: Words, folder: Path | None) -> dict[str, Any]:
     return {
         **fault,
-        "rto_text": recovery_text(fault["rto"]),
+        "done": _without_folder(fault["done"], folder),
+        "rto_text": downtime_text(fault["rto"], words),
         "consumer_text": recovery_text(fault["consumer rto"]),
         "evidence_texts": [
-            (word, msgspec.json.encode(fault["evidence"].get(half)).decode()[:EVIDENCE_SHOWN])
+            (word, _without_folder(msgspec.json.encode(fault["evidence"][half]).decode(), folder)[:EVIDENCE_SHOWN])
             for half, word in (("inject", "injected"), ("heal", "healed"))
             if fault["evidence"].get(half)
         ],
@@ -230,6 +262,7 @@ def render_html(verdict: Verdict, history: History, folder: Path | None = None, 
     """
     facts = gather(history, folder)
     description = describe_run(history, folder)
+    downtime = longest_downtime(verdict.faults)
     data = _page_data(verdict, facts, folder, description.start)
     return (
         templates()
@@ -244,9 +277,9 @@ def render_html(verdict: Verdict, history: History, folder: Path | None = None, 
             date=description.date,
             system=own_nodes_text(verdict) or history.meta.system,
             claims=claims_text(verdict),
-            summary=first_screen(verdict.summary, folder),
+            summary=first_screen(verdict.summary, folder, downtime.label(verdict.words) if downtime else ""),
             promised=_promised(verdict),
-            faults=[_fault(fault, verdict.words) for fault in verdict.faults],
+            faults=[_fault(fault, verdict.words, folder) for fault in verdict.faults],
             checks=[_check(history, record) for record in verdict.records],
             facts=_run_properties(history, verdict, description, changed),
             plan=description,

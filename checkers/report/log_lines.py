@@ -7,12 +7,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from operator import itemgetter
 from pathlib import Path
 from typing import Any, Final
 
 from checkers.node_logs.kinds import LINE_CHARS as LINE_CHARS
-from checkers.node_logs.reading import OURS, LogEntry, node_entries
+from checkers.node_logs.reading import OURS, LogEntry, log_files, node_entries
 from checkers.report.run_description import Start, secrets_of_run
 from checkers.text.escaping import clipped
 from checkers.text.passwords import masked_text
@@ -24,11 +25,14 @@ CHATTER: Final = 20
 """If a release logs a line more often than this, with other numbers each time, it is a periodic figure and left out."""
 
 LINES_MAX: Final = 5000
+"""The nodes have equal shares of this number."""
+
 RELEASES: Final = (
     "*-release.log",
     *(f"home/logs/rocketmqlogs/{name}.log" for name in ("broker", "broker_default", "namesrv")),
 )
-"""The logs of releases 4.9 and 5.x that describe the state of a node. A folder has those of one release."""
+"""The logs of releases 4.9 and 5.x that describe the state of a node. A folder has those of one release.
+Of other servers, all logs are read."""
 
 _NUMBER: Final = re.compile(r"[\d.]+")
 
@@ -39,11 +43,24 @@ def _lines_of(node: Path, folder: Path, start: Start) -> Iterator[tuple[str, Log
         yield from ((entry.event, entry) for entry in node_entries(node.name, [node / OURS], folder, start))
         return
     files = [path for pattern in RELEASES for path in sorted(node.glob(pattern))]
-    entries = node_entries(node.name, files, folder, start)
+    entries = node_entries(node.name, files or log_files(node), folder, start)
     timed = [entry for entry in entries if entry.time is not None]
     lines = [(_NUMBER.sub("", entry.text[:LINE_CHARS]), entry) for entry in timed]
     counts = Counter(kind for kind, _ in lines)
     yield from ((kind, entry) for kind, entry in lines if counts[kind] <= CHATTER or not kind.startswith("INFO"))
+
+
+def _rarest(entries: Sequence[tuple[str, LogEntry]], limit: int) -> list[LogEntry]:
+    """Return at most `limit` of a node's lines, which come with their kinds. Repetitions are left out first, and
+    then the oldest lines, so that a long start does not displace the time of the faults."""
+    kind_counts: Counter[str] = Counter()
+    ranked = []
+    for kind, entry in entries:
+        kind_counts[kind] += 1
+        if kind_counts[kind] <= SAME_MAX:
+            ranked.append(((kind_counts[kind], -(entry.time or 0)), entry))
+    ranked.sort(key=itemgetter(0))
+    return [entry for _, entry in ranked[:limit]]
 
 
 def log_lines(folder: Path | None, start: Start | None) -> dict[str, Any]:
@@ -58,13 +75,10 @@ def log_lines(folder: Path | None, start: Start | None) -> dict[str, Any]:
     for node in nodes:
         assert folder is not None
         assert start is not None
-        kind_counts: Counter[str] = Counter()
-        for kind, entry in _lines_of(node, folder, start):
-            kind_counts[kind] += 1
-            if kind_counts[kind] <= SAME_MAX and len(lines) < LINES_MAX:
-                lines.append(((entry.time or 0) // 1000, clipped(node.name), entry.text))
-            else:
-                left_out += 1
+        entries = list(_lines_of(node, folder, start))
+        kept = _rarest(entries, LINES_MAX // len(nodes))
+        lines += [((entry.time or 0) // 1000, clipped(node.name), entry.text) for entry in kept]
+        left_out += len(entries) - len(kept)
     lines.sort()
     secrets = secrets_of_run(folder)
     names = sorted({name for _, name, _ in lines})

@@ -258,6 +258,7 @@ def operations(facts: Facts) -> dict[str, Any]:
         "outcome": np.where(outcome == OK, 0, outcome).tolist(),
         "functions": list(history.functions),
         "fates": list(FATES),
+        "fate_counts": np.bincount(fate, minlength=len(FATES)).tolist(),
         "values": _numbered(history.values),
         "queues": [clipped(name) for name in history.queues],
         "statuses": [clipped(name) for name in history.statuses],

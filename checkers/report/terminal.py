@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from checkers.check_names import CheckCode, name_of
+from checkers.facts.downtime import downtime_of
 from checkers.report.tables import tables
 from checkers.risk import NO_RISK_CELL
 from checkers.summary import IDLE_CELL, RecoveryState, idle_suffix, outage_text, time_away
@@ -105,6 +106,13 @@ def recovery_text(row: Mapping[str, Any] | None) -> str:
     return f"{figure}, same outage" if row.get("shared_with") or row.get("with_later_faults") else figure
 
 
+def downtime_text(row: Mapping[str, Any] | None, words: Words) -> str:
+    """Return a recovery time of the fault table as text, followed by what was down."""
+    downtime = downtime_of(row)
+    label = downtime.label(words) if downtime else ""
+    return f"{recovery_text(row)}, {label}" if label else recovery_text(row)
+
+
 def loss_text(row: Mapping[str, Any] | None, words: Words) -> str:
     """Return as text how many messages a fault cost."""
     if row is None:
@@ -151,7 +159,7 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
                 targets if len(targets) <= targets_width else targets[: targets_width - 1] + "…",
                 duration,
                 _proof_text(fault),
-                recovery_text(fault["rto"]),
+                downtime_text(fault["rto"], verdict.words),
                 NO_RISK_CELL if "no_risk" in fault else loss_text(fault["rpo"], verdict.words),
             ]
         )

@@ -251,8 +251,8 @@ def _further_lines(targets: str, affected: str, title_width: int) -> list[str]:
     """Return the lines below a fault: its targets below the title, and what was down below the downtime."""
     if not affected:
         return [targets] if targets else []
-    if len(targets) <= title_width:
-        return [f"{targets:{title_width}}  {affected}"]
+    if len(targets) <= title_width + 1:
+        return [f"{targets:{title_width + 1}} {affected}"]
     return [f"{'':{title_width}}  {affected}", targets]
 
 

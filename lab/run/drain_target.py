@@ -75,9 +75,9 @@ class DrainTarget:
         for node in silent:
             is_final = is_alone and cluster.restarts.has_crashed(node) and await self._exits_again(node)
             failed.append(self._why_silent(node, is_final=is_final))
-        excluded = self.excluded()
-        if excluded:
-            done.append(f"excluded, because the plan destroyed or removed them: {', '.join(excluded)}")
+        for node in self.excluded():
+            fate = "removed" if node in cluster.roles.left else "destroyed"
+            done.append(f"{node} was {fate}, so it is not restarted")
         return not failed, "; ".join([*failed, *done]) or "everything runs"
 
     def excluded(self) -> tuple[str, ...]:

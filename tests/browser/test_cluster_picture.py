@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -62,7 +63,8 @@ def test_a_recorded_run_opens_at_the_loss_and_keys_step_through_it(open_page: Op
     history = load_history(Path(__file__).parent / "run/history.jsonl.zst")
     write_report(judge(history), history, tmp_path / "report.html")
     page = open_page(tmp_path / "report.html")
-    expect(page.locator(f".node.down[data-node={A0}] .alone")).to_contain_text("held the only copy")
+    lost = judge(history).summary.lost
+    expect(page.locator(f".node.down[data-node={A0}] .alone")).to_contain_text(f"only copy of at least {lost:,} ")
     page.keyboard.press("[")
     page.locator("#cluster").press("ArrowLeft")
     expect(page.locator("#changes [aria-current]")).to_contain_text("partition replication")
@@ -94,3 +96,35 @@ def test_thirty_nodes_fold_their_quiet_groups(open_page: Open, tmp_path: Path) -
     page.locator("#fold").click()
     expect(page.locator(".node")).to_have_count(30)
     expect(page.locator(".lane")).to_have_count(30)
+
+
+def test_the_first_screen_shows_the_lost_zone_and_the_outage(open_page: Open, tmp_path: Path) -> None:
+    story = ClusterStory(zones={"east": [A0], "west": [A1]}).until(2)
+    story.fault("f", "kill", targets=[A0])
+    story.roles[A0] = story.serving["broker-a"] = None
+    story.until(8).heal("f", "kill")
+    story.roles[A0] = "ASYNC_MASTER"
+    story.serving["broker-a"] = A0
+    page = open_page(page_file(story.until(15), tmp_path))
+    expect(page.locator(".outage-now")).to_have_text("east is down. No send is acknowledged.")
+    expect(page.locator(f".zone.lost [data-node={A0}]")).to_be_in_viewport()
+    expect(page.locator(f".zone:not(.lost) [data-node={A1}]")).to_be_visible()
+    expect(page.locator(".figures")).to_contain_text(page.locator(".part.outage").inner_text())
+    page.evaluate(DRAWN, 12)
+    expect(page.locator(".outage-now, .zone.lost")).to_have_count(0)
+
+
+def test_a_selected_node_shows_its_log_around_the_cursor(open_page: Open, tmp_path: Path) -> None:
+    folder = shutil.copytree(Path(__file__).parent / "run", tmp_path / "20260102T030405Z")
+    history = load_history(folder / "history.jsonl.zst")
+    write_report(judge(history), history, folder / "report.html")
+    page = open_page(folder / "report.html")
+    expect(page.locator(".hero .whole").first).to_have_css("white-space", "nowrap")
+    page.locator(f"[data-node={A1}] button").press("Enter")
+    expect(page.locator("#node-log")).to_contain_text(f"Log of {A1}")
+    later_lines = page.locator(".log-cursor ~ li")
+    count_at_the_loss = later_lines.count()
+    page.evaluate(DRAWN, 1000)
+    assert later_lines.count() < count_at_the_loss
+    page.locator("#node-log button").click()
+    expect(page.locator("#node-log")).to_be_hidden()

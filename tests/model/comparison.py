@@ -76,6 +76,9 @@ def wrong_losses(truth, answer):
         yield "wrong count", f"{answer.summary.acknowledged} acknowledged, in truth {len(truth.outcomes)}"
     if answer.summary.lost != len(answer.lost):
         yield "wrong count", f"{answer.summary.lost} lost, and causes for {len(answer.lost)}"
+    undelivered = sum(message.value in answer.lost and message.received_s is None for message in truth.outcomes)
+    if answer.summary.lost_undelivered not in (None, undelivered):
+        yield "wrong count", f"{answer.summary.lost_undelivered} lost and never delivered, in truth {undelivered}"
     for message, right in truth.outcomes.items():
         if message.value in answer.lost and LOST not in right:
             yield "false loss", f"called lost, in truth {' or '.join(sorted(right))}: {message}"

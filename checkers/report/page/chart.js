@@ -98,7 +98,7 @@ class Charts {
     if (changed) this.refresh();
   }
 
-  // Draws a band for the duration of each fault and of each idle span.
+  // Draws a band for the duration of each fault, idle span and outage.
   drawFaults(u) {
     const { left, top, width, height } = u.bbox;
     const { ctx } = u;
@@ -114,6 +114,11 @@ class Charts {
       if (fault.to !== null || fault.from < this.view.from) continue;
       ctx.fillStyle = colour("struck"); // a permanent fault has no end: a line marks its injection
       ctx.fillRect(at(fault.from), top, 2 * devicePixelRatio, height);
+    }
+    ctx.fillStyle = colour("outage-band");
+    for (const { span, silence } of this.run.outages) {
+      // The band is darker while no send is acknowledged.
+      for (const [from, to] of silence ? [span, silence] : [span]) ctx.fillRect(at(from), top, at(to) - at(from), height);
     }
     ctx.restore();
   }

@@ -6,13 +6,17 @@ const READS = "reads", OTHERS = "all";
 class List {
   constructor(run, view, details, elements) {
     Object.assign(this, { run, view, details, elements, shown: ROWS, words: "" });
-    this.filter = run.sends.kind.includes(4) ? 4 : OTHERS;
+    const lost = KIND_OF_FATE[FATE.lost];
+    this.filter = run.sends.kind.includes(lost) ? lost : OTHERS;
     elements.search.addEventListener("input", () => {
       this.words = elements.search.value.trim();
       this.renew();
     });
     elements.search.addEventListener("keydown", (event) => {
-      if (event.key === "Enter") elements.rows.querySelector("button")?.click();
+      if (event.key !== "Enter") return;
+      clearTimeout(this.waiting);
+      this.draw(); // the rows may still be those from before the last keystroke
+      elements.rows.querySelector("button")?.click();
     });
     elements.rows.addEventListener("keydown", (event) => this.keys(event));
     elements.more.addEventListener("click", () => {

@@ -19,7 +19,7 @@ function keyboard(view, search) {
 
 function legend(run, charts) {
   const counts = KINDS.map(() => 0);
-  run.sends.kind.forEach((kind) => counts[kind]++);
+  run.operations.fate_counts.forEach((count, fate) => (counts[KIND_OF_FATE[fate]] += count));
   const entries = KINDS.map((kind, place) => {
     if (!counts[place]) return "";
     const entry = make("button.filter", { type: "button", "aria-pressed": "true" }, make(`i.dot.${kind.key}`), `${kind.label} `, make("b", counted(counts[place])));
@@ -81,6 +81,8 @@ async function start() {
   new Timeline(run, view, cluster, element("timeline"));
   new ClusterPicture(cluster, cursor, { time: element("cursor-time"), play: element("play"), drawing: element("drawing") });
   stepList(cluster, cursor, element("changes"));
+  new NodeLog(cluster, cursor, element("node-log"));
+  keepWhole(document.querySelector("main"), cluster.names);
   cursorControls(cluster, cursor, view);
   cursorLine(cursor, view);
   legend(run, charts);

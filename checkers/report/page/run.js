@@ -6,10 +6,12 @@ const OUTCOME_WORDS = { [OK]: "acknowledged", [FAIL]: "refused", [INFO]: "no ans
 
 // The kinds of messages that the charts and the list distinguish, in the order in which bars are stacked.
 const KINDS = [
-  { key: "kept", label: "kept", fates: [FATE.kept, FATE.weakKept, FATE.found] },
+  { key: "kept", label: "kept", fates: [FATE.kept] },
+  { key: "unpromised", label: "stored, not acknowledged", fates: [FATE.weakKept] },
+  { key: "found", label: "stored, outcome unknown", fates: [FATE.found] },
   { key: "failed", label: "not stored", fates: [FATE.failed, FATE.missing] },
-  { key: "weak", label: "gone, not promised", fates: [FATE.weakLost] },
-  { key: "undecided", label: "undecided", fates: [FATE.undecided, FATE.weakUndecided] },
+  { key: "weak", label: "missing, not acknowledged", fates: [FATE.weakLost, FATE.weakUndecided] },
+  { key: "undecided", label: "undecided", fates: [FATE.undecided] },
   { key: "lost", label: "acknowledged and lost", fates: [FATE.lost] },
 ];
 const KIND_OF_FATE = [];

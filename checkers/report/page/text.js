@@ -25,6 +25,23 @@ function make(selector, ...parts) {
   return element;
 }
 
+// Keeps a browser from breaking these names at their hyphens, in all prose below an element.
+function keepWhole(root, names) {
+  const walker = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
+  const texts = [];
+  while (walker.nextNode()) {
+    const text = walker.currentNode;
+    if (text.data.includes("-") && text.parentElement.matches("h1, p, li, td, b, span, .trouble")) texts.push(text);
+  }
+  for (const text of texts) {
+    const parts = text.data.split(/([\w-]+)/);
+    if (!parts.some((part) => names.has(part))) continue;
+    const parent = text.parentElement;
+    text.replaceWith(...parts.map((part) => (names.has(part) ? make("bdi.whole", part) : part)));
+    parent.normalize();
+  }
+}
+
 const { format: counted } = new Intl.NumberFormat("en-US");
 
 // A term may have the number of promotions in its upper 32 bits: 1.3 is the third start after the first promotion.

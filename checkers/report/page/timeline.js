@@ -1,7 +1,8 @@
-// The timeline above the charts: the nodes, the leaders of each partition, the faults, and when the load was idle.
+// The timeline above the charts: the nodes, the leaders of each partition, the faults, the outages, and when the load was idle.
 
 const measure = document.createElement("canvas").getContext("2d");
 const LABEL_PX = 10;
+const NO_SEND = "No send is acknowledged.";
 
 function widthOf(text, weight = 600) {
   measure.font = `${weight} 12px system-ui`;
@@ -33,7 +34,7 @@ class Timeline {
     const whose = leaders.length > 1 ? `the ${words.leader} of each ${words.queue}` : `the ${words.leader}`;
     const caption = claimedBy && rows.length ? make("div.plot-name", `${whose}, as ${claimedBy} claims`) : "";
     const lanes = this.cluster.nodes.length ? new NodeLanes(this, this.cluster, x).rows() : [];
-    this.element.replaceChildren(...lanes, caption, ...rows, ...this.faults(x, wide), ...this.idle(x));
+    this.element.replaceChildren(...lanes, caption, ...rows, ...this.faults(x, wide), ...this.outages(x), ...this.idle(x));
     this.element.style.setProperty("--track", `${wide}px`);
   }
 
@@ -82,6 +83,19 @@ class Timeline {
       if (!before || left - room >= 0) return { text, room, inside, before };
     }
     return { text: "", room: 0, inside: false, before: false };
+  }
+
+  // Returns a row with the outages; no row for a run without any. Those of the whole topic lie on top.
+  outages(x) {
+    const inView = this.run.outages.filter(({ span }) => span[1] >= this.view.from && span[0] <= this.view.to);
+    inView.sort((a, b) => Boolean(a.silence) - Boolean(b.silence));
+    const parts = inView.map(({ span, length, sentence, silence }) => {
+      const width = x(span[1]) - x(span[0]);
+      const text = widthOf(length, 500) <= width ? length : "";
+      const tip = `Outage of ${length}. ${silence ? NO_SEND : sentence}`;
+      return this.part(silence ? "outage" : "outage.partial", text, tip, x(span[0]), width, span);
+    });
+    return this.run.outages.length ? [this.row("outages", parts)] : [];
   }
 
   // Returns a row with the spans in which the producers sent nothing; no row for a run without any.

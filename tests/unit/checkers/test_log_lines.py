@@ -96,3 +96,13 @@ def test_what_is_said_over_and_over_is_counted(tmp_path: Path) -> None:
     assert found["left_out"] == 7
     assert found["text"][-1] == "stopped"
     assert max(map(len, found["text"])) < LINE_CHARS + 40
+
+
+def test_a_verbose_node_leaves_room_for_the_others_and_for_its_rare_lines(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr("checkers.report.log_lines.LINES_MAX", 6)
+    write(tmp_path, "a/log.jsonl", ours(1, event="tick") * 20 + ours(2, event="elected"))
+    write(tmp_path, "b/stderr", f"[7] {BEGAN + timedelta(seconds=4):%Y/%m/%d %H:%M:%S.%f} [WRN] lost quorum\n")
+    lines = logged(tmp_path, started=STARTED)
+    assert lines["text"][:3] == ["tick", "tick", "elected"]
+    assert "lost quorum" in lines["text"][3]
+    assert lines["left_out"] == 18

@@ -57,6 +57,7 @@ class NodeLanes {
       ...node.logged.flatMap((line) => this.mark("logged", "▾", line.from, line.text)),
       ...node.faults.flatMap((fault) => this.mark("hit", "◆", fault.sure[0], fault.title)),
     ]);
+    if (node.kind !== "client") row.querySelector(".strip-name").dataset.log = node.number;
     row.classList.add("lane");
     return row;
   }

@@ -46,7 +46,19 @@ class ClusterPicture {
     this.rivals = cluster.rivals(this.time);
     elements.time.textContent = secondsText(this.time, 2);
     elements.play.textContent = cursor.isPlaying ? "pause" : "play";
-    elements.drawing.replaceChildren(...this.alarms(), ...this.network(), ...this.notes());
+    elements.drawing.replaceChildren(...this.outage(), ...this.alarms(), ...this.network(), ...this.notes());
+    keepWhole(elements.drawing, cluster.names);
+  }
+
+  // Returns a line with the zones that are down and the outage at the cursor; nothing while the cluster is whole and serves.
+  outage() {
+    const { cluster, time } = this;
+    const covers = (span) => span && span[0] <= time && time <= span[1];
+    const sentences = cluster.zones.filter((zone) => cluster.isZoneDown(zone, time)).map((zone) => `${zone.name} is down.`);
+    const outages = cluster.run.outages.filter(({ span }) => covers(span));
+    const isSilent = outages.some(({ silence }) => covers(silence));
+    sentences.push(...(isSilent ? [NO_SEND] : new Set(outages.map(({ sentence }) => sentence))));
+    return sentences.length ? [make(isSilent ? "p.outage-now" : "p.outage-now.partial", sentences.join(" "))] : [];
   }
 
   alarms() {
@@ -90,18 +102,44 @@ class ClusterPicture {
   panel(hosts, caption = "") {
     const panel = make("div.side", caption && make("div.side-name", caption));
     let widest = 1;
+    const isPresent = (node) => hosts.includes(node.number) && itemAt(node.states, this.time).condition !== "not started";
+    const zones = this.cluster.zones.filter((zone) => zone.nodes.some(isPresent));
+    if (zones.length) {
+      panel.append(make("div.zones", zones.map((zone) => this.zone(zone, zone.nodes.filter(isPresent)))));
+      widest = Math.min(zones.length, 2);
+    }
     for (const section of this.cluster.sections) {
-      const nodes = section.nodes.filter((node) => hosts.includes(node.number) && itemAt(node.states, this.time).condition !== "not started");
+      const nodes = section.nodes.filter((node) => isPresent(node) && !zones.some((zone) => zone.nodes.includes(node)));
       if (!nodes.length) continue;
       const folded = this.cluster.folded(section).filter((node) => nodes.includes(node));
       const shown = nodes.filter((node) => !folded.includes(node));
-      const parts = shown.map((node) => (section.kind === "group" ? this.card(node) : this.chip(node, section.kind)));
+      const parts = shown.map((node) => (section.kind === "group" ? this.card(node) : this.chip(node)));
       if (shown.length) panel.append(make(`div.members.${section.kind}`, make("div.side-name", section.name), parts));
       if (folded.length) panel.append(this.summary(section, folded));
       if (section.kind === "group") widest = Math.max(widest, Math.min(shown.length, 2));
     }
     panel.style.flexGrow = widest;
     return panel;
+  }
+
+  // Returns the box of a zone with these of its nodes.
+  zone(zone, nodes) {
+    const isDown = this.cluster.isZoneDown(zone, this.time);
+    const folded = this.cluster.folded(zone).filter((node) => nodes.includes(node));
+    const shown = nodes.filter((node) => !folded.includes(node));
+    return make(
+      isDown ? "div.zone.lost" : "div.zone",
+      make("b.zone-name", isDown ? `✕ ${zone.name}` : zone.name),
+      shown.filter((node) => node.kind === "group").map((node) => this.card(node)),
+      shown.filter((node) => node.kind !== "group").map((node) => this.chip(node)),
+      folded.length > 0 && this.summary(zone, folded),
+    );
+  }
+
+  // Returns the name of a server as a button that shows its log.
+  logButton(node) {
+    const attributes = { type: "button", title: "Show its log", "aria-pressed": String(node === this.cluster.selected) };
+    return make("button.node-name", attributes, make("span", node.name));
   }
 
   summary(section, nodes) {
@@ -127,8 +165,8 @@ class ClusterPicture {
     const verb = ["destroyed", "no power"].includes(state.condition) ? "held" : "holds";
     return make(
       `div.node.${stateClass(state)}${isRival ? ".rival" : ""}`,
-      { "data-node": visible(node.name) },
-      make("b.node-name", node.name),
+      { "data-node": visible(node.name), "data-log": node.number },
+      this.logButton(node),
       make("div.node-state", stateText(state)),
       state.role && make("div.faint", state.condition === "up" ? state.term : withTerm(`was ${state.role}`, state)),
       isolation && make("div.trouble", isolation),
@@ -148,11 +186,17 @@ class ClusterPicture {
   }
 
   // Returns a host that has no replica. The lab does not ask client hosts for their state.
-  chip(node, kind) {
+  chip(node) {
     const state = itemAt(node.states, this.time);
-    const isPlain = state.condition === "up" || (kind === "client" && !state.isDown);
-    const name = isPlain ? node.name : `${node.name} ${stateText(state)}`;
-    return make(`div.host.${isPlain ? "up" : stateClass(state)}`, { "data-node": visible(node.name) }, name, this.otherFaults(node, state));
+    const isClient = node.kind === "client";
+    const isPlain = state.condition === "up" || (isClient && !state.isDown);
+    return make(
+      `div.host.${isPlain ? "up" : stateClass(state)}`,
+      { "data-node": visible(node.name), "data-log": !isClient && node.number },
+      isClient ? make("span", node.name) : this.logButton(node),
+      !isPlain && ` ${stateText(state)}`,
+      this.otherFaults(node, state),
+    );
   }
 
   // Returns what is known of the links, and the unusual log lines whose mark the cursor is on.

@@ -1,6 +1,7 @@
 // Looks up the states that cluster_data.py has computed, and holds the cursor: the instant that the page draws.
 
 const NODES_UNFOLDED = 12; // a larger cluster folds its quiet groups
+const NAME_UNBROKEN = 24; // a longer name may break across lines
 const NOT_OBSERVED = "not observed";
 
 // Returns the last of some items, sorted by `from`, that has begun at a time; undefined if none has.
@@ -16,7 +17,7 @@ function itemAt(items, time) {
 
 class Cluster {
   constructor(run) {
-    const { nodes, groups, helpers, clients, links, moment } = run.cluster;
+    const { nodes, groups, helpers, zones, clients, links, moment } = run.cluster;
     Object.assign(this, { run, nodes, links, moment });
     nodes.forEach((node, number) => {
       node.number = number;
@@ -31,6 +32,10 @@ class Cluster {
       ...helpers.map((role) => section("helper", ...role)),
       section("client", "clients", clients),
     ].filter(({ nodes }) => nodes.length);
+    this.zones = zones.map((zone) => section("zone", ...zone));
+    for (const { kind, nodes } of this.sections) nodes.forEach((node) => (node.kind ??= kind));
+    this.names = new Set([...nodes, ...this.sections, ...this.zones].map(({ name }) => name).filter((name) => name.includes("-") && name.length <= NAME_UNBROKEN));
+    this.selected = null; // the node whose log is shown
     this.isObserved = replicas.some((number) => nodes[number].states.some((state) => state.condition === "up"));
     this.canFold = nodes.length - clients.length > NODES_UNFOLDED;
     this.isFolded = this.canFold;
@@ -43,6 +48,13 @@ class Cluster {
     const quiet = nodes.filter((node) => node.isQuiet);
     const folds = this.isFolded && quiet.length > 1 && (quiet.length === nodes.length || nodes.length > NODES_UNFOLDED);
     return folds ? quiet : [];
+  }
+
+  // Tells whether all servers of a zone are down.
+  isZoneDown(zone, time) {
+    const states = zone.nodes.filter((node) => node.kind !== "client").map((node) => itemAt(node.states, time));
+    const started = states.filter((state) => state.condition !== "not started");
+    return started.length > 0 && started.every((state) => state.isDown);
   }
 
   // Returns how many acknowledged messages only this node holds, at least.
