@@ -366,10 +366,14 @@ def test_the_labs_own_histories(name: str, tmp_path: Path) -> None:
         read_operations(tmp_path / name, "register")
 
 
-@pytest.mark.parametrize(("untrimmed", "missing"), [(None, [4, 6]), ("*", [0, 1, 2, 4, 6]), ("t/a/0", [0, 1, 2, 4, 6])])
+@pytest.mark.parametrize(("untrimmed", "missing"), [(None, [3]), ("*", [0, 1, 3]), ("t/a/0", [0, 1, 3])])
 def test_what_a_complete_drain_did_not_find(untrimmed: str | None, missing: list[int]) -> None:
-    """Is a read that found nothing; below the first offset only if the run says that nothing was trimmed."""
+    """Is a read that found nothing; below the first offset only if the run says that nothing was trimmed.
+
+    No message was seen at the positions 2 and 6, so they get no offset.
+    """
     events = lab_events()[:7]
+    events[6].value["t/a/0"].append([4, "r/1/1"])
     answer = {"t/a/0": [[offset, f"r/0/{offset}"] for offset in (3, 5, 7)]}
     events.append(Event(7, 7000, 8, "invoke", "drain", None, queue="t/a/0"))
     events.append(Event(8, 8000, 8, "ok", "drain", answer, queue="t/a/0", complete=True, sentinel=7))
@@ -379,7 +383,7 @@ def test_what_a_complete_drain_did_not_find(untrimmed: str | None, missing: list
     result = imported("".join(msgspec.json.encode(event).decode() + "\n" for event in events), "append-log").operations
     reads = [op.result for op in result if op.f == "read" and op.process == 8]
     assert [offset for offset, value in reads if value is None] == missing
-    assert [offset for offset, value in reads if value is not None] == [3, 5, 7]
+    assert [offset for offset, value in reads if value is not None] == [2, 4, 5]
     events[8].complete = None
     result = imported("".join(msgspec.json.encode(event).decode() + "\n" for event in events), "append-log").operations
     assert all(op.result[1] is not None for op in result if op.f == "read")
