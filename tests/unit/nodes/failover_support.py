@@ -49,12 +49,13 @@ class VirtualLoop(asyncio.SelectorEventLoop):
 
 
 def run_virtually(story):
-    """Run a coroutine in virtual time; an exception in any callback fails it."""
+    """Run a coroutine in virtual time and return its result; an exception in any callback fails it."""
     errors = []
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         runner.get_loop().set_exception_handler(lambda _, context: errors.append(context))
-        runner.run(story)
+        result = runner.run(story)
     assert errors == []
+    return result
 
 
 class SettableClock(LoopClock):
