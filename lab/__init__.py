@@ -12,6 +12,7 @@ The packages of the lab, each of which imports only from those below it:
 * `batch`: many runs, each in a process of its own, with one file of results from which an interrupted batch goes on
 * `cluster_server`: a cluster that a background process keeps running, for commands, users' programs and tests
 * `programs`: starts, watches and records users' programs on such a cluster; `checkers.programs` judges them
+* `control`: the requests and answers of that process's control socket, and its client side
 * `run`: one run, from its plan to its verdict; `run.testcluster` assembles the cluster under test
 * `finished_runs`: the folders of finished runs, and their outcomes
 * `plan_checks`: whether a plan can be carried out
@@ -67,6 +68,7 @@ _NEW_PATHS: Final = {
     "lab.background": "lab.cluster_server",
     "lab.background.application_history": "lab.programs.application_history",
     "lab.background.application_report": "lab.programs.application_report",
+    "lab.background.control_socket": "lab.control.control_socket",
     "lab.background.described_topics": "lab.cluster_server.stored_topics",
     "lab.background.handling": "lab.programs.handling",
     "lab.background.hosted_programs": "lab.programs.hosted_programs",

@@ -2,11 +2,9 @@
 
 import asyncio
 import contextlib
-import json
 
 from lab.cluster_server.driven_load import drain_cluster
 from lab.cluster_server.server import Server
-from lab.errors import PlanError
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan, write_plan
 from lab.recording.rundir import UP, RunDir
@@ -14,6 +12,7 @@ from lab.run.judging_phase import judge_recording
 from lab.run.testcluster import TestCluster
 from lab.show import Silent
 from lab.simulation.infrastructure import SimulatedInfrastructure
+from tests.control_stand_ins import server_answer, typed_ask
 
 
 class DrivenCluster:
@@ -37,7 +36,7 @@ class DrivenCluster:
         self._result_of(asyncio.sleep(seconds))
 
     def judge(self, unplanned=()):
-        return judge_recording(self.folder, drain_cluster(self._ask, Silent(), unplanned), (), Silent())
+        return judge_recording(self.folder, drain_cluster(typed_ask(self._ask), Silent(), unplanned), (), Silent())
 
     def close(self):
         self._result_of(self._server._run.close())
@@ -46,10 +45,7 @@ class DrivenCluster:
         self._simulation.abandon()
 
     def _ask(self, command):
-        answer = self._result_of(self._server._answer(command))
-        if "error" in answer:
-            raise PlanError(answer["error"])
-        return json.loads(json.dumps(answer))
+        return self._result_of(server_answer(self._server, command))
 
     def _result_of(self, coroutine):
         return self._simulation.clock.run(self._simulation._lab, coroutine)

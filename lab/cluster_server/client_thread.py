@@ -8,7 +8,7 @@ import threading
 from collections.abc import Coroutine, Sequence
 from typing import Any, Final, TypeVar
 
-from lab.cluster_server.control_socket import socket_in
+from lab.control.control_socket import socket_in
 from lab.errors import SetupError
 from lab.recording.rundir import RunDir
 from nodes.client.client import Client

@@ -9,51 +9,47 @@ with cluster(topics=["orders"]) as c:
 
 import contextlib
 import itertools
-import os
-import shutil
 import time
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from checkers.programs.faults import FaultTimes
 from checkers.programs.handling import handled_counts
 from checkers.programs.observations import Observation
 from checkers.programs.result import ProgramFinding
-from checkers.programs.standstill import RESUME_MIN_S, interrupted_send
-from checkers.risk import Hit
-from lab.cluster.cleanup.manifest import Owner
+from checkers.programs.standstill import RESUME_MIN_S
+from lab.cluster_server.background_process import BackgroundProcess
 from lab.cluster_server.blocking_clients import BlockingConsumer, BlockingProducer
-from lab.cluster_server.client_thread import ClientThread
+from lab.cluster_server.clients_of_test import ClientsOfTest
 from lab.cluster_server.cluster_arguments import tables_of_arguments
-from lab.cluster_server.control_socket import ask, wait_for_end
-from lab.cluster_server.differences import LoggedDifferences, warn_of
+from lab.cluster_server.differences import warn_of
 from lab.cluster_server.driven_load import Load
 from lab.cluster_server.experiment import Experiment
+from lab.cluster_server.faults_of_test import FaultsOfTest
 from lab.cluster_server.node_logs import WAIT_S, ExpectedLine, Node, node_roles
 from lab.cluster_server.single_fault import ArmedFault
 from lab.cluster_server.single_fault import Fault as Fault
-from lab.cluster_server.startup import reap, start_cluster, with_spare_hosts
+from lab.cluster_server.spawning import Launch, Spawner
+from lab.cluster_server.startup import with_spare_hosts
 from lab.cluster_server.system_clients import SystemConsumer, SystemProducer
-from lab.errors import LabError, PlanError, ProgramError, UnprovenError
+from lab.control.cluster_requests import GetStatus
+from lab.control.program_requests import BeginRecording
+from lab.control.request import AnswerT, Request
+from lab.control.topic_requests import EmptyTopics, ExamineStores, FollowTopic
+from lab.errors import LabError, PlanError, ProgramError
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.plans.plan import Plan
 from lab.programs.application_history import Handling
 from lab.programs.application_report import ApplicationRecording
 from lab.programs.fault_play import AimedFault, FaultPlay
-from lab.programs.handling import await_interrupted_producer
+from lab.programs.handling import standstill_text
 from lab.programs.messages import Lost, Messages
 from lab.programs.program import Program, Supervision
-from lab.programs.program_command import command_of, name_of
-from lab.programs.program_targets import PARTITION, checked_action, isolation_of, split_client_fault
 from lab.programs.reporter import Reporter
 from lab.programs.unhandled_keys import await_keys_of_test, handling_advice
-from lab.recording.rundir import LATEST
 from lab.show import Plain
-from lab.systems.interface.programs import HABIT_KINDS
 from lab.systems.registry import product_of
-from nodes.client.results import CommandFailed
 from nodes.terminal import visible
 
 if TYPE_CHECKING:
@@ -61,7 +57,7 @@ if TYPE_CHECKING:
 
 RUNS: Final = Path("runs")
 HANDLED_S: Final = 60.0
-SAMPLE_KEYS: Final = 100  # so many first keys of each program are looked for in its connections
+ONLY_FOR_COMMANDS: Final = "target, exit_code and may_remove are for an operator's command: see help(cluster.spawn)"
 
 
 def cluster(
@@ -99,45 +95,33 @@ class Cluster:
         self.keeps_folder = False  # even if nothing has failed
         self.losses: list[Lost] = []
         self._out = out
-        self._consumers: dict[str, BlockingConsumer | SystemConsumer] = {}
-        self._numbers = itertools.count(1)
+        self._numbers = itertools.count(1)  # for the names of programs
         for sentence in self._checked.about_services:
             Plain().line(sentence)
         self._open()
 
     def _open(self) -> None:
-        with start_cluster(self._checked, self._out, Owner.this_process()) as self._folder:
-            self._closed = False
-            self._differences = LoggedDifferences(self._folder.nodes)
-            self._differences_told = 0
-            answer = self._location = ask(self._folder, {"do": "where", "host": "client-1"})
-            self.namesrv: str = ";".join(answer["name_servers"])
-            self.brokers: str = ",".join(answer["brokers"])
-            self._endpoints: str = answer["endpoints"]
-            self.clients: tuple[str, ...] = tuple(answer["clients"])
-            self._pid = int(answer["pid"])
-            self.environment: dict[str, str] = answer["environment"]
-            self._sends_for_tests: bool = answer["sends"]
-            self._can_empty: bool = answer["empties"]
-            self._wires = ClientThread(self._folder, self.clients[0], answer["name_servers"])
-            if more_topics := [topic for topic in self.topics if topic != self.plan.load.topic]:
-                ask(self._folder, {"do": "topics", "names": more_topics})
-            with contextlib.suppress(PlanError):  # reset() then starts new nodes
-                ask(self._folder, {"do": "remember"})
-            self._begin_recording()
+        self._process = BackgroundProcess(self._checked, self.topics, self._out)
+        location = self._process.location
+        self.namesrv = ";".join(location.name_servers)
+        self.brokers = ",".join(location.brokers)
+        self.clients = tuple(location.clients)
+        self.environment = location.environment
+        self._own_clients = ClientsOfTest(self._process, self._ask, self._note_sent)
+        self._begin_recording()
 
     def _begin_recording(self) -> None:
-        answer = ask(self._folder, {"do": "record"})
-        self.began_ns = int(answer["start_ns"])  # times in `story` and on the report page are counted from here
-        self.recording = ApplicationRecording(answer, self._ask, has_topics=bool(self.topics))
-        self._faults, self._programs = self.recording.faults, self.recording.programs
+        start = self._ask(BeginRecording())
+        self.began_ns = start.start_ns  # times in `story` and on the report page are counted from here
+        self.recording = ApplicationRecording(start, self._ask, has_topics=bool(self.topics))
         self.reporter = Reporter(
-            self._folder, self.recording, self.habits, next(iter(self.topics), self.plan.load.topic)
+            self._process.folder, self.recording, self.habits, next(iter(self.topics), self.plan.load.topic)
         )
-        self._experiment = Experiment(self._folder, self._ask, self._location, self.reporter)
+        self._experiment = Experiment(self._process.folder, self._ask, self._process.location, self.reporter)
+        self._faults = FaultsOfTest(self._process, self.recording, self._experiment)
+        self._spawner = Spawner(self._process, self.recording, self._experiment, self._numbers)
         self.resume_s = max(RESUME_MIN_S, self.recording.recovery_s)  # for a program to go on after a healing
         self.redelivery_s = self.recording.redelivery_s  # for which the messages of a dead consumer may wait
-        self._healed_ns = 0  # when all faults were last healed
         self._followed = ""  # the topic of `follow`
         self._key_patterns: dict[str, str | None] = {}  # by topic, as the test has given them to `messages`
 
@@ -146,7 +130,7 @@ class Cluster:
     @property
     def folder(self) -> Path:
         """The folder with the configuration, the logs and the stores of all nodes, and with the output of programs."""
-        return self._folder.path
+        return self._process.folder.path
 
     @property
     def report(self) -> Path | None:
@@ -161,9 +145,9 @@ class Cluster:
     @property
     def endpoints(self) -> str:
         """The addresses of the proxies, as gRPC clients take them. Raises PlanError if the cluster has no proxy."""
-        if not self._endpoints:
+        if not self._process.location.endpoints:
             raise PlanError(f"the cluster has no proxy: {product_of(self.plan).proxy_advice()}")
-        return self._endpoints
+        return self._process.location.endpoints
 
     def spawn(
         self,
@@ -196,33 +180,14 @@ class Cluster:
         Raises PlanError.
         """
         has_pattern = acknowledged is not None or handled is not None
-        is_command = target is not None or (self._experiment.is_under_load and not has_pattern)
-        if (is_command and has_pattern) or (not is_command and (exit_code, may_remove) != (0, "nothing")):
-            raise PlanError("target, exit_code and may_remove are for an operator's command: see help(cluster.spawn)")
-        folder = Path.cwd() if cwd is None else Path(cwd).absolute()
-        environment = {"PYTHONUNBUFFERED": "1", **os.environ, **self.environment, **(env or {})}
-        if not any(environment.get(name) for name in ("LC_ALL", "LC_CTYPE", "LANG")):
-            environment["LC_CTYPE"] = "C.UTF-8"  # otherwise Java prints "?" for each Chinese character
-        if is_command:
-            environment["PATH"] = os.pathsep.join([self._ask({"do": "tools"})["folder"], environment.get("PATH", "")])
-        command: dict[str, Any] = {
-            "argv": command_of(program, arguments, folder, environment.get("PATH")),
-            "host": host or self.clients[0],
-            "env": environment,
-            "cwd": str(folder),
-            "supervision": supervision,
-        }
-        number = next(self._numbers)  # makes the names unique, since each program has its own output file
-        name = f"{name_of(program, arguments, folder)}-{number}"
-        if is_command:
-            run = [program if os.sep not in os.fspath(program) else command["argv"][0], *arguments]
-            command["step"] = self._experiment.command_step(run, target, exit_code, may_remove)
-        if not is_command or env or cwd is not None:
-            self._experiment.note_unplanned(f"it ran the program {name}{' with env or cwd' if is_command else ''}")
-        self._programs.append(Program(self._folder, name, command, acknowledged, handled))
-        if topic is not None:
-            self.recording.named_topics[name] = topic
-        return self._programs[-1]
+        launch = Launch(program, arguments, host or self.clients[0], self.environment, env or {}, cwd, supervision)
+        if target is not None or (self.is_under_load and not has_pattern):
+            if has_pattern:
+                raise PlanError(ONLY_FOR_COMMANDS)
+            return self._spawner.start_command(launch, target, exit_code, may_remove)
+        if (exit_code, may_remove) != (0, "nothing"):
+            raise PlanError(ONLY_FOR_COMMANDS)
+        return self._spawner.start_program(launch, acknowledged, handled, topic)
 
     def load(self, rate: int | None = None, *, idle: bool = False) -> Load:
         """Start the lab's own producers and consumers on the first topic, as a plan's table [load] describes them, or
@@ -245,7 +210,7 @@ class Cluster:
             self._experiment.finish_programs(self, topics, {**self._key_patterns, "": key}, resume_within)
         self.keeps_folder = True
         verdict = self._experiment.judge(self.plan.judge.remove, self._out)
-        self._note_all_healed()  # by the drain, even if the block of a fault has not ended yet
+        self._faults.note_all_healed()  # by the drain, even if the block of a fault has not ended yet
         return verdict
 
     def node(self, word: str) -> Node:
@@ -269,7 +234,7 @@ class Cluster:
         ``topics``, from when it exists. Returns whether it exists now."""
         self._followed = self.reporter.topic = topic
         self._experiment.note_unplanned(f"its faults went by the leaders of the topic {topic}")
-        return bool(self._ask({"do": "follow", "topic": topic})["exists"])
+        return self._ask(FollowTopic(topic)).exists
 
     def fault(self, spec: str, *programs: Program) -> Fault:
         """Inject a fault now, in the notation of `lab faults`: kill:leader, partition:halves, destroy:master, …
@@ -280,63 +245,21 @@ class Cluster:
         Raises PlanError if the notation is wrong, UnprovenError if the cluster's state does not prove that the fault
         took effect.
         """
-        self._experiment.refuse_after_verdict()
-        may_mean_workers = self._experiment.has_load and not any(not one.ended for one in self._programs)
-        if not programs and not may_mean_workers and (client_fault := split_client_fault(spec)):
-            spec, programs = client_fault[0], self._programs_on(client_fault[1], client_fault[0])
-        if any(program not in self._programs for program in programs):
-            raise PlanError("after the fault, name programs that spawn() of this cluster has returned")
-        action, asked_ns = checked_action(spec) if programs else "", time.monotonic_ns()
-        if action == PARTITION:
-            spec = isolation_of([program.host for program in programs])
-        self._experiment.note_fault(spec)
-        if action in ("", PARTITION):
-            answer = self._ask({"do": "hurt", "fault": spec})
-        else:
-            names = list(dict.fromkeys(program.name for program in programs))
-            answer = self._ask({"do": "hurt-programs", "fault": action, "names": names})
-            for program in programs:
-                if program.name in answer["killed"]:
-                    program.note_kill()
-        return self._injected_fault(answer, programs, asked_ns)
+        return self._faults.inject(spec, programs)
 
     def arm(self, spec: str) -> ArmedFault:
         """Let a fault wait for its moment, as ``kill:that-node,when=log:elected`` does, and return as soon as the lab
         watches for that moment. Raises PlanError if the notation is wrong."""
-        self._experiment.refuse_after_verdict()
-        asked_ns = time.monotonic_ns()
-        self._experiment.note_fault(spec)
-        fault_id = self._ask({"do": "arm", "fault": spec})["id"]
-        armed = ArmedFault(lambda: self._injected_fault(self._ask({"do": "armed", "id": fault_id}), (), asked_ns))
-        self._experiment.armed.append(armed)
-        return armed
-
-    def _injected_fault(self, answer: Mapping[str, Any], programs: Sequence[Program], asked_ns: int) -> Fault:
-        """Return the fault of an answer to an injection. Raises UnprovenError if it is not proven."""
-        done = answer["done"].replace(f"{self.folder}/", "")
-        times = FaultTimes(answer["id"], answer["spec"], done, answer["lasts"], answer["t_ns"])
-        times.programs, times.asked_ns = tuple(program.name for program in programs), asked_ns
-        times.hit = Hit.CLIENTS if programs else Hit[answer.get("hit", Hit.BROKERS.name)]
-        times.misses_replicas = answer.get("misses_replicas", False)
-        if not (times.lasts or answer.get("is_open", True)):  # an armed fault that `heal` has met
-            times.healed_ns = self._healed_ns or time.monotonic_ns()
-        self._faults.append(times)
-        if not answer["proven"]:
-            raise UnprovenError(f"the fault is not proven to have taken effect: {answer['said']}")
-        return Fault(self._folder, times, self._note_healing, answer["targets"])
+        return self._faults.arm(spec)
 
     def play(self, faults: Sequence[AimedFault], producer: Program, consumers: Sequence[Program]) -> FaultPlay:
         """Begin to inject and heal the faults of a plan. The programs need a `Supervision`."""
-        return FaultPlay(self._ask, self._faults, faults, producer, consumers)
+        return FaultPlay(self._ask, self.recording.faults, faults, producer, consumers)
 
     def heal(self) -> None:
         """Heal all open faults, the newest first. Raises UnprovenError if the cluster's state does not prove that they
         are healed."""
-        answer = self._ask({"do": "heal"})
-        self._note_all_healed()
-        self._note_healing()
-        if not answer["proven"]:
-            raise UnprovenError(answer.get("no_effect", f"not all faults are proven to be healed: {answer['said']}"))
+        self._faults.heal_all()
 
     def messages(self, topic: str, *, key: str | None = None) -> Messages:
         """Return the messages of a topic. ``key`` is a regular expression that finds the key in a message's body."""
@@ -361,9 +284,7 @@ class Cluster:
 
     def producer(self, group: str = "brokerlab-test") -> BlockingProducer | SystemProducer:
         """Return a producer for the test's own code."""
-        if self._sends_for_tests:
-            return SystemProducer(self._ask, self._note_sent)
-        return BlockingProducer(self._wires, group, self._note_sent)
+        return self._own_clients.producer(group)
 
     def consumer(
         self, topic: str, group: str | None = None, expression: str = "*"
@@ -375,21 +296,7 @@ class Cluster:
         group, and filter by ``expression``. Raises PlanError if the group already consumes another topic or expression
         here.
         """
-        if self._sends_for_tests and expression != SystemConsumer.expression:
-            raise PlanError("consumer() takes no expression on this system: spawn() a program with its library")
-        group = group or f"brokerlab-test-{topic}"
-        consumer = self._consumers.get(group)
-        if consumer is None or consumer.closed:
-            consumer = self._consumers[group] = (
-                SystemConsumer(self._ask, topic)
-                if self._sends_for_tests
-                else BlockingConsumer(self._wires, topic, group, expression)
-            )
-        if (consumer.topic, consumer.expression) != (topic, expression):
-            raise PlanError(
-                f"{group} consumes {consumer.topic} ({consumer.expression}): close that consumer, or use another group"
-            )
-        return consumer
+        return self._own_clients.consumer(topic, group or f"brokerlab-test-{topic}", expression)
 
     def nodes(
         self, *, role: str | None = None, partition: int | None = None, own_words: bool = False
@@ -401,34 +308,26 @@ class Cluster:
         the first topic; without it, a broker that leads any is a master. With ``own_words``, master and slave are
         called as the system calls them. Raises PlanError for a role or a partition that the cluster does not have.
         """
-        status = self._ask({"do": "status"})
+        status = self._ask(GetStatus())
         return node_roles(self._checked.topology, status, role, partition, own_words=own_words)
 
     def store_doubts(self) -> list[str]:
         """Return a sentence for each power cut or other fault of a store that may have missed the messages of the first
         topic, because the system keeps them elsewhere. This may end all nodes, so call it last."""
-        doubts: list[str] = self._ask({"do": "stores"})["doubts"]
-        return doubts
+        return self._ask(ExamineStores()).doubts
 
     def new_differences(self) -> list[str]:
         """Return a sentence for each call since the last time that our nodes have served, and that Apache's would
         refuse, ignore or delay. Those that nobody has asked for become warnings at the end of the `with` block."""
-        texts = self._differences.read()[self._differences_told :]
-        self._differences_told += len(texts)
-        return texts
+        return self._process.new_differences()
 
     # --- for explanations
 
     def habits(self, *topics: str, programs: Sequence[Program] = ()) -> dict[str, list[str]]:
         """Return, by the kinds of `Habit`, what the connections of these programs, or of all, show about these topics,
         or about all of the test. Nothing if the cluster is gone."""
-        names = [program.name for program in programs]
-        keys = [key[:200] for program in self._programs for key in list(program.times)[:SAMPLE_KEYS]]
         topics = topics or (*self.topics, self._followed, *(reading.topic for reading in self.recording.readings))
-        try:
-            return self._ask({"do": "habits", "topics": topics, "keys": keys[: 2 * SAMPLE_KEYS], "programs": names})
-        except LabError:
-            return {kind: [] for kind in HABIT_KINDS}
+        return self.recording.ask_habits(topics, programs)
 
     def handling_advice(self, programs: Sequence[Program], missing: Sequence[str], keys: Sequence[str]) -> list[str]:
         """Return sentences about why these consumers may have left some of the keys unhandled."""
@@ -458,30 +357,27 @@ class Cluster:
         They are also restarted after a warning about a difference from Apache's nodes, since they give each only once.
         """
         self.end_programs()
-        for consumer in self._consumers.values():  # an open consumer would take messages of the next test
-            with contextlib.suppress(LabError, CommandFailed, TimeoutError):
-                consumer.close()
+        self._own_clients.close_consumers()
         self._experiment.close()
         has_run = self._experiment.has_load or self._experiment.verdict is not None
-        is_used_up = self._experiment.has_used_up_cluster or any(one.lasts for one in self._faults)
-        if is_used_up or self._differences.read() or not self._restore():
+        is_used_up = self._experiment.has_used_up_cluster or any(one.lasts for one in self.recording.faults)
+        if is_used_up or self._process.has_differences() or not self._restore():
             self.close()
             self.keeps_folder = self.keeps_folder and not has_run  # that was for the judged run
             self._open()
-        self._consumers.clear()
         self._begin_recording()
 
     def refuse_unnoticed(self) -> None:
         """Raise ProgramError if a program has failed and the test has not asked how it ended. Otherwise a test would
         pass although its service has crashed."""
-        for program in self._programs:
+        for program in self.recording.programs:
             if not self.failed and (problem := program.unnoticed):
                 self.failed = True
                 raise ProgramError(problem)
 
     def end_programs(self) -> None:
         """Kill every program that still runs. One that a fault has killed is not started again."""
-        for program in self._programs:
+        for program in self.recording.programs:
             if program.running or program.killed or not program.ended:
                 program.kill()
 
@@ -494,26 +390,15 @@ class Cluster:
     def close(self) -> None:
         """Stop the cluster and all programs. The folder is deleted unless something has `failed`. A second call does
         nothing."""
-        if self._closed:
+        if self._process.is_stopped:
             return
-        self._closed = True
-        self._differences.read()  # while the logs exist
-        self._wires.close()
+        self._own_clients.close()
         self._experiment.close()
-        with contextlib.suppress(LabError):  # it may have been stopped already, for example by `lab down`
-            ask(self._folder, {"do": "down"})
-        wait_for_end(self._pid)
-        reap()
-        for program in self._programs:
+        self._process.stop()
+        for program in self.recording.programs:
             program.forget()
         if not (self.failed or self.keeps_folder):
-            shutil.rmtree(self.folder, ignore_errors=True)
-            latest = self._out / LATEST
-            if latest.is_symlink() and not latest.exists():
-                latest.unlink(missing_ok=True)
-            with contextlib.suppress(OSError):  # there may be folders of other clusters
-                self.folder.parent.rmdir()
-                self._out.rmdir()
+            self._process.delete_folder()
         warn_of(self.new_differences())
 
     def __enter__(self) -> Self:
@@ -532,60 +417,31 @@ class Cluster:
     def _restore(self) -> bool:
         """Heal and empty the running cluster; return whether that succeeded. A message left over from this test could
         otherwise be taken for a message of the next test that has the same key."""
-        if not self._can_empty:
+        if not self._process.location.empties:
             return False
         topics = self.topics or (self.plan.load.topic,)
         try:
             self.heal()
-            self._ask({"do": "empty", "names": list(dict.fromkeys([self.plan.load.topic, *topics]))})
+            self._ask(EmptyTopics(list(dict.fromkeys([self.plan.load.topic, *topics]))))
             return not any(self.messages(topic).read() for topic in topics)
         except LabError as error:
             Plain().line(f"The cluster could not be emptied, so it gets new nodes: {error}")
             return False
 
-    def _programs_on(self, hosts: Sequence[str], action: str) -> tuple[Program, ...]:
-        """Return the programs that run on these hosts. Raises PlanError if one of them has none."""
-        programs = tuple(program for program in self._programs if program.host in hosts and not program.ended)
-        if idle := [host for host in hosts if all(program.host != host for program in programs)]:
-            raise PlanError(
-                f"{idle[0]} is not a host on which a program runs: name the program, fault({action!r}, app)"
-            )
-        return programs
-
     def _handled_keys(self) -> Collection[str]:
-        return handled_counts([program for program in self._programs if program.is_consumer])
+        return handled_counts([program for program in self.recording.programs if program.is_consumer])
 
     def _standstill(self, name: str) -> str:
-        """Wait for a program that a fault has interrupted to acknowledge a further key, and say so if it does not. One
-        whose last key the test has waited for may have done its work."""
-        program = next((program for program in self._programs if program.name == name), None)
-        wait = None if program is None else await_interrupted_producer(program, self._faults, self.resume_s)
-        if wait is None:
-            return ""
-        self.note(wait)
-        return (
-            f"{interrupted_send(wait, self._faults).text}. It was sending when the fault began, so it may hang. If it "
-            "has only done its work, call its stop() before lost(), or wait_for() its last line"
-        )
-
-    def _note_all_healed(self) -> None:
-        self._healed_ns = time.monotonic_ns()
-        for fault in self._faults:
-            fault.healed_ns = fault.healed_ns or self._healed_ns
-
-    def _note_healing(self) -> None:
-        for program in self._programs:
-            program.note_healing()
+        return standstill_text(self.recording, name, self.resume_s)
 
     def _note_sent(self, texts: Sequence[str]) -> None:
         self._experiment.note_unplanned("its own code sent messages")
         for text in texts:
             self.recording.sent_ns.setdefault(text, time.monotonic_ns())
 
-    def _ask(self, command: Mapping[str, Any]) -> dict[str, Any]:
-        if self._closed:
-            raise PlanError("the cluster was closed")
-        return ask(self._folder, command)
+    def _ask(self, request: Request[AnswerT]) -> AnswerT:
+        """Send a request to the present background process, which `reset` may replace."""
+        return self._process.ask(request)
 
     def _explain(self, topic: str, lost: Sequence[str], checked: Sequence[str]) -> Lost:
         return self._record_loss(lost, self.reporter.explain_loss(topic, lost, len(checked)))

@@ -2,10 +2,11 @@
 
 import os
 import random
-from typing import Any, Final
+from typing import Final
 
 from checkers.cluster_state.state import isolation_texts
 from lab.cluster.processes.machines import Machines
+from lab.control.cluster_requests import ClusterStatus, HostLocation, NodeStatus
 from lab.run.live_state import cuts_between_living, log_end
 from lab.run.local_infrastructure import LocalInfrastructure
 from lab.run.node_watch import USUAL_LOG_FILES
@@ -17,7 +18,6 @@ from nemesis.targets import resolve
 from nemesis.waiting import roles_for
 from nemesis.world import Role, RoleReport
 
-Answer = dict[str, Any]
 SHARED_HOSTS: Final = (
     "the hosts share their processes and folders with this machine: `mqshutdown` on one of them stops the brokers of "
     "all and your own, and programs of `lab exec` outlive `lab down` (`lab doctor` says why)"
@@ -31,7 +31,7 @@ def check_host(cluster: TestCluster, host: str) -> None:
         raise ValueError(f"no host is called {host}; known: {', '.join(names)}")
 
 
-async def describe_host(cluster: TestCluster, host: str) -> Answer:
+async def describe_host(cluster: TestCluster, host: str) -> HostLocation:
     """Return what is needed to enter a host, and what a program there needs to know of the cluster."""
     check_host(cluster, host)
     process_folder = f"/proc/{os.getpid()}"
@@ -39,26 +39,26 @@ async def describe_host(cluster: TestCluster, host: str) -> Answer:
     brokers = [cluster.address_of(node) for node in cluster.topology.brokers]
     environment = program_variables(cluster)
     machines = _machines(cluster)
-    return {
-        "namespace": f"{process_folder}/fd/{cluster.hosts.fd(host)}",
-        "user": f"{process_folder}/ns/user",
-        "init": None if machines is None else await machines.init_pid(host),
-        "warnings": _sharing_warnings(machines),
-        "name_servers": list(name_server_addresses(cluster)),
-        "brokers": brokers,
-        "endpoints": environment.get("ROCKETMQ_ENDPOINTS", ""),
-        "environment": environment,
-        "has_routes": abilities.routes is not None,
-        "sends": abilities.sending is not None,
-        "empties": abilities.emptying is not None,
-        "clients": list(cluster.topology.clients),
-        "nodes": list(cluster.topology.nodes),
-        "log_files": list(cluster.system.declaration.log_files or USUAL_LOG_FILES),
-        "pid": os.getpid(),
-    }
+    return HostLocation(
+        namespace=f"{process_folder}/fd/{cluster.hosts.fd(host)}",
+        user=f"{process_folder}/ns/user",
+        init=None if machines is None else await machines.init_pid(host),
+        warnings=_sharing_warnings(machines),
+        name_servers=list(name_server_addresses(cluster)),
+        brokers=brokers,
+        endpoints=environment.get("ROCKETMQ_ENDPOINTS", ""),
+        environment=environment,
+        has_routes=abilities.routes is not None,
+        sends=abilities.sending is not None,
+        empties=abilities.emptying is not None,
+        clients=list(cluster.topology.clients),
+        nodes=list(cluster.topology.nodes),
+        log_files=list(cluster.system.declaration.log_files or USUAL_LOG_FILES),
+        pid=os.getpid(),
+    )
 
 
-async def describe_nodes(cluster: TestCluster) -> Answer:
+async def describe_nodes(cluster: TestCluster) -> ClusterStatus:
     """Return the state and the role of each node, how cuts isolate it, and the system's words for the roles."""
     reports = await cluster.roles.reports()
     words = cluster.system.declaration.words
@@ -67,18 +67,20 @@ async def describe_nodes(cluster: TestCluster) -> Answer:
         titles = dict.fromkeys(titles, cluster.topology.broker_role)
     clients = cluster.topology.clients
     living = [name for name, report in reports.items() if name not in clients and report.running]
-    answer: Answer = {
-        "nodes": [_node_row(cluster, name, report) for name, report in reports.items() if name not in clients],
-        "clients": list(clients),
-        "own_words": titles,
-        "isolated": isolation_texts(cuts_between_living(cluster), living, clients),
-    }
+    status = ClusterStatus(
+        folder=str(cluster.folder.path),
+        nodes=[_node_status(cluster, name, report) for name, report in reports.items() if name not in clients],
+        clients=list(clients),
+        own_words=titles,
+        isolated=isolation_texts(cuts_between_living(cluster), living, clients),
+    )
     if cluster.system.abilities.routes is None:  # else the screen agrees with the name servers, which say master
-        answer |= {"titles": titles, "term": words.term}
-    return answer
+        status.titles = titles
+        status.term = words.term
+    return status
 
 
-async def find_node(cluster: TestCluster, word: str) -> Answer:
+async def find_node(cluster: TestCluster, word: str) -> NodeStatus:
     """Return the name, role, state and address of the one node that a word such as "leader" means now.
 
     It waits for an election as a fault does. Raises ValueError if the word means no node, or several.
@@ -91,21 +93,21 @@ async def find_node(cluster: TestCluster, word: str) -> Answer:
     nodes = [name for name in names if name in cluster.topology.nodes]
     if len(nodes) != 1:
         raise ValueError(f"{word} means {', '.join(nodes) or 'no node'}; name one node")
-    return _node_row(cluster, nodes[0], reports[nodes[0]])
+    return _node_status(cluster, nodes[0], reports[nodes[0]])
 
 
-def _node_row(cluster: TestCluster, name: str, report: RoleReport) -> Answer:
-    """Return a node's entry in the answer to the command ``status``: its role, state, address, epoch and log end."""
-    return {
-        "node": name,
-        "role": report.kind if report.role is Role.OTHER else report.role.value,
-        "state": cluster.supervisor.state(name).value,
-        "address": cluster.address_of(name),
-        "epoch": report.epoch,
-        "kind": report.kind,
-        "groups": {part.group: part.role.value for part in report.parts},
-        "end": log_end(cluster.roles.last.get(name, {})),
-    }
+def _node_status(cluster: TestCluster, name: str, report: RoleReport) -> NodeStatus:
+    """Return a node's role, state, address, epoch and log end."""
+    return NodeStatus(
+        node=name,
+        role=report.kind if report.role is Role.OTHER else report.role.value,
+        state=cluster.supervisor.state(name).value,
+        address=cluster.address_of(name),
+        epoch=report.epoch,
+        kind=report.kind,
+        groups={part.group: part.role.value for part in report.parts},
+        end=log_end(cluster.roles.last.get(name, {})),
+    )
 
 
 def _machines(cluster: TestCluster) -> Machines | None:

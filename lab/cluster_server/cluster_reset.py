@@ -1,8 +1,8 @@
 """Empties a running background cluster between two tests, through its system's ability ``emptying``."""
 
 import asyncio
-from collections.abc import Collection, Mapping
-from typing import Any, Final
+from collections.abc import Collection
+from typing import Final
 
 from lab.cluster_server.masters import Masters
 from lab.run.testcluster import TestCluster
@@ -20,12 +20,11 @@ class ClusterReset:
         self._masters = masters
         self._is_remembered = False
 
-    async def remember(self, command: Mapping[str, Any]) -> dict[str, Any]:
+    async def remember(self) -> None:
         """Let the system note what its newly started cluster has."""
         if emptying := self._cluster.system.abilities.emptying:
             await emptying.remember(await self._leaders())
             self._is_remembered = True
-        return {}
 
     async def empty(self, created: Collection[str], topics: Collection[str]) -> None:
         """Delete what was added since the start and the ``created`` topics of the lab, and create ``topics`` again."""
@@ -36,7 +35,7 @@ class ClusterReset:
             if cluster.supervisor.state(node) not in (NodeState.RUNNING, NodeState.ABSENT):  # a spare is absent
                 raise LeverError(f"{node} does not run")
         await emptying.delete_topics(await self._leaders(), created)
-        await self._masters.create_topics({"names": topics})
+        await self._masters.create_topics(topics)
         await self._leaders()
 
     async def _leaders(self) -> list[str]:

@@ -6,87 +6,77 @@ user's terminal.
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from checkers.text.passwords import command_secrets, masked_program_arguments, masked_text, secrets_in
-from lab.cluster_server.driven_faults import Answer, DrivenFaults
+from lab.cluster_server.driven_faults import DrivenFaults
+from lab.control.fault_requests import BeginExec, BegunStep, EndExec, FindTools, Injection, Tools
+from lab.control.program_requests import CommandStep, GetProgram, ProgramState, StartedProgram, StartProgram
 from lab.plans.planfile import plan_tables
+from lab.programs.hosted_programs import HostedPrograms
 from lab.run.host_commands import OUTPUT_BYTES
 from lab.run.program_variables import invocation
 from lab.run.testcluster import TestCluster
 from nemesis.command import TARGET_HOST, literal_arguments
-from nemesis.command_lever import Command, CommandResult, Removal
+from nemesis.command_lever import Command, CommandResult
 
-Handler = Callable[[Mapping[str, Any]], Awaitable[Answer]]
 POLL_S: Final = 0.02
 SHELLS: Final = ("sh", "bash", "dash", "zsh", "fish")
 
 
 class DrivenCommands:
-    """The commands of one cluster. ``start`` and ``state`` are the handlers that start and observe hosted programs."""
+    """The commands of one cluster."""
 
-    def __init__(
-        self, cluster: TestCluster, faults: Callable[[], DrivenFaults], start: Handler, state: Handler
-    ) -> None:
+    def __init__(self, cluster: TestCluster, faults: Callable[[], DrivenFaults], programs: HostedPrograms) -> None:
         self._cluster = cluster
         self._faults = faults
-        self._start = start
-        self._state = state
+        self._programs = programs
         self._exit_codes: dict[str, asyncio.Future[int]] = {}  # of `lab exec`, by the id of the step
-        self._recordings: dict[str, asyncio.Task[Answer]] = {}  # of `spawn`, by the name of the program
+        self._recordings: dict[str, asyncio.Task[Injection]] = {}  # of `spawn`, by the name of the program
 
-    async def spawn(self, request: Mapping[str, Any]) -> Answer:
-        """Start a program as an operator's command, and return the answer of the command ``start``.
-
-        It is recorded as a step of the run until it ends. The request's ``step`` has the words for a plan: ``run``,
-        ``target``, ``exit_code`` and ``may_remove``.
-        """
-        step = request["step"]
-        command = Command(
-            argv=tuple(step["run"]),
-            host=str(request["host"]),
-            exit_code=step["exit_code"],
-            may_remove=Removal(step["may_remove"]),
-        )
-        started: asyncio.Future[Answer] = asyncio.get_running_loop().create_future()
+    async def spawn(self, request: StartProgram, step: CommandStep) -> StartedProgram:
+        """Start a program as an operator's command. It is recorded as a step of the run until it ends."""
+        command = Command(argv=step.run, host=request.host, exit_code=step.exit_code, may_remove=step.may_remove)
+        started: asyncio.Future[StartedProgram] = asyncio.get_running_loop().create_future()
 
         async def run(step_id: str, target_node: str) -> CommandResult:
             """Start the program for the step's target node, and return its result when it has ended."""
             call = invocation(self._cluster, command.argv, target_node)
             host = target_node if command.host == TARGET_HOST else command.host
-            argv = [request["argv"][0], *call.argv[1:]]  # the test has looked the program up
-            process = {"argv": argv, "host": host, "env": {**call.variables, **request["env"]}, "is_command": True}
-            answer = await self._start({**request, **process})
-            started.set_result(answer)
-            state = await self._await_exit(request)
-            return self._masked_result(
-                call.argv, host, state.get("code"), state.get("signal") or "", Path(answer["output"])
-            )
+            argv = [request.argv[0], *call.argv[1:]]  # the test has looked the program up
+            environment = {**call.variables, **request.env}
+            program = await self._programs.start(replace(request, argv=argv, host=host, env=environment))
+            started.set_result(program)
+            state = await self._await_exit(request.name)
+            return self._masked_result(call.argv, host, state.code, state.signal or "", Path(program.output))
 
-        any_target = self._cluster.topology.brokers[0] if step["target"] else ""
+        any_target = self._cluster.topology.brokers[0] if step.target else ""
         invocation(self._cluster, command.argv, any_target)  # refuses unknown variables before the step begins
-        _, recording = await self._faults().begin_command(command, step["target"], run)
-        await asyncio.wait({started, recording}, return_when=asyncio.FIRST_COMPLETED)
+        _, recording = await self._faults().begin_command(command, step.target, run)
+        outcomes: set[asyncio.Future[Any]] = {started, recording}
+        await asyncio.wait(outcomes, return_when=asyncio.FIRST_COMPLETED)
         if not started.done():
-            raise ValueError(f"the command was not started: {recording.result()['said']}")
-        self._recordings[str(request["name"])] = recording
+            raise ValueError(f"the command was not started: {recording.result().said}")
+        self._recordings[request.name] = recording
         return started.result()
 
-    async def state(self, request: Mapping[str, Any]) -> Answer:
+    async def state(self, request: GetProgram) -> ProgramState:
         """Return the state of a hosted program. The end of a command is told only when it is recorded, so that what
         the test does next comes after it in the history and in the plan."""
-        state = await self._state(request)
-        if not state["running"] and (recording := self._recordings.get(str(request["name"]))):
+        state = self._programs.state(request.name)
+        if not state.running and (recording := self._recordings.get(request.name)):
             await asyncio.wait({recording})
         return state
 
-    async def begin_exec(self, request: Mapping[str, Any]) -> Answer:
+    async def begin_exec(self, request: BeginExec) -> BegunStep:
         """Record that `lab exec` is about to run ``argv`` on a ``host``; return the ``id`` for `end_exec`. The person
         sees how it ends, so every exit code is accepted."""
-        argv = [str(word) for word in request["argv"]]
-        host = str(request["host"])
+        argv = request.argv
+        host = request.host
         exit_code: asyncio.Future[int] = asyncio.get_running_loop().create_future()
 
         async def run(step_id: str, target_node: str) -> CommandResult:
@@ -98,43 +88,41 @@ class DrivenCommands:
         self._exit_codes[step_id] = exit_code
         if os.path.basename(argv[0]) in SHELLS and all(word.startswith("-") for word in argv[1:]):
             self._faults().unplanned.append(f"the lab does not know what was typed into `lab exec {host} {argv[0]}`")
-        return {"id": step_id}
+        return BegunStep(step_id)
 
-    async def end_exec(self, request: Mapping[str, Any]) -> Answer:
+    async def end_exec(self, request: EndExec) -> None:
         """Record the exit ``code`` of the command with this ``id``, or the negative number of its signal, and whether
         it ``has_read_input``."""
         faults = self._faults()
-        step_id = str(request["id"])
-        code = int(request["code"])
+        step_id = request.id
+        code = request.code
         exit_code = self._exit_codes.pop(step_id, None)
         if exit_code is None or exit_code.done():
-            return {}
+            return
         exit_code.set_result(code)
-        if request.get("has_read_input"):
+        if request.has_read_input:
             faults.unplanned.append(f"the command {step_id} has read its standard input, and that of a plan has none")
         if code < 0:
             faults.unplanned.append(f"the command {step_id} was ended by a signal")
         else:
             faults.schedule.note_exit_code(step_id, code)
         await faults.await_injection(step_id)
-        return {}
 
-    async def find_tools(self, request: Mapping[str, Any]) -> Answer:
+    async def find_tools(self, request: FindTools) -> Tools:
         """Return the ``folder`` with the vendor's tools of the release under test, for the beginning of PATH."""
         commands = self._cluster.commands
-        return {"folder": "" if commands is None else commands.search_path().partition(os.pathsep)[0]}
+        return Tools("" if commands is None else commands.search_path().partition(os.pathsep)[0])
 
-    async def _await_exit(self, request: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Wait until a hosted program has ended, and return its last state; an empty one if it still runs when the
-        drain begins."""
+    async def _await_exit(self, name: str) -> ProgramState:
+        """Wait until a hosted program has ended or the drain begins, and return its state then."""
 
-        async def last_state() -> Answer:
+        async def last_state() -> ProgramState:
             """Poll the program until it has ended, and return its state then."""
-            while (state := await self._state(request))["running"]:  # noqa: ASYNC110 - it has no event here
+            while (state := self._programs.state(name)).running:  # noqa: ASYNC110 - it has no event here
                 await asyncio.sleep(POLL_S)
             return state
 
-        return await self._faults().unless_load_ends(last_state()) or {}
+        return await self._faults().unless_load_ends(last_state()) or ProgramState(running=True)
 
     def _masked_result(
         self, argv: Sequence[str], host: str, exit_code: int | None, signal: str, output: Path | None

@@ -2,12 +2,15 @@
 
 import asyncio
 import dataclasses
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar
+
+from msgspec.structs import asdict, replace
 
 from checkers.text.passwords import masked_text
 from lab.cluster_server.fault_reach import FaultReach, proof_text
-from lab.errors import SetupError
+from lab.control.fault_requests import FaultEvent, Healing, Injection
+from lab.errors import PlanError, SetupError
 from lab.generator.driven_schedule import DrivenSchedule
 from lab.generator.faults import FaultPlan
 from lab.plan_checks.driven_promise import refuse_weakening_rolls
@@ -26,7 +29,6 @@ from nemesis.effects import Effect
 from nemesis.fault import Fault, Record, Verified
 from nemesis.world import World
 
-Answer = dict[str, Any]
 Result = TypeVar("Result")
 RunCommand = Callable[[str, str], Awaitable[CommandResult]]
 """Takes the id of a step and its target node, and returns when the command has ended."""
@@ -65,7 +67,7 @@ class DrivenFaults:
         self._count = 0
         self._made_faults: dict[str, Fault] = {}  # by id, until they are injected
         self._injected_ns: dict[str, int] = {}  # of the faults that can be healed now
-        self._injections: dict[str, asyncio.Task[Answer]] = {}
+        self._injections: dict[str, asyncio.Task[Injection]] = {}
         self._idle_count = 0
         self._idle_id = ""  # of the step that keeps the load idle now; only `resume_load` heals it
         self._world = self._attach_commands(cluster.world(journal.now))
@@ -113,11 +115,11 @@ class DrivenFaults:
 
     # --- commands
 
-    async def inject(self, spec: str) -> Answer:
+    async def inject(self, spec: str) -> Injection:
         """Inject a fault in the notation of `lab faults`, and return when it is proven or has failed."""
         return await self._begin_injection(await self._checked_fault(_refuse_command_step(spec)))
 
-    async def arm(self, spec: str) -> Answer:
+    async def arm(self, spec: str) -> Injection:
         """Start a fault that waits for a trigger, such as a log line, and return its id as soon as it is waiting.
 
         If it has struck or failed before that, the result of the injection is returned.
@@ -131,9 +133,11 @@ class DrivenFaults:
             waiting.cancel()
         if injection.done():
             return injection.result()
-        return {"id": fault.id, "said": f"{fault.id} {masked_text(spec)}: armed"}
+        return Injection(id=fault.id, said=f"{fault.id} {masked_text(spec)}: armed")
 
-    async def begin_command(self, command: Command, target: str, run: RunCommand) -> tuple[str, asyncio.Task[Answer]]:
+    async def begin_command(
+        self, command: Command, target: str, run: RunCommand
+    ) -> tuple[str, asyncio.Task[Injection]]:
         """Begin the step of an operator's command that ``run`` carries out. Returns its id, and the task that records
         it. ``target`` is a word for one node, or empty."""
         fault = await self._checked_fault(f"command:{target}" if target else "command")
@@ -154,27 +158,27 @@ class DrivenFaults:
             ending.cancel()
             draining.cancel()
 
-    async def await_injection(self, fault_id: str) -> Answer:
+    async def await_injection(self, fault_id: str) -> Injection:
         """Wait until the fault with this id has struck or failed, and return the result, with ``is_open`` set if it is
         not healed yet. Raises ValueError for an unknown id."""
         if fault_id not in self._injections:
             raise ValueError(f"no armed fault is called {fault_id}")
-        return {**await self._injections[fault_id], "is_open": fault_id in self.scheduler.open}
+        return replace(await self._injections[fault_id], is_open=fault_id in self.scheduler.open)
 
-    async def inject_made(self, fault: Fault) -> Answer:
+    async def inject_made(self, fault: Fault) -> Injection:
         """Inject a ready-made fault object, and return the answer for the user. It is for faults of users' programs,
         which cannot be built from a fault's text."""
         planned = FaultPlan(self._next_id(), f"{fault.kind}:{fault.asked}", 0, None)
         self._made_faults[planned.id] = fault
         return self._injection_answer(planned.spec, await self._record_injection(planned))
 
-    async def heal(self, fault_id: str | None) -> Answer:
+    async def heal(self, fault_id: str | None) -> Healing:
         """Heal one fault, or all that have struck, the newest first."""
         open_faults = [
             open_id for open_id in self.scheduler.open if open_id in self._injected_ns and open_id != self._idle_id
         ]
         if fault_id is not None and fault_id not in open_faults:
-            return {"error": f"no open fault is called {fault_id}; open: {', '.join(open_faults) or 'none'}"}
+            raise PlanError(f"no open fault is called {fault_id}; open: {', '.join(open_faults) or 'none'}")
         await self._look()
         chosen = open_faults if fault_id is None else [fault_id]
         healed = [await self._heal_now(open_id) for open_id in reversed(chosen)]
@@ -250,12 +254,12 @@ class DrivenFaults:
         self._idle_count += 1
         return f"{IDLE}-{self._idle_count}"
 
-    def _begin_injection(self, fault: FaultPlan) -> asyncio.Task[Answer]:
+    def _begin_injection(self, fault: FaultPlan) -> asyncio.Task[Injection]:
         """Start the task that injects a fault, and keep it under the fault's id for `await_injection`."""
         task = self._injections[fault.id] = asyncio.ensure_future(self._inject(fault))
         return task
 
-    async def _inject(self, fault: FaultPlan) -> Answer:
+    async def _inject(self, fault: FaultPlan) -> Injection:
         """Inject a fault, and return the answer for the user.
 
         Without load, a promotion is followed at once by the replacement of destroyed nodes.
@@ -264,7 +268,8 @@ class DrivenFaults:
         if record.kind == "promote" and self._load is None:  # under load, that follows the plan's replace_after
             await self._cluster.operator.replace_destroyed(self.scheduler.open)
         answer = self._injection_answer(masked_text(fault.spec), record)
-        return {**answer, **self.reach.of_injection(fault.spec, record)}
+        reach = self.reach.of_injection(fault.spec, record)
+        return replace(answer, hit=reach.hit.name, misses_replicas=reach.misses_replicas)
 
     async def _record_injection(self, fault: FaultPlan) -> Record:
         """Inject a fault, add it to the schedule from which the repeating plan is written, and return its record."""
@@ -304,17 +309,17 @@ class DrivenFaults:
         if self._load is not None:
             self._load.note_healing(record)
 
-    def _injection_answer(self, spec: str, record: Record) -> Answer:
+    def _injection_answer(self, spec: str, record: Record) -> Injection:
         """Return the answer to a command that has injected a fault: a line for the user, whether it is proven, and its
         values."""
-        return {
-            "said": f"{record.id} {spec}: {record.done} ({proof_text(record)})",
-            "proven": record.verified is Verified.TRUE,
-            "spec": spec,
-            **self._fault_values(record),
-        }
+        return Injection(
+            said=f"{record.id} {spec}: {record.done} ({proof_text(record)})",
+            proven=record.verified is Verified.TRUE,
+            spec=spec,
+            **asdict(self._fault_event(record)),
+        )
 
-    def healing_answer(self, records: list[Record]) -> Answer:
+    def healing_answer(self, records: list[Record]) -> Healing:
         """Return the answer to a command that has ended with these records of healings."""
         lines = [f"{record.id}: {record.done} ({proof_text(record)})" for record in records]
         no_effects = [
@@ -322,22 +327,22 @@ class DrivenFaults:
             for record in records
             if record.no_effect
         ]
-        return {
-            "said": "\n".join(lines + no_effects) or "nothing to heal",
-            "proven": all(record.verified is Verified.TRUE for record in records) and not no_effects,
-            **({"no_effect": "; ".join(no_effects)} if no_effects else {}),
-            "healed": [self._fault_values(record) for record in records],
-        }
+        return Healing(
+            said="\n".join(lines + no_effects) or "nothing to heal",
+            proven=all(record.verified is Verified.TRUE for record in records) and not no_effects,
+            no_effect="; ".join(no_effects),
+            healed=[self._fault_event(record) for record in records],
+        )
 
-    def _fault_values(self, record: Record) -> Mapping[str, Any]:
+    def _fault_event(self, record: Record) -> FaultEvent:
         """Return what a test needs to know of an injection or a healing. The time is of the monotonic clock."""
-        return {
-            "id": record.id,
-            "done": record.done,
-            "targets": list(record.targets),
-            "lasts": record.permanent,
-            "t_ns": self._journal.start_ns + record.t_done_ns,
-        }
+        return FaultEvent(
+            id=record.id,
+            done=record.done,
+            targets=list(record.targets),
+            lasts=record.permanent,
+            t_ns=self._journal.start_ns + record.t_done_ns,
+        )
 
 
 def _refuse_command_step(spec: str) -> str:

@@ -2,14 +2,15 @@
 
 import contextlib
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Sequence
 from types import TracebackType
-from typing import Any, Final, Self
+from typing import Final, Self
 
+from lab.control.load_requests import AwaitRecovery, CountSends, Drain, StartLoad, StopLoad
+from lab.control.request import Ask
 from lab.errors import LabError, UnprovenError
 from lab.show import Show
 
-Ask = Callable[[Mapping[str, Any]], dict[str, Any]]
 WAIT_S: Final = 60.0
 POLL_S: Final = 0.05
 COUNT_LAG_S: Final = 0.3
@@ -24,7 +25,7 @@ class Load:
     @property
     def acknowledged(self) -> int:
         """How many sends were acknowledged so far. The clients report that four times a second."""
-        return int(self._ask({"do": "sends"})["acknowledged"])
+        return self._ask(CountSends()).acknowledged
 
     def wait(self, seconds: float = 0.0, *, acknowledged: int = 0, timeout: float = WAIT_S) -> None:
         """Let the load run for so many seconds, and until so many more sends are acknowledged. Raises UnprovenError if
@@ -43,17 +44,17 @@ class Load:
     def wait_for_recovery(self) -> None:
         """Wait as a plan's key ``await_recovery`` does: until no send fails any more, consumers get messages, and all
         replicas have caught up. Raises UnprovenError if that takes longer than the system may need."""
-        if not self._ask({"do": "recovery"})["has_recovered"]:
+        if not self._ask(AwaitRecovery()).has_recovered:
             raise UnprovenError("the cluster has not recovered in time; judge() tells what is wrong")
 
     def stop(self) -> None:
         """Let the producers be idle; the consumers go on. If all faults are healed, this first waits until the cluster
         acknowledges sends again, or has had its time for that."""
-        self._ask({"do": "stop-load"})
+        self._ask(StopLoad())
 
     def resume(self) -> None:
         """Let the producers send again."""
-        self._ask({"do": "load"})
+        self._ask(StartLoad())
 
     def __enter__(self) -> Self:
         return self
@@ -65,7 +66,7 @@ class Load:
             self.stop()
         elif isinstance(error, Exception):
             with contextlib.suppress(LabError):  # the test's own error is the one to report
-                self._ask({"do": "load", "idle": True})
+                self._ask(StartLoad(idle=True))
 
 
 def drain_cluster(ask: Ask, show: Show, unplanned: Sequence[str] = ()) -> dict[str, int]:
@@ -76,10 +77,9 @@ def drain_cluster(ask: Ask, show: Show, unplanned: Sequence[str] = ()) -> dict[s
     recording could not be completed.
     """
     while True:
-        answer = ask({"do": "drain", "unplanned": list(unplanned)})
-        for line in answer["lines"]:
+        answer = ask(Drain(tuple(unplanned)))
+        for line in answer.lines:
             show.line(line)
-        if answer["is_over"]:
-            sizes: dict[str, int] = answer["sizes"]
-            return sizes
-        show.progress(answer["progress"])
+        if answer.is_over:
+            return answer.sizes
+        show.progress(answer.progress)

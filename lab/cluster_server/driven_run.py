@@ -3,14 +3,15 @@
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Any, Final
 
 from msgspec.structs import replace
 
 from checkers.history.meta import Gates
 from checkers.safe_files import replace_file
-from lab.cluster_server.driven_faults import Answer, DrivenFaults
+from lab.cluster_server.driven_faults import DrivenFaults
+from lab.control.load_requests import Drain, DrainProgress, LoadStarted, Recovery, SendCount, StartLoad
 from lab.errors import LabError, PlanError, SetupError
 from lab.finished_runs.unplanned import write_unplanned
 from lab.generator.threads import threads_of
@@ -63,7 +64,7 @@ class DrivenRun:
     def prepare_workers(self) -> None:
         """Fork the process that will fork the client workers. Call this before there is an event loop or a thread."""
         cluster = self._cluster
-        log_workers(cluster.folder.log, forked=not cluster.plan.simulated)
+        log_workers(cluster.folder.log)
         late_clients = ClientsFactory(lambda host: cluster.system.clients(lambda _: None).make(host))
         self._pool.prepare(worker_specs(cluster, self.recording, late_clients, 2 * LONGEST_LOAD_S * NS_PER_S))
 
@@ -113,33 +114,32 @@ class DrivenRun:
 
     # --- the load
 
-    async def begin_load(self, command: Mapping[str, Any]) -> Answer:
+    async def begin_load(self, request: StartLoad) -> LoadStarted:
         """Start the load, or resume it. Returns when enough sends for a first fault are acknowledged, or at once if the
-        load begins ``idle``. ``rate`` replaces that of the plan, and ``command`` is what the user has typed."""
+        load begins idle."""
         self.refuse_after_drain()
         self._refuse_after_failure()
-        rate = command.get("rate")
+        rate = request.rate
         if self._load is None:
             refuse_weakening_rolls(self._cluster.plan, self.faults.schedule.steps())
             with self._noting_failed_start():
-                await self._start_load(rate, str(command.get("command", "")), is_idle=bool(command.get("idle")))
+                await self._start_load(rate, request.command, is_idle=request.idle)
         elif rate not in (None, self._cluster.plan.load.rate):
             raise PlanError(f"the load has begun with rate={self._cluster.plan.load.rate}, and a run has one rate")
-        if command.get("idle"):
+        if request.idle:
             await self.faults.stop_load()
         else:
             await self.faults.resume_load()
             await self._await_first_sends()
-        return {"lines": self._show.take_lines()}
+        return LoadStarted(self._show.take_lines())
 
-    async def stop_load(self, command: Mapping[str, Any]) -> Answer:
+    async def stop_load(self) -> None:
         """Let the load be idle, after it has shown whether the cluster recovers from the last healing."""
         if not self.has_drained:
             await self._await_gates()
             await self.faults.stop_load()
-        return {}
 
-    async def await_recovery(self, command: Mapping[str, Any]) -> Answer:
+    async def await_recovery(self) -> Recovery:
         """Wait until all clients are served and all replicas have caught up, and return whether that came in time.
 
         The wait is also recorded for the plan that will repeat the experiment.
@@ -149,11 +149,11 @@ class DrivenRun:
         service = ServiceWatch(self._cluster, self._pool.progress.values, load.report_operator, self._pool.is_idle)
         has_recovered = await service.recovery(load.clock)
         self.faults.schedule.note_recovery(self.recording.journal.now())
-        return {"has_recovered": has_recovered}
+        return Recovery(has_recovered)
 
-    async def count_sends(self, command: Mapping[str, Any]) -> Answer:
+    async def count_sends(self) -> SendCount:
         """Return how many sends were acknowledged so far."""
-        return {"acknowledged": self._required_load().acknowledged()}
+        return SendCount(self._required_load().acknowledged())
 
     async def _start_load(self, rate: int | None, typed_command: str, *, is_idle: bool) -> None:
         """Start the lab's clients for the first time: record the meta event, fork the workers, and let them begin.
@@ -268,20 +268,20 @@ class DrivenRun:
 
     # --- the drain
 
-    async def drain(self, command: Mapping[str, Any]) -> Answer:
+    async def drain(self, request: Drain) -> DrainProgress:
         """Begin the drain unless it has begun, and return its new lines of progress, and whether it ``is_over``. Raises
-        the error that has ended it. ``unplanned`` says what the caller has done that no plan can say."""
+        the error that has ended it."""
         drain = self._begin_drain()
-        self._unplanned = list(dict.fromkeys([*self._unplanned, *command.get("unplanned", ())]))
+        self._unplanned = list(dict.fromkeys([*self._unplanned, *request.unplanned]))
         await asyncio.wait({drain}, timeout=DRAIN_POLL_S)
         if drain.done():
             self._write_plan(drain.result())
-        return {
-            "lines": self._show.take_lines(),
-            "progress": self._show.state,
-            "is_over": drain.done(),
-            "sizes": self.recording.sizes,
-        }
+        return DrainProgress(
+            lines=self._show.take_lines(),
+            progress=self._show.state,
+            is_over=drain.done(),
+            sizes=dict(self.recording.sizes),
+        )
 
     def _begin_drain(self) -> asyncio.Task[int]:
         """Start the drain unless it has begun, and return its task."""

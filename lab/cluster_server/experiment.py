@@ -6,13 +6,18 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from checkers.programs.observations import Obstacle
 from checkers.programs.standstill import RESUME_MIN_S
-from lab.cluster_server.driven_load import Ask, Load, drain_cluster
+from lab.cluster_server.driven_load import Load, drain_cluster
 from lab.cluster_server.node_logs import ExpectedLine, Node, NodeLog, expected_line
 from lab.cluster_server.single_fault import ArmedFault
+from lab.control.cluster_requests import FindNode, HostLocation
+from lab.control.fault_requests import Disarm
+from lab.control.load_requests import StartLoad
+from lab.control.program_requests import CommandStep
+from lab.control.request import Ask
 from lab.errors import PlanError, ProgramError, UnprovenError
 from lab.finished_runs.unplanned import write_unplanned
 from lab.programs.application_report import test_and_command
@@ -34,13 +39,13 @@ RATES: Final = range(1, 100_001)
 
 
 class Experiment:
-    """One recording of a background cluster. ``location`` is the cluster's answer to the command ``where``."""
+    """One recording of a background cluster."""
 
-    def __init__(self, folder: RunDir, ask: Ask, location: Mapping[str, Any], reporter: Reporter) -> None:
+    def __init__(self, folder: RunDir, ask: Ask, location: HostLocation, reporter: Reporter) -> None:
         self._reporter = reporter
         self._folder = folder
         self._ask = ask
-        self._logs = {node: NodeLog(node, folder.node(node), location["log_files"]) for node in location["nodes"]}
+        self._logs = {node: NodeLog(node, folder.node(node), location.log_files) for node in location.nodes}
         self._nodes_from_logs: set[str] = set()
         self._unplanned: list[str] = []
         self._sizes: Mapping[str, int] | None = None  # of the journals, after the drain
@@ -68,14 +73,14 @@ class Experiment:
             raise PlanError(f"rate={rate!r}: write the sends a second, from {RATES[0]} to {RATES[-1]:,}")
         self.refuse_after_verdict()
         self.has_load = self._reporter.has_load = True
-        self._ask({"do": "load", "rate": rate, "idle": idle, "command": test_and_command()[1]})
+        self._ask(StartLoad(rate=rate, idle=bool(idle), command=test_and_command()[1]))
         return Load(self._ask)
 
     def node(self, word: str) -> Node:
         """Return the node that a name or a word such as "leader" means now; see `Cluster.node`."""
-        row = self._ask({"do": "node", "word": word})
-        role = row["role"] if row["state"] == "running" else row["state"]
-        return Node(name=row["node"], role=role, address=row["address"], log=self._logs[row["node"]])
+        status = self._ask(FindNode(str(word)))
+        role = status.role if status.is_running else status.state
+        return Node(name=status.node, role=role, address=status.address, log=self._logs[status.node])
 
     def expect_log(
         self, text: str, nodes: Sequence[str | Node], timeout: float
@@ -87,7 +92,7 @@ class Experiment:
 
     def command_step(
         self, run: Sequence[object], target: str | Node | None, exit_code: int | None, may_remove: str
-    ) -> dict[str, Any]:
+    ) -> CommandStep:
         """Return the keys with which a plan describes an operator's command: ``run``, ``target``, ``exit_code`` and
         ``may_remove``.
 
@@ -99,12 +104,12 @@ class Experiment:
         self._has_commands = True
         if target is not None:
             self.note_fault(f"command:{target}")
-        return {
-            "run": literal_arguments(words) if target is None else words,
-            "target": str(target or ""),
-            "exit_code": exit_code,
-            "may_remove": may_remove,
-        }
+        return CommandStep(
+            run=literal_arguments(words) if target is None else words,
+            target=str(target or ""),
+            exit_code=exit_code,
+            may_remove=Removal(may_remove),
+        )
 
     def note_fault(self, spec: str) -> None:
         """Mark the run as not repeatable by a plan if this fault names a node that the test took from a log line.
@@ -175,7 +180,7 @@ class Experiment:
         The programs must go on after these faults, too. The history has those that are not proven.
         """
         if self.armed:
-            self._ask({"do": "disarm"})
+            self._ask(Disarm())
         for armed in self.armed:
             with contextlib.suppress(UnprovenError):
                 armed.wait()

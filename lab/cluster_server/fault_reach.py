@@ -1,7 +1,8 @@
 """What the faults of a background cluster have hit, and how far they are proven."""
 
 from collections.abc import Sequence
-from typing import Any, Final
+from dataclasses import dataclass
+from typing import Final
 
 import msgspec
 
@@ -20,6 +21,14 @@ SEEN: Final = ("service", "reaction", AT_KILL, AT_RESTART)
 """What the user's process gets of a fault's evidence."""
 
 
+@dataclass(frozen=True, slots=True)
+class Reach:
+    """What an injection has hit, with the meaning of these fields in `FaultTimes`."""
+
+    hit: Hit = Hit.BROKERS
+    misses_replicas: bool = False
+
+
 class FaultReach:
     """Takes the record of each injection. ``store_faults`` has those of stores, each with its targets."""
 
@@ -28,8 +37,8 @@ class FaultReach:
         self._may_have_moved_replicas = False
         self.store_faults: list[tuple[str, Sequence[str]]] = []
 
-    def of_injection(self, spec: str, record: Record) -> dict[str, Any]:
-        """Note an injection, and return what it has hit, as `FaultTimes` has it."""
+    def of_injection(self, spec: str, record: Record) -> Reach:
+        """Note an injection, and return what it has hit."""
         effects = effects_of(spec)
         if record.kind in STORE_FAULTS:
             self.store_faults.append((spec, record.targets))
@@ -42,6 +51,7 @@ class FaultReach:
         """Note an injection or a healing that has just ended, and return it for the user's process. ``start_ns`` is the
         beginning of the history on the machine's monotonic clock."""
         spec, is_healing = f"{record.kind}:{record.asked}", record.action is Action.HEAL
+        reach = Reach() if is_healing else self.of_injection(spec, record)
         return Half(
             id=record.id,
             spec=masked_text(spec.removesuffix(":")),
@@ -54,20 +64,21 @@ class FaultReach:
             doubt=_doubt_about(masked_text(spec), record),
             seen={key: record.evidence[key] for key in SEEN if key in record.evidence},
             windows_ns=tuple((start_ns + begin_ns, start_ns + end_ns) for begin_ns, end_ns in _windows_of(record)),
-            **({} if is_healing else self.of_injection(spec, record)),
+            hit=reach.hit.name,
+            misses_replicas=reach.misses_replicas,
         )
 
-    def _reach_of(self, effects: Effects, targets: Sequence[str]) -> dict[str, Any]:
+    def _reach_of(self, effects: Effects, targets: Sequence[str]) -> Reach:
         topology, is_cut = self._cluster.topology, effects.has(Effect.CUTS_NETWORK)
         brokers = set(topology.brokers)
         idle = brokers.difference(*map(self._cluster.roles.replicas, topology.groups))
         is_operation = effects.has(Effect.PROMOTES, Effect.ALTERS_TOPIC)
         hits_brokers = (is_cut or not brokers.isdisjoint(targets)) and not is_operation
         may_reach_others = is_cut or self._may_have_moved_replicas or effects.has(Effect.RESTARTS_PROCESS)
-        return {
-            "hit": (Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER).name,
-            "misses_replicas": hits_brokers and idle.issuperset(targets) and not may_reach_others,
-        }
+        return Reach(
+            hit=Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER,
+            misses_replicas=hits_brokers and idle.issuperset(targets) and not may_reach_others,
+        )
 
 
 def proof_text(record: Record) -> str:

@@ -10,10 +10,11 @@ import os
 import resource
 import signal
 import sys
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, NoReturn
+from collections.abc import Callable, Sequence
+from typing import Final, NoReturn
 
 from lab.cluster.kernel.netns import CLONE_NEWNET, CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWUSER, setns
+from lab.control.cluster_requests import HostLocation
 from lab.errors import LabError, SetupError
 
 PASSED_ON: Final = frozenset(
@@ -26,15 +27,15 @@ NOT_EXECUTABLE: Final = 126
 NOT_FOUND: Final = 127
 
 
-def run_on_host(host: str, location: Mapping[str, Any], command: Sequence[str]) -> NoReturn:
-    """Run the command in the current folder, on the host that ``location`` (the answer to `where`) describes, and exit
+def run_on_host(host: str, location: HostLocation, command: Sequence[str]) -> NoReturn:
+    """Run the command in the current folder, on the host that ``location`` describes, and exit
     as it does. This process must have only one thread. Raises SetupError."""
     try:
         folder = os.getcwd()
         _enter(location)
     except OSError as error:
         raise SetupError(f"{host} cannot be entered: {error}") from None
-    if location.get("init") is None:
+    if location.init is None:
         _execute(host, command)
     try:
         os.chdir(folder)
@@ -57,7 +58,7 @@ def run_on_host(host: str, location: Mapping[str, Any], command: Sequence[str]) 
 
 
 def run_and_report(
-    host: str, location: Mapping[str, Any], command: Sequence[str], report: Callable[[int], object]
+    host: str, location: HostLocation, command: Sequence[str], report: Callable[[int], object]
 ) -> NoReturn:
     """Do the same, and before the exit call ``report`` with the command's exit code, or the negative number of its
     signal. That happens outside the host, where the cluster's folder may be hidden."""
@@ -73,12 +74,12 @@ def run_and_report(
     _exit_with(code)
 
 
-def _enter(location: Mapping[str, Any]) -> None:
+def _enter(location: HostLocation) -> None:
     """Move this process into the host's namespaces. A cluster that was started without root has a user namespace of
     its own, and its hosts can be entered only from within that."""
-    paths = {} if os.path.samefile(location["user"], "/proc/self/ns/user") else {CLONE_NEWUSER: location["user"]}
-    paths[CLONE_NEWNET] = location["namespace"]
-    if (init := location.get("init")) is not None:
+    paths = {} if os.path.samefile(location.user, "/proc/self/ns/user") else {CLONE_NEWUSER: location.user}
+    paths[CLONE_NEWNET] = location.namespace
+    if (init := location.init) is not None:
         paths |= {CLONE_NEWPID: f"/proc/{init}/ns/pid", CLONE_NEWNS: f"/proc/{init}/ns/mnt"}
     descriptors = {kind: os.open(path, os.O_RDONLY) for kind, path in paths.items()}
     for kind, descriptor in descriptors.items():

@@ -1,9 +1,9 @@
 """What the background process knows of the topics of its cluster, beyond what the brokers say at present."""
 
 from collections.abc import Collection, Sequence
-from typing import Any
 
 from lab.cluster_server.stored_topics import described_topics, is_known, read_topic
+from lab.control.topic_requests import TopicRead
 from lab.run.testcluster import TestCluster
 
 
@@ -48,14 +48,14 @@ class KnownTopics:
             self._seen.update(topics)
             self._incomplete |= {name: reason for name, reason in topics.items() if reason}
 
-    async def read(self, topic: str, open_faults: Sequence[str], *, whole: bool) -> dict[str, Any]:
-        """Return the result of `read_topic`, with what is known from earlier times. ``removes_unseen`` is set if
-        consumers remove messages, and the system cannot tell whether any has."""
+    async def read(self, topic: str, open_faults: Sequence[str], *, whole: bool) -> TopicRead:
+        """Return the result of `read_topic`, with what is known from earlier times."""
         answer = await read_topic(self._cluster, {*self.created, *self._seen}, topic, open_faults, whole=whole)
         abilities = self._cluster.system.abilities
-        answer["removes_unseen"] = abilities.consuming_removes and abilities.describe_topics is None
+        answer.removes_unseen = abilities.consuming_removes and abilities.describe_topics is None
         await self.look()  # after the read, since a consumer may have begun during it
-        return answer | {"final": self._incomplete[topic]} if topic in self._incomplete else answer
+        answer.final = self._incomplete.get(topic, answer.final)
+        return answer
 
     def incomplete(self) -> list[str]:
         """Return the topics that cannot be read completely, although they may be deleted by now."""

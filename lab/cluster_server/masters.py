@@ -2,8 +2,8 @@
 
 import asyncio
 import time
-from collections.abc import Mapping
-from typing import Any, Final
+from collections.abc import Iterable, Mapping
+from typing import Final
 
 from lab.plans.topology import Group
 from lab.run.testcluster import TestCluster
@@ -58,19 +58,18 @@ class Masters:
         serving = [(_serving_masters_of(cluster, group, views), group) for group in groups]
         return [leading[0].node if leading else group.nodes[0] for leading, group in serving], reasons
 
-    async def create_topics(self, command: Mapping[str, Any]) -> dict[str, Any]:
+    async def create_topics(self, topics: Iterable[str], queues: int | None = None) -> None:
         """Create topics on every master, and wait until every name server knows them. Raises LeverError."""
         cluster, deadline = self._cluster, time.monotonic() + TOPIC_S
         routes, groups = cluster.system.abilities.routes, cluster.topology.groups
-        queues = int(command.get("queues", cluster.plan.load.queues))
-        for topic in command["names"]:
+        queues = queues or cluster.plan.load.queues
+        for topic in topics:
             for group in {group.nodes: group for group in groups}.values():  # partitions share their brokers
-                while refusal := await self._create_topic(group, str(topic), queues):
+                while refusal := await self._create_topic(group, topic, queues):
                     await self._wait(deadline, f"the topic {topic} was not accepted: {refusal}")
             for namesrv in cluster.topology.namesrvs:
-                while routes and not await routes.topic_known(namesrv, str(topic), len(cluster.topology.groups)):
+                while routes and not await routes.topic_known(namesrv, topic, len(cluster.topology.groups)):
                     await self._wait(deadline, f"{namesrv} did not learn the route of {topic}")
-        return {"made": list(command["names"])}
 
     async def _create_topic(self, group: Group, topic: str, queues: int) -> str:
         leading = _serving_masters_of(self._cluster, group, await self._cluster.roles.ask_all())

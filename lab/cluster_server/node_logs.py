@@ -7,10 +7,11 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from lab.cluster.privileges.permissions import regular_files
 from lab.cluster.processes.log_tails import LogTails
+from lab.control.cluster_requests import ClusterStatus
 from lab.errors import PlanError, UnprovenError
 from lab.plans.topology import Topology
 from nemesis.log_pattern import LogPattern
@@ -107,24 +108,24 @@ class Node:
 
 
 def node_roles(
-    topology: Topology, status: Mapping[str, Any], role: str | None, partition: int | None, *, own_words: bool
+    topology: Topology, status: ClusterStatus, role: str | None, partition: int | None, *, own_words: bool
 ) -> dict[str, str]:
     """Return by name the role of each running node, such as "master", and the state of each other one.
 
-    ``status`` is the cluster's answer to the command of that name. ``role`` selects a kind of node, and ``partition``
-    the group whose roles count. With ``own_words`` the roles are in the system's words. Raises PlanError.
+    ``role`` selects a kind of node, and ``partition`` the group whose roles count. With ``own_words`` the roles are in
+    the system's words. Raises PlanError.
     """
     if role is not None and role not in topology.roles:
         raise PlanError(f"the cluster has no role {role!r}; it has {', '.join(topology.roles)}")
     if partition is not None and partition not in range(len(topology.groups)):
         raise PlanError(f"the cluster has no partition {partition!r}; it has 0 to {len(topology.groups) - 1}")
-    titles = status["own_words"] if own_words else {}
+    titles = status.own_words if own_words else {}
     roles = {}
-    for node in status["nodes"]:
-        word = node["role"] if partition is None else node["groups"].get(topology.groups[partition].name)
-        is_selected = node["kind"] == role if role else node["role"] != "proxy"
+    for node in status.nodes:
+        word = node.role if partition is None else node.groups.get(topology.groups[partition].name)
+        is_selected = node.kind == role if role else node.role != "proxy"
         if word is not None and is_selected:
-            roles[node["node"]] = titles.get(word, word) if node["state"] == "running" else node["state"]
+            roles[node.node] = titles.get(word, word) if node.is_running else node.state
     return roles
 
 

@@ -8,9 +8,7 @@ import json
 import os
 import signal
 import socket
-from collections.abc import Awaitable, Callable, Collection, Mapping
-from dataclasses import asdict, replace
-from functools import partial
+from collections.abc import Collection
 from pathlib import Path
 from typing import Any, Final
 
@@ -18,34 +16,25 @@ import msgspec
 
 from checkers.text.passwords import masked_text, secrets_in
 from lab.cluster.cleanup.manifest import start_ticks
-from lab.cluster_server.cluster_queries import check_host, describe_host, describe_nodes, find_node
-from lab.cluster_server.cluster_reset import ClusterReset
-from lab.cluster_server.control_socket import LINE_MAX, OF_LOAD, peer_uid, short_path, takes_long
-from lab.cluster_server.driven_commands import DrivenCommands
-from lab.cluster_server.driven_run import DrivenRun
-from lab.cluster_server.known_topics import KnownTopics
-from lab.cluster_server.masters import Masters
-from lab.cluster_server.stored_topics import is_unknown, other_topics, send_message, store_doubts
+from lab.cluster_server.cluster_queries import check_host
+from lab.cluster_server.request_handlers import RequestHandlers
+from lab.control.cluster_requests import OpenSocket, StopCluster
+from lab.control.control_socket import LINE_MAX, peer_uid, short_path
+from lab.control.request import Failure, Request, decoded_request
 from lab.errors import LabBugError, LabError, SetupError
 from lab.plan_checks.checked_plan import check_tables
 from lab.plans.mistakes import Source
 from lab.plans.planfile import read_plan
-from lab.programs.hosted_programs import HostedPrograms
-from lab.programs.played_faults import PlayedFaults
 from lab.recording.rundir import RunDir
-from lab.run.fault_scheduler import FaultScheduler
 from lab.run.local_infrastructure import PRELOAD
 from lab.run.testcluster import TestCluster
-from lab.systems.interface.programs import ProgramGuide
 from lab.systems.registry import product_of
 from lab.workers.pool import WorkerPool
 from nemesis.catalogue import CatalogueError
 from nemesis.world import LeverError
 from nodes.pidfd import open_pidfd
 
-Answer = dict[str, Any]
-Handlers = Mapping[str, Callable[[Mapping[str, Any]], Awaitable[Answer]]]
-ENDS: Final[Answer] = {"error": "the cluster is stopping: it was taken down meanwhile"}
+STOPPING: Final = Failure("the cluster is stopping: it was taken down meanwhile")
 
 
 def serve_folder(path: Path, owner: str | None = None, may: Collection[str] = (), plan: Path | None = None) -> None:
@@ -69,65 +58,18 @@ def serve_folder(path: Path, owner: str | None = None, may: Collection[str] = ()
 
 
 class Server:
-    """Carries out commands that change the cluster one after the other, and queries at once."""
+    """Starts a cluster, passes the requests from its control socket to `RequestHandlers`, and stops it."""
 
     def __init__(
         self, cluster: TestCluster, folder: RunDir, owner: str | None = None, pool: WorkerPool | None = None
     ) -> None:
         self._cluster = cluster
-        self._topics = KnownTopics(cluster)
         self._folder = folder
         self._owner = owner
-        self._run = run = DrivenRun(cluster, pool or WorkerPool(cluster.clock), self._topics.look)
-        self._programs = HostedPrograms(cluster)
-        self._commands = DrivenCommands(cluster, lambda: run.faults, self._programs.start, self._programs.state)
-        self._masters = Masters(cluster)
-        self._reset = ClusterReset(cluster, self._masters)
-        self._played: PlayedFaults | None = None
         self._end = asyncio.Event()
-        self._change_lock = asyncio.Lock()
+        self._handlers = RequestHandlers(cluster, pool or WorkerPool(cluster.clock), self._end.set)
+        self._run = self._handlers.run
         self._running_commands: set[asyncio.Future[Any]] = set()
-        self._faults: Final[Handlers] = {
-            "hurt": lambda command: run.faults.inject(str(command["fault"])),
-            "arm": lambda command: run.faults.arm(str(command["fault"])),
-            "hurt-programs": self._inject_program_fault,
-            "play": self._play,
-            "exec": self._commands.begin_exec,
-        }
-        self._changes: Final[Handlers] = {
-            **self._faults,
-            "heal": self._heal,
-            "load": run.begin_load,
-            "recovery": run.await_recovery,
-            "stop-load": run.stop_load,
-            "start": self._start_program,
-            "end": self._programs.end,
-            "topics": self._create_topics,
-            "remember": self._reset.remember,
-            "empty": self._empty,
-            "follow": self._follow,
-            "stores": self._doubt_stores,
-            "record": self._restart_recording,
-        }
-        self._queries: Final[Handlers] = {
-            "status": lambda _: self._status(),
-            "where": lambda command: describe_host(cluster, str(command["host"])),
-            "node": lambda command: find_node(cluster, str(command["word"])),
-            "armed": lambda command: run.faults.await_injection(str(command["id"])),
-            "disarm": self._disarm,
-            "exec-end": self._commands.end_exec,
-            "tools": self._commands.find_tools,
-            "sends": run.count_sends,
-            "drain": run.drain,
-            "read": self._read,
-            "other-topics": self._other_topics,
-            "habits": self._programs.habits,
-            "pending": self._programs.pending,
-            "send": self._send,
-            "program": self._commands.state,
-            "playing": self._exchange_with_play,
-            "down": self._down,
-        }
 
     def prepare_workers(self) -> None:
         """Make a later load possible. Call this before there is an event loop or a thread."""
@@ -152,8 +94,7 @@ class Server:
                 await self._end.wait()
                 await self._cancel_running_commands()
         finally:
-            self._programs.close()
-            await self._run.close()
+            await self._handlers.close()
             await self._cluster.close()
             self._run.recording.journal.close()
             if watched is not None:
@@ -209,46 +150,40 @@ class Server:
             line = await reader.readline()
             if not line:
                 return
-            command: dict[str, Any] = {}
-            try:
-                _refuse_others(writer.get_extra_info("socket"))
-                command = json.loads(line)
-                if command.get("do") == "socket":
-                    self._send_host_socket(str(command["host"]), writer)
-                    return
-                answer = await self._run_command(command)
-            except (LabError, CatalogueError, LeverError, OSError, ValueError) as error:
-                answer = {"error": masked_text(str(error), secrets_in(command))}
-                if isinstance(error, SetupError) and command.get("do") in (*OF_LOAD, "sends"):
-                    answer["is_setup_error"] = True
-            except LabBugError as error:
-                answer = {"error": masked_text(str(error), secrets_in(command)), "is_lab_bug": True}
-            writer.write(json.dumps(answer).encode() + b"\n")
-            await writer.drain()
+            if (answer := await self._answer_to_line(line, writer)) is not None:
+                writer.write(json.dumps(msgspec.to_builtins(answer)).encode() + b"\n")
+                await writer.drain()
         finally:
             writer.close()
 
-    async def _run_command(self, command: Mapping[str, Any]) -> Answer:
-        if self._end.is_set() and command.get("do") != "down":
-            return ENDS
-        doing = asyncio.ensure_future(self._answer(command))
+    async def _answer_to_line(self, line: bytes, writer: asyncio.StreamWriter) -> object:
+        """Carry out the request in this line. Returns its answer or a `Failure`; None if the answer is sent already."""
+        value = {}
+        concerns_load = False
+        try:
+            _refuse_others(writer.get_extra_info("socket"))
+            value = json.loads(line)
+            request = decoded_request(value, [OpenSocket, *self._handlers.known])
+            concerns_load = request.concerns_load
+            if isinstance(request, OpenSocket):
+                self._send_host_socket(request.host, writer)
+                return None
+            return await self._answer_unless_stopped(request)
+        except (LabError, LabBugError, CatalogueError, LeverError, OSError, ValueError) as error:
+            return Failure(
+                masked_text(str(error), secrets_in(value)),
+                is_setup_error=concerns_load and isinstance(error, SetupError),
+                is_lab_bug=isinstance(error, LabBugError),
+            )
+
+    async def _answer_unless_stopped(self, request: Request[Any]) -> object:
+        if self._end.is_set() and not isinstance(request, StopCluster):
+            return STOPPING
+        doing = asyncio.ensure_future(self._handlers.answer(request))
         self._running_commands.add(doing)
         doing.add_done_callback(self._running_commands.discard)
         await asyncio.wait({doing})
-        return ENDS if doing.cancelled() else doing.result()
-
-    async def _answer(self, command: Mapping[str, Any]) -> Answer:
-        word = str(command.get("do"))
-        if word in self._queries:
-            return await self._queries[word](command)
-        if word in self._faults:
-            self._run.refuse_after_drain()
-        if takes_long(command):
-            return await self._changes[word](command)
-        if word in self._changes:
-            async with self._change_lock:
-                return await self._changes[word](command)
-        return {"error": f"unknown command {word!r}"}
+        return STOPPING if doing.cancelled() else doing.result()
 
     async def _cancel_running_commands(self) -> None:
         """Cancel running commands. A fault may wait for an election for a long time, and must not start a node after
@@ -264,111 +199,6 @@ class Server:
         host_socket = self._cluster.hosts.socket_in(host, socket.SOCK_STREAM)
         with host_socket, writer.get_extra_info("socket").dup() as link:
             socket.send_fds(link, [b"{}\n"], [host_socket.fileno()])
-
-    async def _start_program(self, command: Mapping[str, Any]) -> Answer:
-        """Start a user's program, or an operator's command if the request describes it as a ``step``."""
-        if "step" not in command:
-            return await self._programs.start(command)
-        self._run.refuse_after_drain()
-        return await self._commands.spawn(command)
-
-    async def _create_topics(self, command: Mapping[str, Any]) -> Answer:
-        answer = await self._masters.create_topics(command)
-        self._topics.created.update(answer["made"])
-        return answer
-
-    async def _empty(self, command: Mapping[str, Any]) -> Answer:
-        self._topics.follow_first()
-        await self._reset.empty({*self._topics.created, *command["names"]}, command["names"])
-        self._topics.reset(command["names"])
-        return {}
-
-    async def _follow(self, command: Mapping[str, Any]) -> Answer:
-        return {"exists": await self._topics.follow(str(command["topic"]))}
-
-    async def _read(self, command: Mapping[str, Any]) -> Answer:
-        return await self._topics.read(
-            str(command["topic"]), self._scheduler.open_specs, whole=bool(command.get("whole"))
-        )
-
-    async def _other_topics(self, command: Mapping[str, Any]) -> Answer:
-        known = {*self._topics.created, *self._topics.incomplete()}
-        return await other_topics(self._cluster, known, str(command["topic"]))
-
-    async def _send(self, command: Mapping[str, Any]) -> Answer:
-        """Send a test's message. A topic that does not exist is created at its first use."""
-        topic = str(command["topic"])
-        created = (*self._topics.created, self._cluster.plan.load.topic)
-        if topic not in created and await is_unknown(self._cluster, topic):
-            await self._create_topics({"names": [topic]})
-        return await send_message(self._cluster, command)
-
-    async def _doubt_stores(self, command: Mapping[str, Any]) -> Answer:
-        recording = self._run.recording
-
-        def record(evidence: object) -> None:
-            recording.record.note("stores", evidence)
-
-        recording.ignore_exits()  # the proof may stop all nodes
-        try:
-            return {"doubts": await store_doubts(self._cluster, self._run.faults.reach.store_faults, record)}
-        finally:
-            recording.follow_nodes()
-
-    @property
-    def _scheduler(self) -> FaultScheduler:
-        """That of a plan's faults, once they are played; until then that of single faults."""
-        return self._run.faults.scheduler if self._played is None else self._played.scheduler
-
-    async def _restart_recording(self, command: Mapping[str, Any]) -> Answer:
-        """Forget all recorded faults, since a test takes over the cluster in the state of its start. Returns when the
-        new recording begins, and the meta event that describes the cluster."""
-        meta = self._run.begin_recording()
-        self._programs.connections.close()
-        guide = guide_of() if (guide_of := self._cluster.system.abilities.guide) else ProgramGuide()
-        start_ns = self._run.recording.journal.start_ns
-        return {"start_ns": start_ns, "meta": meta, "guide": asdict(replace(guide, environment={}))}
-
-    async def _down(self, command: Mapping[str, Any]) -> Answer:
-        self._end.set()
-        return {"said": f"stopped; its folder stays: {self._folder.path}", "pid": os.getpid()}
-
-    async def _status(self) -> Answer:
-        return {
-            "folder": str(self._folder.path),
-            **await describe_nodes(self._cluster),
-            "faults": list(self._scheduler.open),
-            "broken": list(self._scheduler.open_specs),
-            **({"load": self._run.progress} if self._run.has_load else {}),
-        }
-
-    async def _play(self, command: Mapping[str, Any]) -> Answer:
-        """Begin the faults of a plan."""
-        journal = self._run.recording.journal
-        describe = partial(self._run.faults.reach.half_of, start_ns=journal.start_ns)
-        self._played = PlayedFaults(self._cluster, self._programs, journal, command, self._topics.look, describe)
-        self._running_commands.add(self._played.task)
-        return {}
-
-    async def _heal(self, command: Mapping[str, Any]) -> Answer:
-        if self._played is None:
-            return await self._run.faults.heal(command.get("id"))
-        await self._topics.look()
-        return self._run.faults.healing_answer(await self._played.scheduler.heal_all())
-
-    async def _disarm(self, command: Mapping[str, Any]) -> Answer:
-        await self._run.faults.end_waiting()
-        return {}
-
-    async def _exchange_with_play(self, command: Mapping[str, Any]) -> Answer:
-        if self._played is None:
-            return {"error": "no faults are being played"}
-        state: Answer = msgspec.to_builtins(self._played.exchange(command))
-        return state
-
-    async def _inject_program_fault(self, command: Mapping[str, Any]) -> Answer:
-        fault = self._programs.fault(str(command["fault"]), command["names"])
-        return {**await self._run.faults.inject_made(fault), "killed": fault.killed}
 
 
 def _private_socket(path: str) -> socket.socket:

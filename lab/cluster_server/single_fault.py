@@ -7,7 +7,8 @@ from types import TracebackType
 from typing import Self
 
 from checkers.programs.faults import FaultTimes
-from lab.cluster_server.control_socket import ask
+from lab.control.control_socket import ask
+from lab.control.fault_requests import Heal
 from lab.errors import LabError, PlanError, UnprovenError
 from lab.recording.rundir import RunDir
 
@@ -41,12 +42,12 @@ class Fault:
         in which no client gave up a request. A second call does nothing."""
         if self.times.lasts or self.times.healed_ns is not None:
             return
-        answer = ask(self._folder, {"do": "heal", "id": self.times.id})
+        answer = ask(self._folder, Heal(self.times.id))
         self.times.healed_ns = time.monotonic_ns()
         self._after_healing()
-        if not answer["proven"]:
-            unproven = f"{self.times.spec} is not proven to be healed: {answer['said']}"
-            raise UnprovenError(answer.get("no_effect", unproven))
+        if not answer.proven:
+            unproven = f"{self.times.spec} is not proven to be healed: {answer.said}"
+            raise UnprovenError(answer.no_effect or unproven)
 
     def __enter__(self) -> Self:
         return self

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.cluster.cleanup.manifest import Owner, clean
-from lab.cluster_server.control_socket import STOP_S
+from lab.control.control_socket import STOP_S
 from lab.errors import SetupError
 from lab.interpreter import python_command
 from lab.plan_checks.checked_plan import CheckedPlan

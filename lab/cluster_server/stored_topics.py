@@ -6,12 +6,14 @@ does above its high watermark.
 """
 
 import asyncio
-import base64
 import contextlib
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
+
+from msgspec.structs import replace
 
 from lab.cluster_server.masters import routed_leaders
+from lab.control.topic_requests import ReadMessage, SendMessage, SendOutcome, TopicNames, TopicRead
 from lab.run.store_evidence import SHORTEST_TEXT, evidence_of_bodies
 from lab.run.testcluster import TestCluster
 from lab.systems.interface.contract import (
@@ -36,35 +38,28 @@ GroupViews = Mapping[str, Sequence[View]]
 
 async def read_topic(
     cluster: TestCluster, created: Collection[str], topic: str, open_faults: Sequence[str] = (), *, whole: bool = True
-) -> dict[str, Any]:
-    """Return the ``messages`` of a topic, each as group, position, body in Base64, keys and further fields.
-
-    ``why`` has the reasons why they cannot be read now, and with ``whole``, ``doubts`` has those why further messages
-    may exist. ``missing`` is set if the cluster denies the topic, and ``created`` if that proves its loss; an unknown
-    topic may appear within ``appears_s``. ``patience_s`` is how long the system may take to recover, if it is healed,
-    and ``standstill_s`` how long a complete read may still grow. ``final`` says why no read can become complete.
-    ``is_recovering`` is set if the cluster is healed, and its nodes do not agree on a leader yet.
-    """
-    answer: dict[str, Any] = {"why": [], "doubts": [], "patience_s": 0, "standstill_s": 0, "appears_s": 0}
+) -> TopicRead:
+    """Read a topic once. ``created`` are the topics that are known to have existed. With ``whole``, the leaders are
+    also asked for messages that they do not show yet."""
     abilities = cluster.system.abilities
     if abilities.routes is None or abilities.not_yet_visible is None:
-        return answer | await _read_with_all_replicas(cluster, created, topic, open_faults)
+        return await _read_with_all_replicas(cluster, created, topic, open_faults)
     try:
-        return answer | await _read_from_leaders(cluster, topic, whole=whole)
+        return await _read_from_leaders(cluster, topic, whole=whole)
     except TopicUnknownError as failure:
-        return answer | {"why": [str(failure)], "missing": True, "created": False, "appears_s": NO_TOPIC_S}
+        return TopicRead(why=[str(failure)], missing=True, appears_s=NO_TOPIC_S)
     except TopicUnreadError as failure:
-        return answer | {"why": [str(failure)]}
+        return TopicRead(why=[str(failure)])
 
 
-async def other_topics(cluster: TestCluster, created: Collection[str], topic: str) -> dict[str, Any]:
-    """Return the ``names`` of the other topics of applications; if the system cannot list them, those of the lab."""
+async def other_topics(cluster: TestCluster, created: Collection[str], topic: str) -> TopicNames:
+    """Return the names of the other topics of applications; if the system cannot list them, those of the lab."""
     names = sorted({*created, cluster.plan.load.topic})
     if list_topics := cluster.system.abilities.list_topics:
         with contextlib.suppress(TopicUnreadError):
             names = await list_topics()
     names = sorted({*names, *await described_topics(cluster)})
-    return {"names": [name for name in names if name != topic]}
+    return TopicNames([name for name in names if name != topic])
 
 
 async def described_topics(cluster: TestCluster) -> dict[str, str]:
@@ -93,19 +88,18 @@ async def is_known(cluster: TestCluster, topic: str) -> bool:
     return any(not view.lacks_topic for views in answers for view in (views or {}).values())
 
 
-async def send_message(cluster: TestCluster, command: Mapping[str, Any]) -> dict[str, Any]:
-    """Make one attempt to send a test's message, and return its ``outcome``: ok with ``group`` and ``position``, or
-    fail or info with the reason ``why``. Raises PlanError."""
-    sending, body = cluster.system.abilities.sending, base64.b64decode(command["body"])
+async def send_message(cluster: TestCluster, request: SendMessage) -> SendOutcome:
+    """Make one attempt to send a test's message, and return its outcome. Raises PlanError."""
+    sending = cluster.system.abilities.sending
     assert sending is not None
     try:
-        stored = await sending.send(command["topic"], body, command["keys"], command["attempt"], command["timeout_s"])
+        stored = await sending.send(request.topic, request.body, request.keys, request.attempt, request.timeout_s)
     except NotAcknowledgedError as failure:
-        return {"outcome": "fail" if failure.is_certain else "info", "why": str(failure)}
-    return {"outcome": "ok", "group": stored.group, "position": stored.position}
+        return SendOutcome("fail" if failure.is_certain else "info", why=str(failure))
+    return SendOutcome("ok", stored.group, stored.position)
 
 
-async def _read_from_leaders(cluster: TestCluster, topic: str, *, whole: bool) -> dict[str, Any]:
+async def _read_from_leaders(cluster: TestCluster, topic: str, *, whole: bool) -> TopicRead:
     """Read a system whose name servers name the leaders, and whose leaders tell which messages are pending: those that
     are not indexed yet, delayed, or part of an open transaction. Raises TopicUnreadError."""
     abilities = cluster.system.abilities
@@ -118,16 +112,16 @@ async def _read_from_leaders(cluster: TestCluster, topic: str, *, whole: bool) -
     stored = await abilities.read_topic(topic)
     if [view.node for view in (await routed_leaders(cluster))[0]] != [view.node for view in leaders]:
         raise TopicUnreadError(f"the {cluster.system.declaration.words.leader} changes")
-    return {"doubts": doubts, "messages": _encoded(stored)}
+    return TopicRead(doubts=doubts, messages=_read_messages(stored))
 
 
-def _encoded(stored: Sequence[StoredMessage]) -> list[tuple[object, ...]]:
-    return [(one.group, one.position, base64.b64encode(one.body).decode(), one.keys, one.details) for one in stored]
+def _read_messages(stored: Sequence[StoredMessage]) -> list[ReadMessage]:
+    return [ReadMessage(one.group, one.position, one.body, one.keys, dict(one.details)) for one in stored]
 
 
 async def _read_with_all_replicas(
     cluster: TestCluster, created: Collection[str], topic: str, open_faults: Sequence[str]
-) -> dict[str, Any]:
+) -> TopicRead:
     """Read any other system. Its read is complete only if all faults are healed, all nodes run and the replicas
     agree."""
     system, words = cluster.system, cluster.system.declaration.words
@@ -137,32 +131,31 @@ async def _read_with_all_replicas(
     down = [node for nodes in cluster.topology.roles.values() for node in nodes if node not in (*running, *gone)]
     doubts = [f"{fault} is not healed" for fault in open_faults] + [f"{node} does not run" for node in down]
     patience_s = 0 if doubts else system.declaration.recover_s
-    answer: dict[str, Any] = {"doubts": doubts, "patience_s": patience_s, "standstill_s": STANDSTILL_S}
-    answer["is_recovering"] = not doubts
+    answer = TopicRead(doubts=doubts, patience_s=patience_s, standstill_s=STANDSTILL_S, is_recovering=not doubts)
     try:
         before = await _views(cluster, topic)
         if not before and not down:
-            answer["is_recovering"] = False
+            answer.is_recovering = False
             is_created = topic in (*created, cluster.plan.load.topic)
-            return answer | {"why": [f"no node has a {words.topic} {topic}"], "missing": True, "created": is_created}
+            return replace(answer, why=[f"no node has a {words.topic} {topic}"], missing=True, created=is_created)
         leaders = _leaders(before)
         if not leaders or not all(
             len(named) == 1 and (min(named)[0] in running or not system.has_leaders) for named in leaders.values()
         ):
             raise TopicUnreadError(f"the nodes do not agree on a running {words.leader}")
-        answer["is_recovering"] = False
+        answer.is_recovering = False
         stored = await system.abilities.read_topic(topic)
         after = await _views(cluster, topic)
         if _leaders(after) != leaders:
             raise TopicUnreadError(f"the {words.leader} changes")
     except TopicIncompleteError as failure:
-        return answer | {"why": [str(failure)], "final": str(failure)}
+        return replace(answer, why=[str(failure)], final=str(failure))
     except TopicUnreadError as failure:
-        return answer | {"why": [str(failure)]}
+        return replace(answer, why=[str(failure)])
     doubts += reasons_not_complete(before, after, has_leaders=system.has_leaders)
     if not stored and not system.abilities.consuming_removes:  # an empty queue has a log, too
         doubts += _reasons_against_emptiness(before)
-    return answer | {"doubts": doubts, "messages": _encoded(stored)}
+    return replace(answer, doubts=doubts, messages=_read_messages(stored))
 
 
 def reasons_not_complete(before: GroupViews, after: GroupViews, *, has_leaders: bool = True) -> list[str]:

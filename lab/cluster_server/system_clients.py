@@ -3,16 +3,17 @@
 They have the methods and results of those in `blocking_clients`, and use the abilities ``send`` and ``read_topic``.
 """
 
-import base64
 import time
 from collections import Counter, deque
 from collections.abc import Sequence
 from typing import Any, Final
 
 from lab.cluster_server.blocking_clients import RECEIVE_S, Acknowledge, closed_error, keys_of
-from lab.cluster_server.control_socket import LINE_MAX
+from lab.control.control_socket import LINE_MAX
+from lab.control.request import Ask
+from lab.control.topic_requests import ReadTopic, SendMessage
 from lab.errors import PlanError
-from lab.programs.messages import POLL_S, Ask, messages_in
+from lab.programs.messages import POLL_S, messages_in
 from nodes.client.messages import Message
 from nodes.client.results import Attempt, Outcome, SendFailed, SendResult, SendStatus
 
@@ -48,17 +49,16 @@ class SystemProducer:
         data, all_keys = body.encode() if isinstance(body, str) else body, keys_of(key, keys)
         if len(data) > BODY_MAX:
             raise PlanError(f"send() takes bodies of up to {BODY_MAX:,} bytes on this system")
-        command = {"do": "send", "topic": topic, "body": base64.b64encode(data).decode(), "keys": all_keys}
         deadline, attempts = time.monotonic() + (timeout_s if timeout is None else timeout), list[Attempt]()
         while True:
             began = time.monotonic()
             limit_s = min(ATTEMPT_S, max(POLL_S, deadline - began))
-            answer = self._ask({**command, "attempt": len(attempts), "timeout_s": limit_s})
-            outcome, group = Outcome(answer["outcome"]), answer.get("group", "")
-            attempts.append(Attempt("", group or topic, 0, outcome, 0, answer.get("why", ""), began, time.monotonic()))
+            answer = self._ask(SendMessage(topic, data, list(all_keys), len(attempts), limit_s))
+            outcome, group = Outcome(answer.outcome), answer.group
+            attempts.append(Attempt("", group or topic, 0, outcome, 0, answer.why, began, time.monotonic()))
             if outcome is Outcome.OK:
                 self._acknowledge([*all_keys, data.decode(errors="replace").strip()])
-                return SendResult(SendStatus.SEND_OK, "", "", group, 0, answer["position"], None, "", tuple(attempts))
+                return SendResult(SendStatus.SEND_OK, "", "", group, 0, answer.position, None, "", tuple(attempts))
             if time.monotonic() >= deadline or sum(one.outcome is Outcome.INFO for one in attempts) >= UNCERTAIN_MAX:
                 raise SendFailed(list({(one.outcome, one.reason): one for one in attempts}.values()))
             time.sleep(POLL_S)
@@ -85,11 +85,11 @@ class SystemConsumer:
             raise closed_error(self.topic)
         deadline = time.monotonic() + timeout_s
         while not self._arrived:
-            answer = self._ask({"do": "read", "topic": self.topic})
+            answer = self._ask(ReadTopic(self.topic))
             self._take_new(messages_in(self.topic, answer))
             if not self._arrived:
                 if time.monotonic() >= deadline:
-                    reasons = "".join(f": {reason}" for reason in answer["why"])
+                    reasons = "".join(f": {reason}" for reason in answer.why)
                     raise TimeoutError(f"no message of {self.topic} arrived within {timeout_s:g} s{reasons}")
                 time.sleep(POLL_S)
         return self._arrived.popleft()

@@ -6,10 +6,12 @@ from typing import Final
 
 from checkers.text.passwords import masked_command
 from lab.cluster.privileges.sudo_user import lab_command, typed_command
-from lab.cluster_server.control_socket import ask
 from lab.cluster_server.startup import start_cluster, with_spare_hosts
-from lab.commands.background_cluster import answer_text, still_running_text
+from lab.commands.background_cluster import status_text, still_running_text
 from lab.commands.run_and_judge import tables_of
+from lab.control.cluster_requests import GetStatus, LocateHost
+from lab.control.control_socket import ask
+from lab.control.load_requests import StartLoad
 from lab.plan_checks.checked_plan import check_tables
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.options import RunOptions
@@ -43,16 +45,16 @@ def bring_up(path: Path | None, options: RunOptions, out: Path, *, with_load: bo
         show.line(sentence)
     show.line(f"starting {topology.size_text()}")
     with start_cluster(checked, out) as folder:
-        location = ask(folder, {"do": "where", "host": topology.clients[0]})
-        for warning in location["warnings"]:
+        location = ask(folder, LocateHost(topology.clients[0]))
+        for warning in location.warnings:
             show.line(warning)
         if with_load:
             show.line(f"load begins: {checked.plan.load.rate} sends/s")
-            for line in ask(folder, {"do": "load", "command": masked_command(typed_command())})["lines"]:
+            for line in ask(folder, StartLoad(command=masked_command(typed_command()))).lines:
                 show.line(line)
-        usage = (_ROUTES_USAGE if location["has_routes"] else _USAGE).format(
-            client=topology.clients[0], variables=", ".join(location["environment"])
+        usage = (_ROUTES_USAGE if location.has_routes else _USAGE).format(
+            client=topology.clients[0], variables=", ".join(location.environment)
         )
         usage += _WITH_LOAD if with_load else ""
         usage = re.sub(r"lab (exec|inject|heal|down)", lambda match: " ".join(lab_command(match[1])), usage)
-        return f"{answer_text(ask(folder, {'do': 'status'}))}\n{usage}{before}"
+        return f"{status_text(ask(folder, GetStatus()))}\n{usage}{before}"

@@ -4,10 +4,10 @@ import contextlib
 from functools import partial
 from pathlib import Path
 
-from lab.cluster_server.control_socket import ask, wait_for_end
 from lab.cluster_server.driven_load import drain_cluster
 from lab.commands.background_cluster import still_running_text
 from lab.commands.run_and_judge import verdict_output
+from lab.control.control_socket import ask, stop_cluster
 from lab.errors import ExitCode, LabBugError, LabError
 from lab.finished_runs.index_page import write_index
 from lab.finished_runs.settings import stored_plan
@@ -27,17 +27,12 @@ def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -
             sizes = drain_cluster(partial(ask, folder), show)
         except (LabError, LabBugError):
             with contextlib.suppress(LabError):
-                _stop_cluster(folder)
+                stop_cluster(folder)
             raise
-        _stop_cluster(folder)
+        stop_cluster(folder)
         plan = stored_plan(folder)
         verdict = judge_recording(folder, sizes, plan.judge.remove, show)
         write_index(out)
         if others := still_running_text(out):
             show.line(others.strip())
     return verdict_output(verdict, folder, plan, as_json=as_json, verbose=verbose)
-
-
-def _stop_cluster(folder: RunDir) -> None:
-    """Ask the background process of a cluster to take it down, and wait until that process has ended."""
-    wait_for_end(int(ask(folder, {"do": "down"})["pid"]))

@@ -5,13 +5,17 @@ import os
 import shlex
 import sys
 from pathlib import Path
-from typing import Any, Final, NoReturn
+from typing import Any, Final
 
 import click
 
+from lab.commands.background_cluster import change_faults, exec_in, newest_status, stop_newest, watched_statuses
 from lab.commands.console import RUNS, end, enter_namespace, out_option, verbose_option
+from lab.control.control_socket import newest_cluster, running_clusters
+from lab.control.fault_requests import Arm, Heal, Inject
 from lab.errors import ExitCode
 from lab.plans.system_names import names_text
+from lab.recording.rundir import META
 
 CLEAR_SCREEN: Final = "\x1b[H\x1b[J"
 
@@ -50,8 +54,7 @@ def up(plan: Path | None, out: Path, with_load: bool, **options: Any) -> None:
 def status(out: Path, as_json: bool, watch: bool) -> None:
     """Show the nodes with their state and role, and the active faults."""
     if not watch:
-        _send_command(out, {"do": "status"}, as_json=as_json)
-    from lab.commands.background_cluster import watched_statuses
+        end(ExitCode.VALID, newest_status(out, as_json=as_json))
     from lab.show import can_redraw
     from nodes.terminal import own_style
 
@@ -68,7 +71,7 @@ def status(out: Path, as_json: bool, watch: bool) -> None:
 @out_option
 def inject(out: Path, fault: str, arm: bool) -> None:
     """Inject a fault now, for example kill:leader or partition:halves; exit 3 if it could not be proven."""
-    _send_command(out, {"do": "arm" if arm else "hurt", "fault": fault})
+    end(*change_faults(out, Arm(fault) if arm else Inject(fault)))
 
 
 hurt = click.Command("hurt", callback=inject.callback, params=[*inject.params], help=inject.help, hidden=True)
@@ -80,7 +83,7 @@ hurt = click.Command("hurt", callback=inject.callback, params=[*inject.params], 
 @out_option
 def heal(out: Path, fault: str | None) -> None:
     """Heal one fault by its id, or all of them, newest first."""
-    _send_command(out, {"do": "heal", "id": fault})
+    end(*change_faults(out, Heal(fault)))
 
 
 @click.command()
@@ -88,7 +91,7 @@ def heal(out: Path, fault: str | None) -> None:
 @out_option
 def promote(out: Path, node: str) -> None:
     """Make a follower the leader of its group, in a system without automatic failover."""
-    _send_command(out, {"do": "hurt", "fault": f"promote:{node}"})
+    end(*change_faults(out, Inject(f"promote:{node}")))
 
 
 @click.command("exec", context_settings={"allow_interspersed_args": False})
@@ -105,8 +108,6 @@ def exec_(context: click.Context, out: Path, host: str, command: tuple[str, ...]
     A host has its own network, processes, ~/store, ~/logs and /tmp/rmqstore. What runs there ends with `lab down`.
     `lab admin` has the subcommands of RocketMQ's mqadmin.
     """
-    from lab.commands.background_cluster import exec_in
-
     if command[0].startswith("-") and "--" in command:  # options may stand between the host and "--", as for kubectl
         end_of_options = command.index("--")
         arguments = ["--out", str(out), *command[:end_of_options], "--", host, *command[end_of_options + 1 :]]
@@ -127,12 +128,9 @@ def down(out: Path, no_verdict: bool, verbose: bool, as_json: bool) -> None:
     After `lab up --load`, first heal all faults and read all messages back; then print the verdict, and exit as
     `lab run` does.
     """
-    from lab.cluster_server.control_socket import newest_cluster
-    from lab.recording.rundir import META
-
     folder = newest_cluster(out)
     if no_verdict or not folder.journal(META).exists():
-        _send_command(out, {"do": "down"}, as_json=as_json)
+        end(ExitCode.VALID, stop_newest(out, as_json=as_json))
     from lab.commands.background_verdict import judge_and_stop
 
     end(*judge_and_stop(folder, out, as_json=as_json, verbose=verbose))
@@ -168,8 +166,6 @@ def admin(arguments: tuple[str, ...]) -> None:
 
 def _suggest_exec(arguments: tuple[str, ...]) -> None:
     """Suggest `lab exec` after a failed connection if a cluster of `lab up` runs: only its own hosts can reach it."""
-    from lab.cluster_server.control_socket import running_clusters
-
     if any(running_clusters(RUNS)):
         names = ("-n", "--namesrvAddr")  # not needed on a host, where NAMESRV_ADDR is set
         pairs = zip(("", *arguments), arguments, strict=False)
@@ -178,11 +174,3 @@ def _suggest_exec(arguments: tuple[str, ...]) -> None:
             f"the cluster of `lab up` can be reached only from its own hosts: lab exec client-1 mqadmin {command}",
             err=True,
         )
-
-
-def _send_command(out: Path, command: dict[str, Any], *, as_json: bool = False) -> NoReturn:
-    """Send a command to the background cluster, print the answer, and exit with 3 if its effect could not be proven."""
-    from lab.commands.background_cluster import send_command
-
-    code, text = send_command(out, command, as_json=as_json)
-    end(code, text)

@@ -18,7 +18,7 @@ def logs(node: str, run: str | None, follow: bool, out: Path) -> None:
 
     Without RUN, it is a node of the newest cluster of `lab up` that still runs, or else of the latest run.
     """
-    from lab.cluster_server.control_socket import running_clusters
+    from lab.control.control_socket import running_clusters
     from lab.finished_runs.listing import is_running
     from lab.finished_runs.node_output import node_log_lines
     from lab.finished_runs.run_folders import require_run

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from checkers.text.escaping import visible
-from lab.cluster_server.control_socket import running_clusters
+from lab.control.control_socket import running_clusters
 from lab.finished_runs.index_page import INDEX
 from lab.recording.rundir import META, SEARCH
 

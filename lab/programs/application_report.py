@@ -4,7 +4,7 @@ import os
 import shlex
 import sys
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,6 +16,10 @@ from checkers.programs.recording import Recording, fault_observation
 from checkers.programs.result import ProgramFinding
 from checkers.safe_files import replace_file
 from checkers.text.passwords import masked_command
+from lab.control.program_requests import GetHabits, RecordingStart
+from lab.control.request import Ask
+from lab.control.topic_requests import GetPending
+from lab.errors import LabError
 from lab.programs.application_history import (
     Acknowledgement,
     Handling,
@@ -32,33 +36,31 @@ from lab.programs.program import Program
 from lab.recording.event import Event, encode_line
 from lab.recording.rundir import RunDir
 from lab.run.lab_journal import started
-from lab.systems.interface.programs import ProgramGuide
+from lab.systems.interface.programs import HABIT_KINDS
 
 PROGRAMS: Final = "programs"
 """The journal with the observations. The faults are in the journal of the lab."""
 SENDS: Final = "program-sends"
 """The journal with the meta event, and with the keys and readings as sends and drains. It is empty beside a load."""
+SAMPLE_KEYS: Final = 100  # so many first keys of each program are looked for in its connections
 THE_TEST: Final = "the test"  # stands for a program in the report
 
 
 class ApplicationRecording:
-    """What one test saw of the user's programs. ``answer`` is that of the cluster to the command ``record``, and
-    ``ask`` sends further ones. ``has_topics`` says whether the lab has created topics for the programs."""
+    """What one test saw of the user's programs. ``has_topics`` says whether the lab has created topics for them."""
 
-    def __init__(
-        self, answer: Mapping[str, Any], ask: Callable[[Mapping[str, Any]], dict[str, Any]], *, has_topics: bool = True
-    ) -> None:
-        """Begin an empty recording, and take the cluster's timers and caveats from its ``answer``."""
+    def __init__(self, start: RecordingStart, ask: Ask, *, has_topics: bool = True) -> None:
+        """Begin an empty recording, and take the cluster's timers and caveats from ``start``."""
         self._ask = ask
-        self.start_ns = int(answer["start_ns"])
-        self.guide = ProgramGuide(**answer["guide"])
+        self.start_ns = start.start_ns
+        self.guide = start.guide
         self.programs: list[Program] = []
         self.named_topics: dict[str, str] = {}  # by program, where the test has said which topic it uses
         self.faults: list[FaultTimes] = []
         self.readings: list[Reading] = []
         self.notes: list[Observation | ProgramFinding | Handling] = []
         self.sent_ns: dict[str, int] = {}  # when the messages of the test's own producers were acknowledged
-        claims = answer["meta"]["claims"]
+        claims = start.meta["claims"]
         self.recovery_s: float = claims.get("recovery_s", 0.0)
         self.redelivery_s: float = (claims.get("consumer_timer") or {}).get("seconds", 0.0)
         self.caveats: list[str] = claims.get("caveats", [])
@@ -70,7 +72,7 @@ class ApplicationRecording:
         }
         if changed := ", ".join(f"{key}={shlex.quote(value)}" for key, value in settings.items()):
             self.caveats = [*self.caveats, f"The servers differ from their vendor's defaults: {changed}."]
-        self._cluster_meta: Mapping[str, Any] = {**answer["meta"], "claims": {**claims, "caveats": self.caveats}}
+        self._cluster_meta: Mapping[str, Any] = {**start.meta, "claims": {**claims, "caveats": self.caveats}}
 
     def so_far(self) -> Recording:
         """Return what has been observed until now, in the form that the checkers judge. Its times are of the monotonic
@@ -79,10 +81,20 @@ class ApplicationRecording:
 
     def ask_pending(self, topic: str) -> Pending | None:
         """Return what the brokers say of a topic's pending messages; None on a system that can never tell."""
-        if not (answer := self._ask({"do": "pending", "topic": topic})):
+        answer = self._ask(GetPending(topic))
+        if answer.groups is None and not answer.unanswered:
             return None
-        groups = _parse_group_states(answer.get("groups", ()))
-        return Pending(t_ns=time.monotonic_ns(), topic=topic, groups=groups, error=answer.get("unanswered", ""))
+        return Pending(t_ns=time.monotonic_ns(), topic=topic, groups=answer.groups or (), error=answer.unanswered)
+
+    def ask_habits(self, topics: Sequence[str], programs: Sequence[Program]) -> dict[str, list[str]]:
+        """Return, by the kinds of `Habit`, what the connections of these programs, or of all, show about these topics.
+        Nothing if the cluster is gone."""
+        names = [program.name for program in programs]
+        keys = [key[:200] for program in self.programs for key in list(program.times)[:SAMPLE_KEYS]]
+        try:
+            return self._ask(GetHabits(list(topics), keys[: 2 * SAMPLE_KEYS], names))
+        except LabError:
+            return {kind: [] for kind in HABIT_KINDS}
 
     def habits_observation(self, habits: Mapping[str, list[str]], topic: str = "") -> Habits:
         """Return a history event with how the programs were seen to use the broker (``habits``), and this system's

@@ -1,7 +1,7 @@
 """The user's side of the faults that the background process plays (`lab.programs.played_faults`), and the values that
 the two exchange."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -9,6 +9,7 @@ import msgspec
 
 from checkers.programs.faults import FaultTimes
 from checkers.risk import Hit
+from lab.control.request import Ask, Done, Request
 from lab.generator.faults import FaultPlan
 from lab.programs.program import Program
 from lab.programs.program_targets import PARTITION, checked_action, isolation_of, program_fault
@@ -63,6 +64,23 @@ class PlayState(msgspec.Struct, frozen=True):
     is_over: bool
 
 
+class PlayFaults(Request[Done], tag="play"):
+    """Begin to inject and heal the faults of a plan, beside the programs with these names."""
+
+    faults: list[AimedFault]
+    producer: str
+    consumers: list[str]
+
+
+class ReportToPlay(Request[PlayState], tag="playing"):
+    """Tell the faults of a plan how far the programs are."""
+
+    acknowledged_ns: list[int]  # when the producer has printed keys since the last report
+    handled: int  # how many lines with keys the consumers have printed in all
+    released: str  # the id of a fault that may begin
+    stops: bool  # begin no further fault
+
+
 def aimed_faults(schedule: Sequence[FaultPlan], producer: Program, consumers: Sequence[Program]) -> list[AimedFault]:
     """Return the faults of a schedule with the programs that they hit. Raises PlanError."""
     aimed = []
@@ -103,7 +121,7 @@ class FaultPlay:
 
     def __init__(
         self,
-        ask: Callable[[Mapping[str, Any]], dict[str, Any]],
+        ask: Ask,
         injected: list[FaultTimes],
         faults: Sequence[AimedFault],
         producer: Program,
@@ -113,16 +131,15 @@ class FaultPlay:
         self._programs_of = {fault.plan.id: fault.programs for fault in faults}
         self._by_id: dict[str, FaultTimes] = {}
         self._reported_keys = 0
-        programs = {"producer": producer.name, "consumers": [consumer.name for consumer in consumers]}
-        ask({"do": "play", "faults": msgspec.to_builtins(faults), **programs})
+        ask(PlayFaults(list(faults), producer.name, [consumer.name for consumer in consumers]))
 
     def exchange(self, released: str = "", *, stops: bool = False) -> PlayState:
         """Report the programs' keys, and return what the faults have done. The fault with the id ``released`` may
         begin. With ``stops`` no further one does, and those that are open stay so."""
         new_ns = self._producer.acknowledged_ns[self._reported_keys :]
         self._reported_keys += len(new_ns)
-        counts = {"acknowledged_ns": new_ns, "handled": sum(len(consumer.handled_ns) for consumer in self._consumers)}
-        state = msgspec.convert(self._ask({"do": "playing", "released": released, "stops": stops, **counts}), PlayState)
+        handled = sum(len(consumer.handled_ns) for consumer in self._consumers)
+        state = self._ask(ReportToPlay(new_ns, handled, released, stops))
         for half in state.halves:
             self._note(half)
         return state

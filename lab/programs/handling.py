@@ -8,7 +8,8 @@ from checkers.programs.faults import FaultTimes, last_end_ns
 from checkers.programs.handling import handled_counts, keys_handled_too_seldom
 from checkers.programs.keys import is_among
 from checkers.programs.observations import Awaited, Wait, WaitEnd
-from checkers.programs.standstill import interrupting_fault
+from checkers.programs.standstill import interrupted_send, interrupting_fault
+from lab.programs.application_report import ApplicationRecording
 from lab.programs.program import Program
 
 POLL_S: Final = 0.05
@@ -87,4 +88,18 @@ def ended_wait(
         limit_s=limit_s,
         fault=fault,
         keys=tuple(keys),
+    )
+
+
+def standstill_text(recording: ApplicationRecording, name: str, resume_s: float) -> str:
+    """Wait for the named program to acknowledge a further key, if a fault has interrupted it. If it does not, record
+    that wait and return a sentence about it; otherwise return an empty string."""
+    program = next((program for program in recording.programs if program.name == name), None)
+    wait = None if program is None else await_interrupted_producer(program, recording.faults, resume_s)
+    if wait is None:
+        return ""
+    recording.notes.append(wait)
+    return (
+        f"{interrupted_send(wait, recording.faults).text}. It was sending when the fault began, so it may hang. If it "
+        "has only done its work, call its stop() before lost(), or wait_for() its last line"
     )

@@ -10,6 +10,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
+import msgspec
+
 from lab.infrastructure import NodeSpec
 from lab.programs.fault_names import AT_KILL, AT_RESTART
 from lab.programs.pending_messages import pending_answer
@@ -85,4 +87,5 @@ class KillAtWorkFault(ProgramFault):
 
     async def _ask_group_states(self) -> list[Any]:
         """Ask the brokers for the state of the topic's consumer groups; none if they cannot tell."""
-        return list((await pending_answer(self._cluster, self._cluster.roles.topic)).get("groups", ()))
+        answer = await pending_answer(self._cluster, self._cluster.roles.topic)
+        return list(msgspec.to_builtins(answer.groups or ()))

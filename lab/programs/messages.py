@@ -3,7 +3,6 @@
 An incomplete read proves nothing, neither a loss nor its absence: it raises UnprovenError.
 """
 
-import base64
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -11,6 +10,8 @@ from typing import Any, Final
 
 from checkers.programs.keys import is_among, single_keys
 from checkers.programs.observations import TopicReading
+from lab.control.request import Ask
+from lab.control.topic_requests import ListOtherTopics, ReadTopic, TopicRead
 from lab.errors import UnprovenError
 from lab.programs.application_history import Reading
 from lab.programs.message_keys import MessagesByKey, count_keys
@@ -50,18 +51,17 @@ def _looked_at(name: str) -> Callable[..., Any]:
 for _name in ("__eq__", "__ne__", "__len__", "__iter__", "__contains__", "__getitem__", "__add__"):
     setattr(Lost, _name, _looked_at(_name))
 
-Ask = Callable[[Mapping[str, Any]], dict[str, Any]]
 Explain = Callable[[str, Sequence[str], Sequence[str]], Lost]
 
 
-def messages_in(topic: str, answer: Mapping[str, Any]) -> list[Message]:
-    """Return the messages in an answer to the command ``read``. Each has at least a body, keys, a position
+def messages_in(topic: str, answer: TopicRead) -> list[Message]:
+    """Return the messages that a read of a topic has found. Each has at least a body, keys, a position
     (``queue_offset``) and a partition (``broker_name``)."""
     messages = []
-    for number, (group, position, body, keys, details) in enumerate(answer.get("messages", ())):
-        unique_id = f"{topic}/{group}/{number}"  # tells messages with one key apart
-        fields = details or {"foreign_keys": tuple(keys), "offset_message_id": unique_id}
-        messages.append(Message(topic, base64.b64decode(body), queue_offset=position, broker_name=group, **fields))
+    for number, read in enumerate(answer.messages):
+        unique_id = f"{topic}/{read.group}/{number}"  # tells messages with one key apart
+        fields = read.details or {"foreign_keys": read.keys, "offset_message_id": unique_id}
+        messages.append(Message(topic, read.body, queue_offset=read.position, broker_name=read.group, **fields))
     return messages
 
 
@@ -108,10 +108,10 @@ class Messages:
         ``whole`` if that read is not proven complete."""
         began = time.monotonic()
         while True:
-            answer = self._ask({"do": "read", "topic": self.topic, "whole": whole})
-            if answer.get("final"):
-                raise UnprovenError(f"not all messages of {self.topic} can be read: {answer['final']}")
-            if not (reasons := answer["why"] or (answer["doubts"] if whole else [])):
+            answer = self._ask(ReadTopic(self.topic, whole=bool(whole)))
+            if answer.final:
+                raise UnprovenError(f"not all messages of {self.topic} can be read: {answer.final}")
+            if not (reasons := answer.why or (answer.doubts if whole else [])):
                 return messages_in(self.topic, answer)
             if self._has_vanished(answer, began, reasons):
                 return []
@@ -243,20 +243,20 @@ class Messages:
         """Read until all keys are found, or until complete reads have lacked the same keys for long enough. Returns the
         last read, and the reason if no read can become complete."""
         stored, answer = self._read_once(self.topic, whole=False)  # a proof of completeness may be slow
-        handled = single_keys(Counter(self._handled()), acknowledged) if answer.get("removes_unseen") else ()
+        handled = single_keys(Counter(self._handled()), acknowledged) if answer.removes_unseen else ()
         if any(is_among(key, handled) for key in acknowledged):
             return stored, "consumers have removed messages from it"
-        if not stored.unconfirmed(acknowledged) or answer.get("final"):
-            return stored, answer.get("final", "")
+        if not stored.unconfirmed(acknowledged) or answer.final:
+            return stored, answer.final
         began = missing_since = time.monotonic()
         last_missing: list[str] | None = None
         while True:
             stored, answer = self._read_once(self.topic, whole=True)
-            if not (missing := stored.unconfirmed(acknowledged)) or answer.get("final"):
-                return stored, answer.get("final", "")
-            if reasons := answer["why"] or answer["doubts"]:
+            if not (missing := stored.unconfirmed(acknowledged)) or answer.final:
+                return stored, answer.final
+            if reasons := answer.why or answer.doubts:
                 last_missing = None
-                if not answer["why"]:
+                if not answer.why:
                     reasons = [*reasons, f"{len(missing)} of {len(acknowledged)} keys were not found so far"]
                 if self._has_vanished(answer, began, reasons):
                     return stored, ""
@@ -265,31 +265,30 @@ class Messages:
                     if last_missing is not None:
                         self._has_vanished(answer, began, ["the missing keys keep changing"])
                     last_missing, missing_since = missing, time.monotonic()
-                if time.monotonic() >= missing_since + answer["standstill_s"]:
+                if time.monotonic() >= missing_since + answer.standstill_s:
                     return stored, ""
             time.sleep(POLL_S)
 
-    def _read_once(self, topic: str, *, whole: bool) -> tuple[MessagesByKey, Mapping[str, Any]]:
+    def _read_once(self, topic: str, *, whole: bool) -> tuple[MessagesByKey, TopicRead]:
         """No caller repeats a read that can never be complete, so that one waits here for a cluster that recovers."""
         deadline = time.monotonic() + READ_S
-        command = {"do": "read", "topic": topic, "whole": whole}
-        while (answer := self._ask(command)).get("final") and answer.get("is_recovering"):
+        while (answer := self._ask(ReadTopic(topic, whole=whole))).final and answer.is_recovering:
             if time.monotonic() >= deadline:
                 break
             time.sleep(POLL_S)
         return MessagesByKey(topic, messages_in(topic, answer), self._key), answer
 
-    def _has_vanished(self, answer: Mapping[str, Any], began: float, reasons: Sequence[str]) -> bool:
+    def _has_vanished(self, answer: TopicRead, began: float, reasons: Sequence[str]) -> bool:
         """Return False while waiting may help. After that, return True if all nodes deny a topic that the lab has
         created, and else raise UnprovenError with the reasons."""
         waited_s = time.monotonic() - began
-        if answer.get("missing") and not answer["created"]:
-            if waited_s < answer["appears_s"]:
+        if answer.missing and not answer.created:
+            if waited_s < answer.appears_s:
                 return False
             raise UnprovenError(f"{reasons[0]}; there are {', '.join(self._others()) or 'none'}")
-        if waited_s < (READ_S if answer.get("missing") else max(READ_S, answer["patience_s"])):
+        if waited_s < (READ_S if answer.missing else max(READ_S, answer.patience_s)):
             return False
-        if answer.get("missing") and not answer["doubts"]:
+        if answer.missing and not answer.doubts:
             return True
         raise UnprovenError(f"the read of {self.topic} is not proven complete: {'; '.join(reasons)}")
 
@@ -321,15 +320,14 @@ class Messages:
         deadline = time.monotonic() + READ_S
         while True:
             stored, answer = self._read_once(topic, whole=False)
-            reason = answer.get("final") or ("" if answer.get("missing") else "; ".join(answer["why"]))
-            if not reason or answer.get("final") or time.monotonic() >= deadline:
+            reason = answer.final or ("" if answer.missing else "; ".join(answer.why))
+            if not reason or answer.final or time.monotonic() >= deadline:
                 return stored, reason
             time.sleep(POLL_S)
 
     def _others(self) -> list[str]:
         """Return the topics of applications, without this one and without those of the system."""
-        names: list[str] = self._ask({"do": "other-topics", "topic": self.topic})["names"]
-        return names
+        return self._ask(ListOtherTopics(self.topic)).names
 
 
 def _removed(stored: MessagesByKey, acknowledged: Iterable[str], taken: Collection[str]) -> set[str]:

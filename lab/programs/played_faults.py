@@ -7,14 +7,12 @@ faults have done, and releases those that wait for the programs.
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
-from typing import Any, Final
-
-import msgspec
+from typing import Final
 
 from lab.generator.faults import FaultPlan, with_leader
 from lab.programs.connected_broker import ConnectedBrokers
 from lab.programs.fault_names import KILLS_AT_WORK, OF_OWN_NODE
-from lab.programs.fault_play import AimedFault, Half, PlayState
+from lab.programs.fault_play import Half, PlayFaults, PlayState, ReportToPlay
 from lab.programs.hosted_programs import HostedPrograms
 from lab.programs.program_service import ProgramCounts, ProgramService
 from lab.programs.program_targets import with_connected
@@ -29,7 +27,7 @@ POLL_S: Final = 0.02
 
 
 class PlayedFaults(FaultRecorder):
-    """The faults of the command ``play``, and their recorder.
+    """The faults of the request `PlayFaults`, and their recorder.
 
     ``look`` is awaited before a fault of the cluster is injected or healed, and ``describe`` returns what the user's
     process needs to know of a record.
@@ -40,22 +38,22 @@ class PlayedFaults(FaultRecorder):
         cluster: TestCluster,
         programs: HostedPrograms,
         journal: Journal,
-        command: Mapping[str, Any],
+        request: PlayFaults,
         look: Callable[[], Awaitable[None]],
         describe: Callable[[Record], Half],
     ) -> None:
         super().__init__(journal, cluster.folder.faults)
         self._cluster, self._programs, self._look, self._describe = cluster, programs, look, describe
-        self._producer = str(command["producer"])
-        self._aimed = {fault.plan.id: fault for fault in msgspec.convert(command["faults"], list[AimedFault])}
+        self._producer = request.producer
+        self._aimed = {fault.plan.id: fault for fault in request.faults}
         self._counts = ProgramCounts(cluster.clock.monotonic_ns, journal.start_ns)
-        self._service = ProgramService(cluster, self._counts, has_consumers=bool(command["consumers"]))
+        self._service = ProgramService(cluster, self._counts, has_consumers=bool(request.consumers))
         self._clock = LoadClock(cluster.clock.monotonic_ns(), cluster.clock)
         self._halves: list[Half] = []
         self._failures: list[str] = []
         self._healings = 0  # those that are under way
         self._waiting: list[str] = []  # the ids of the faults that wait for their release
-        self._own_nodes = ConnectedBrokers(programs.connected_brokers, self._producer, command["consumers"])
+        self._own_nodes = ConnectedBrokers(programs.connected_brokers, self._producer, request.consumers)
         planned = tuple(fault.plan for fault in self._aimed.values())
         self.scheduler = FaultScheduler(
             with_leader(planned, cluster.plan.nemesis.first_leader, next(iter(self._leaders()), "")),
@@ -68,12 +66,12 @@ class PlayedFaults(FaultRecorder):
         )
         self.task = asyncio.ensure_future(self._play())
 
-    def exchange(self, command: Mapping[str, Any]) -> PlayState:
+    def exchange(self, request: ReportToPlay) -> PlayState:
         """Take a report of the user's process, and return what has happened since the last one."""
-        self._counts.acknowledged_ns += command["acknowledged_ns"]
-        self._counts.handled = command["handled"]
-        self._waiting = [fault_id for fault_id in self._waiting if fault_id != command["released"]]
-        if command["stops"]:
+        self._counts.acknowledged_ns += request.acknowledged_ns
+        self._counts.handled = request.handled
+        self._waiting = [fault_id for fault_id in self._waiting if fault_id != request.released]
+        if request.stops:
             self._clock.stopped.set()
         state = PlayState(self._halves, self._failures, next(iter(self._waiting), ""), self.task.done())
         self._halves, self._failures = [], []

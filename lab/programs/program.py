@@ -9,12 +9,13 @@ import signal
 import threading
 import time
 from collections.abc import Mapping, Sequence
-from enum import StrEnum, auto
 from pathlib import Path
 from typing import Any, Final
 
 from checkers.programs.observations import Exit, Keys, Observation, Start, Stop
-from lab.cluster_server.control_socket import ask
+from lab.control.control_socket import ask
+from lab.control.program_requests import EndProgram, GetProgram, ProcessEnd, ProgramState, StartProgram
+from lab.control.program_requests import Supervision as Supervision
 from lab.errors import LabError, PlanError, ProgramError
 from lab.programs.program_output import Acknowledged, PrintedKeys, decode_line
 from lab.recording.rundir import RunDir
@@ -27,14 +28,6 @@ END_S: Final = 10.0
 LINES_SHOWN: Final = 15
 
 
-class Supervision(StrEnum):
-    """After which ends of its process a program gets a new one, without a call of the test."""
-
-    NONE = auto()
-    FAULTS = auto()  # the kills of a plan
-    EXITS = auto()  # those, and its own exits
-
-
 class Program:
     """A program that runs or has run. Its output, standard error included, is read while it is printed."""
 
@@ -42,7 +35,7 @@ class Program:
         self,
         folder: RunDir,
         name: str,
-        command: Mapping[str, Any],
+        command: StartProgram | Mapping[str, Any],
         acknowledged: str | None,
         handled: str | None = None,
     ) -> None:
@@ -51,10 +44,11 @@ class Program:
         self.is_consumer = handled is not None
         """Whether it was started with a pattern for the keys that it has handled."""
         self.is_producer = acknowledged is not None
-        answer = ask(folder, {"do": "start", "name": name, **command})
+        request = command if isinstance(command, StartProgram) else StartProgram(name, **command)
+        answer = ask(folder, request)
         self.name = name
-        self.host = str(command.get("host", ""))
-        self.output_file = Path(answer["output"])
+        self.host = request.host
+        self.output_file = Path(answer.output)
         self.times = self._acknowledged.first_ns
         """When each acknowledged key was read, in nanoseconds of the machine's monotonic clock."""
         self.acknowledged_ns = self._acknowledged.lines_ns
@@ -67,7 +61,7 @@ class Program:
         """When the test first found the last key so far in `acknowledged`; None if it has not looked since."""
         self.keys_of_processes = self._acknowledged.processes
         """How many of the program's processes have printed each acknowledged key."""
-        self._is_supervised = command.get("supervision", Supervision.NONE) != Supervision.NONE
+        self._is_supervised = request.supervision != Supervision.NONE
         self._folder = folder
         self._lines_to_last_key = 0  # how many lines there are up to the last one with an acknowledged key
         self._lines: list[str] = []
@@ -75,7 +69,7 @@ class Program:
         self._changed = threading.Condition()
         self._bytes_read = 0  # of the output file, to which a restarted program appends
         self._observations: list[Observation] = []
-        self._follow(int(answer["pid"]))
+        self._follow(answer.pid)
 
     def _follow(self, pid: int) -> None:
         """Begin to read the output of this process."""
@@ -125,12 +119,12 @@ class Program:
     @property
     def running(self) -> bool:
         """Whether the program is still running."""
-        return bool(self._state()["running"])
+        return self._state().running
 
     @property
     def exits(self) -> int:
         """How many of its processes have ended by themselves."""
-        return int(ask(self._folder, {"do": "program", "name": self.name})["exits"])
+        return sum(end.is_own for end in ask(self._folder, GetProgram(self.name)).ends)
 
     @property
     def ended(self) -> bool:
@@ -190,13 +184,13 @@ class Program:
     def stop(self, grace_s: float = 5.0) -> int:
         """Ask the program to end (SIGTERM), and kill it after the grace period. Returns the same as `wait`."""
         self._note_stop()
-        ask(self._folder, {"do": "end", "name": self.name, "grace": grace_s})
+        ask(self._folder, EndProgram(self.name, grace_s))
         return self.wait()
 
     def kill(self) -> int:
         """Kill the program and all of its child processes (SIGKILL). Returns the same as `wait`."""
         self._note_stop()
-        ask(self._folder, {"do": "end", "name": self.name, "signal": "SIGKILL"})
+        ask(self._folder, EndProgram(self.name))
         return self.wait()
 
     def forget(self) -> None:
@@ -211,17 +205,17 @@ class Program:
     def note_healing(self) -> None:
         """Follow the program's new process, if the healing of a fault has started one."""
         if self.killed:
-            pid = int(ask(self._folder, {"do": "program", "name": self.name})["pid"])
-            if pid != self.pid:
+            pid = ask(self._folder, GetProgram(self.name)).pid
+            if pid is not None and pid != self.pid:
                 self._follow(pid)
 
     def observations(self) -> list[Observation]:
         """Return each start and exit of its processes, and each line with keys. The exits are left out if the cluster
         is gone."""
-        ends: list[dict[str, Any]] = []
+        ends: list[ProcessEnd] = []
         with contextlib.suppress(LabError):
-            ends = ask(self._folder, {"do": "program", "name": self.name})["ends"]
-        exits = [Exit(t_ns=end["t_ns"], program=self.name, code=_exit_code(end), is_own=end["is_own"]) for end in ends]
+            ends = ask(self._folder, GetProgram(self.name)).ends
+        exits = [Exit(t_ns=end.t_ns, program=self.name, code=_exit_code(end), is_own=end.is_own) for end in ends]
         with self._changed:
             return [*self._observations, *exits]
 
@@ -269,11 +263,11 @@ class Program:
     def _next_pid(self) -> int | None:
         """Wait for the process that follows the one that has ended; return None if there will be none."""
         with contextlib.suppress(LabError):  # the cluster was stopped, and the program with it
-            while (state := ask(self._folder, {"do": "program", "name": self.name}))["pid"] in (self.pid, None):
-                if not (state["running"] or state["returns"]):
+            while (state := ask(self._folder, GetProgram(self.name))).pid in (self.pid, None):
+                if not (state.running or state.returns):
                     return None
                 time.sleep(RESTART_POLL_S)
-            return int(state["pid"])
+            return state.pid
         return None
 
     def _read_process(self) -> None:
@@ -316,23 +310,23 @@ class Program:
     def _exited_with_0(self) -> bool:
         """Whether the program ended with exit code 0, and so has written everything, buffered output included."""
         try:
-            return bool(self._state()["code"] == 0)
+            return self._state().code == 0
         except LabError:  # the cluster was stopped, and the program with it
             return False
 
-    def _state(self) -> dict[str, Any]:
+    def _state(self) -> ProgramState:
         """Return the program's state as the cluster reports it. The cluster notices an end a moment later than this
         process does, so the state is asked for again until it has."""
         deadline = time.monotonic() + END_S
         while True:
-            state = ask(self._folder, {"do": "program", "name": self.name})
-            if not state["running"] or not self._process_ended or time.monotonic() >= deadline:
+            state = ask(self._folder, GetProgram(self.name))
+            if not state.running or not self._process_ended or time.monotonic() >= deadline:
                 return state
             time.sleep(POLL_S)
 
     def _exit_text(self) -> str:
         state = self._state()
-        return f"exit code {state['code']}" if state["signal"] is None else f"by {state['signal']}"
+        return f"exit code {state.code}" if state.signal is None else f"by {state.signal}"
 
     def _unnoticed_failure_text(self) -> str:
         """The text of `unnoticed`. The caller holds the lock."""
@@ -342,7 +336,7 @@ class Program:
             state = self._state()
         except LabError:  # the cluster was stopped, and the program with it
             return ""
-        if state["code"] == 0 or state["signal"] in (signal.SIGKILL.name, signal.SIGTERM.name):
+        if state.code == 0 or state.signal in (signal.SIGKILL.name, signal.SIGTERM.name):
             return ""
         return (
             f"{self.name} ended by itself ({self._exit_text()}): if that is expected, call its wait() first"
@@ -357,9 +351,12 @@ class Program:
         return f"; its last lines:\n  {last_lines}"
 
 
-def _exit_code(end: Mapping[str, Any]) -> int:
+def _exit_code(end: ProcessEnd | ProgramState) -> int:
     """Return the exit code of a process, or the negative number of the signal that ended it."""
-    return int(end["code"]) if end["signal"] is None else -signal.Signals[end["signal"]]
+    if end.signal is not None:
+        return -signal.Signals[end.signal]
+    assert end.code is not None
+    return end.code
 
 
 def _pattern_text(text: str | re.Pattern[str]) -> str:

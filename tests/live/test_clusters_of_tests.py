@@ -34,7 +34,7 @@ def test_the_next_test_finds_no_consumer_and_no_message(tmp_path: Path) -> None:
     try:
         for order in ("a book", "a pen"):
             with clusters.cluster(topics=["orders", "bills"], replicas=1) as cluster:
-                pids.add(cluster._pid)
+                pids.add(cluster._process.location.pid)
                 cluster.producer().send("orders", order, keys=["1"])
                 assert cluster.consumer("orders").receive().body == order.encode()
                 with pytest.raises(UnprovenError, match="none of the 1 keys is in bills, but 1 are in orders"):

@@ -22,7 +22,8 @@ import pytest
 from lab.campaigns.leaks import list_resources
 from lab.cluster.cleanup.manifest import Kind, Manifest, boot_id, clean
 from lab.cluster_server.cluster import cluster
-from lab.cluster_server.control_socket import ask, newest_cluster, wait_for_end
+from lab.control.cluster_requests import LocateHost
+from lab.control.control_socket import ask, newest_cluster, wait_for_end
 from lab.recording.rundir import RunDir
 from tests.live.judged import ROOT
 from tests.live.leftovers import assert_nothing_left
@@ -147,7 +148,7 @@ def roots(shared: Path) -> Iterator[RunDir]:
 
 
 def process_of(folder: RunDir) -> int:
-    return int(ask(folder, {"do": "where", "host": "client-1"})["pid"])
+    return ask(folder, LocateHost("client-1")).pid
 
 
 def kill(folder: RunDir) -> None:

@@ -78,7 +78,7 @@ def play(tmp_path, system, version, lines, story):
         async with contextlib.AsyncExitStack() as stack:
             stack.push_async_callback(cluster.close)
             await cluster.open()
-            await Masters(cluster).create_topics({"names": [TOPIC], "queues": 1})
+            await Masters(cluster).create_topics([TOPIC], queues=1)
             await until(lambda: is_answered(cluster), bool)
             await send_all(cluster)
             await story(cluster)

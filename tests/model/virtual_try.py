@@ -6,7 +6,6 @@ socket, and virtual time passes whenever the command waits. The checkers judge t
 
 import asyncio
 import contextlib
-import json
 import sys
 import time
 from dataclasses import dataclass
@@ -17,11 +16,11 @@ from checkers.programs.result import ProgramFinding
 from lab.cluster_server.cluster import Cluster
 from lab.cluster_server.server import Server
 from lab.cluster_server.trial import Application, checked_trial, try_program
-from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE
 from lab.programs.program import Program
 from lab.run.testcluster import TestCluster
 from lab.show import Silent
+from tests.control_stand_ins import server_answer, typed_ask
 from tests.model.application import TOPIC, Programs
 from tests.model.virtual_run import calls_in_virtual_time, model_cluster, replaced, write_system_file
 
@@ -85,14 +84,14 @@ class _Background:
         return {
             **{f"{name}.time": virtual for name in modules if vars(sys.modules[name]).get("time") is time},
             "lab.cluster_server.trial.Cluster": self._cluster,
-            "lab.cluster_server.cluster.start_cluster": self._start,
-            "lab.cluster_server.cluster.ask": self._ask,
-            "lab.programs.program.ask": self._ask,
-            "lab.cluster_server.cluster.Program": self._program,
-            "lab.cluster_server.cluster.ClientThread": mock.Mock(),
+            "lab.cluster_server.background_process.start_cluster": self._start,
+            "lab.cluster_server.background_process.ask": typed_ask(self._ask),
+            "lab.programs.program.ask": typed_ask(self._ask),
+            "lab.cluster_server.spawning.Program": self._program,
+            "lab.cluster_server.clients_of_test.ClientThread": mock.Mock(),
             "lab.programs.consumer_start.connections_of": lambda pid: None,  # its pid is none of this machine
             "lab.programs.hosted_programs.peer_addresses": self._peer_addresses,
-            "lab.cluster_server.cluster.wait_for_end": lambda pid: None,
+            "lab.cluster_server.background_process.wait_for_end": lambda pid: None,
             "lab.programs.kill_at_work.output_size": lambda spec: len(self._outputs[spec.name]._lines),
             "lab.run.judging.write_report": lambda *_, **__: None,
         }
@@ -129,10 +128,7 @@ class _Background:
     def _ask(self, folder, command):
         for node in self.broker.nodes if command["do"] == "stores" else ():
             self._infrastructure.processes.write_store(node)
-        answer = self._infrastructure.result_of(self._server._answer(command))
-        if "error" in answer:
-            raise PlanError(answer["error"])
-        return json.loads(json.dumps(answer))
+        return self._infrastructure.result_of(server_answer(self._server, command))
 
     def _program(self, folder, name, *arguments):
         self._outputs[name] = _Program(self._infrastructure.processes, folder, name, *arguments)

@@ -1,6 +1,5 @@
 """`lost()` answers beside a producer that is idle and still runs, as in 0.2.0. It refuses beside one that hangs."""
 
-import base64
 from types import SimpleNamespace
 
 import pytest
@@ -9,8 +8,11 @@ from lab.background.cluster import Cluster
 from lab.background.loss_explanation import FaultTimes
 from lab.background.messages import Messages
 
+from lab.control.program_requests import StartedProgram
 from lab.errors import UnprovenError
+from tests.control_stand_ins import typed_ask
 
+COMMAND = {"argv": ["shop"], "host": "client-1", "env": {}, "cwd": "/"}
 MS = 1_000_000
 UNTIL_THE_FAULT = range(810, 1000, 20)
 
@@ -20,23 +22,24 @@ def lost_after_fault(monkeypatch):
     """Calls `lost()` for a living producer that has printed keys at these milliseconds; a fault begins at 1000."""
     clock = SimpleNamespace(ms=0, monotonic_ns=lambda: clock.ms * MS, monotonic=lambda: clock.ms / 1000)
     monkeypatch.setattr(program, "time", clock)
-    monkeypatch.setattr(program, "ask", lambda folder, command: {"output": "", "pid": 0})
+    monkeypatch.setattr(program, "ask", lambda folder, command: StartedProgram(0, ""))
     monkeypatch.setattr(program.Program, "_read", lambda self: None)
 
     def lost(times_ms, before_fault=lambda app: None):
-        app, stored = program.Program(None, "shop-1", {}, r"sent (\d+)"), []
+        app, stored = program.Program(None, "shop-1", COMMAND, r"sent (\d+)"), []
         assert app.acknowledged == []
         for key, time_ms in enumerate(times_ms):
             clock.ms = time_ms
             app._add_lines([f"sent {key}"])
-            stored.append(("group", key, base64.b64encode(b"%d" % key), [], None))
+            stored.append(("group", key, b"%d" % key, [], None))
         before_fault(app)
         cluster = object.__new__(Cluster)  # nothing runs
-        cluster._programs, cluster.resume_s, cluster.note = [app], 0, lambda finding: None
-        cluster._faults = [FaultTimes("f1", "kill:leader", "killed", False, 1050 * MS, 3000 * MS, asked_ns=1000 * MS)]
+        faults = [FaultTimes("f1", "kill:leader", "killed", False, 1050 * MS, 3000 * MS, asked_ns=1000 * MS)]
+        cluster.recording = SimpleNamespace(programs=[app], faults=faults, notes=[])
+        cluster.resume_s = 0
         clock.ms = 4000
         answer = {"messages": stored, "why": [], "doubts": []}
-        return Messages("orders", None, None, lambda _: answer, None, standstill=cluster._standstill).lost(
+        return Messages("orders", None, None, typed_ask(lambda _: answer), None, standstill=cluster._standstill).lost(
             app.acknowledged
         )
 

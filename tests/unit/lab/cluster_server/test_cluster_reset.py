@@ -22,7 +22,7 @@ def emptied(leaders, state=NodeState.RUNNING):
     supervisor = SimpleNamespace(state=lambda node: state if node == "a" else NodeState.ABSENT)
     topology = SimpleNamespace(nodes=["a", "spare"])
     reset = ClusterReset(SimpleNamespace(system=system, supervisor=supervisor, topology=topology, clock=time), masters)
-    asyncio.run(reset.remember({}))
+    asyncio.run(reset.remember())
     asyncio.run(reset.empty({"orders"}, ["orders"]))
     return emptying.delete_topics.call_args_list
 

@@ -9,8 +9,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.cluster_server.control_socket import ask, newest_cluster
 from lab.cluster_server.server import Server, _private_socket
+from lab.control.cluster_requests import GetStatus
+from lab.control.control_socket import ask, newest_cluster
 from lab.errors import PlanError, SetupError
 from lab.infrastructure import MACHINE_CLOCK
 from lab.plans.plan import Plan
@@ -134,7 +135,7 @@ def test_a_cluster_of_another_user_is_not_obeyed_either(tmp_path, monkeypatch):
     with _private_socket(str(folder.socket)) as listening:
         listening.listen()
         assert newest_cluster(tmp_path).path == folder.path
-        monkeypatch.setattr("lab.cluster_server.control_socket.peer_uid", lambda link: 54321)
+        monkeypatch.setattr("lab.control.control_socket.peer_uid", lambda link: 54321)
         with pytest.raises(PlanError, match="no cluster is up"):
             newest_cluster(tmp_path)
         uid = os.geteuid()
@@ -142,4 +143,4 @@ def test_a_cluster_of_another_user_is_not_obeyed_either(tmp_path, monkeypatch):
         with pytest.raises(PlanError, match=f"belongs to the user {pwd.getpwuid(uid).pw_name}"):
             newest_cluster(tmp_path)
         with pytest.raises(SetupError, match="belongs to another user"):
-            ask(folder, {"do": "status"})
+            ask(folder, GetStatus())

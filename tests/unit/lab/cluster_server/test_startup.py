@@ -11,11 +11,12 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.cluster_server import control_socket
-from lab.cluster_server.control_socket import ask, wait_for_end
 from lab.cluster_server.startup import server_command, terminate_on_error
-from lab.commands.background_cluster import send_command
+from lab.commands.background_cluster import stop_newest
 from lab.commands.cli import main
+from lab.control import control_socket
+from lab.control.cluster_requests import GetStatus
+from lab.control.control_socket import ask, wait_for_end
 from lab.errors import ExitCode, SetupError
 from lab.recording.rundir import RunDir
 from tests.unit.ports import refusing_port
@@ -85,7 +86,7 @@ def test_a_cluster_that_gives_no_answer_is_no_bug_of_the_lab(
         answering = threading.Thread(target=lambda: server.accept()[0].close() if ends else None)
         answering.start()
         with pytest.raises(SetupError, match=words):
-            ask(folder, {"do": "status"})
+            ask(folder, GetStatus())
         answering.join()
 
 
@@ -116,9 +117,8 @@ def test_a_second_cluster_is_not_forgotten(tmp_path: Path, monkeypatch: pytest.M
 
         answering = threading.Thread(target=answer)
         answering.start()
-        code, text = send_command(tmp_path, {"do": "down"})
+        text = stop_newest(tmp_path)
         answering.join()
-    assert code is ExitCode.VALID
     assert text.startswith("stopped\n")
     assert f"{tmp_path / 'up' / '1'} is still up" in text
 

@@ -11,12 +11,15 @@ from lab.cluster_server import stored_topics
 from lab.cluster_server.cluster_arguments import tables_of_arguments
 from lab.cluster_server.known_topics import KnownTopics
 from lab.cluster_server.stored_topics import other_topics, read_topic, store_doubts
-from lab.commands.background_cluster import answer_text
+from lab.commands.background_cluster import status_text
+from lab.control.cluster_requests import GetStatus
+from lab.control.request import decoded_answer
 from lab.errors import UnprovenError
 from lab.programs import messages
 from lab.programs.messages import Lost, Messages
 from lab.systems.interface.contract import StoredMessage, TopicUnreadError, View
 from lab.systems.interface.words import Words
+from tests.control_stand_ins import typed_ask
 from tests.unit.lab.file_clusters import with_cluster
 
 BROKERS = ("a", "b", "c")
@@ -90,7 +93,9 @@ class Cluster:
             return asyncio.run(self.known.read(command["topic"], self.faults, whole=command["whole"]))
 
         programs = {"handled": self.handled.copy, "habits": lambda topic: self.habits}
-        return Messages(topic, None, None, ask, lambda topic, missing, _: Lost(missing), **programs).lost(keys)
+        return Messages(topic, None, None, typed_ask(ask), lambda topic, missing, _: Lost(missing), **programs).lost(
+            keys
+        )
 
 
 def show_all(cluster):
@@ -297,7 +302,7 @@ def test_the_status_has_partitions_and_roles_in_the_words_of_the_system():
         node("controller-1", "controller", "controller", {"controller": "master"}),
     ]
     status = {"nodes": nodes, "titles": {"master": "leader", "slave": "follower"}, "clients": [], "faults": []}
-    lines = answer_text(status | {"broken": [], "folder": ""}).splitlines()
+    lines = status_text(decoded_answer(GetStatus(), status | {"broken": [], "folder": ""})).splitlines()
     assert [" ".join(line.split()) for line in lines[:2]] == [
         "a running broker x leader of partition-1; follower of partition-0, partition-2",
         "controller-1 running controller x leads its role",
@@ -314,4 +319,4 @@ def test_nobody_waits_for_the_recovery_of_a_topic_that_is_never_complete(tmp_pat
         return with_cluster(tmp_path / error, story, {"    def close(self):": stored})
 
     final, passing = answer_after("NeverComplete"), answer_after("OSError")
-    assert (final["final"], "final" in passing, passing["patience_s"] > 0) == ("consumed", False, True)
+    assert (final.final, bool(passing.final), passing.patience_s > 0) == ("consumed", False, True)

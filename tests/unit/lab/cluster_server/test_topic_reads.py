@@ -13,6 +13,7 @@ from lab.systems.interface.words import Words
 from lab.systems.rocketmq.topics import read_queue
 from nodes.client.pull_consumer import PullConsumer
 from nodes.client.results import PullStatus
+from tests.control_stand_ins import typed_ask
 
 FOUND, NO_NEW_MSG = PullStatus.FOUND, PullStatus.NO_NEW_MSG
 
@@ -68,7 +69,9 @@ def topic(monkeypatch, masters, reads, pending=()):
         cluster = SimpleNamespace(system=system)
         return asyncio.run(stored_topics.read_topic(cluster, (), "orders", ["kill:slave"], whole=command["whole"]))
 
-    return messages.Messages("orders", None, None, ask, lambda name, missing, checked: messages.Lost(missing))
+    return messages.Messages(
+        "orders", None, None, typed_ask(ask), lambda name, missing, checked: messages.Lost(missing)
+    )
 
 
 @pytest.mark.parametrize(

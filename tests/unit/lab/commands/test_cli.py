@@ -17,12 +17,13 @@ import lab.commands
 from lab.campaigns.leaks import MachineResources
 from lab.cluster.privileges import abilities
 from lab.cluster.privileges.userns import NoPrivilegeError
-from lab.cluster_server.control_socket import newest_cluster
 from lab.commands import background_cluster
 from lab.commands.cli import SECTIONS, UNLISTED, main
 from lab.commands.console import COMMAND_SYNONYMS
 from lab.commands.run_and_judge import check_history, doctor_text, report_again
 from lab.commands.scenarios import list_text, plans_folder, read_scenarios
+from lab.control.control_socket import newest_cluster
+from lab.control.fault_requests import Injection
 from lab.errors import ExitCode, LabBugError, PlanError, SetupError
 from lab.plan_checks.checked_plan import refuse_mistakes
 from lab.recording.rundir import RunDir
@@ -149,7 +150,7 @@ def test_a_fault_by_hand_that_is_not_proven_shows_in_the_exit_code(
 ) -> None:
     """A script that hurts and goes on would otherwise take what never happened for done."""
     monkeypatch.setattr(background_cluster, "newest_cluster", RunDir)
-    monkeypatch.setattr(background_cluster, "ask", lambda *_: {"said": "f1 kill:voter: nothing", "proven": proven})
+    monkeypatch.setattr(background_cluster, "ask", lambda *_: Injection(said="f1 kill:voter: nothing", proven=proven))
     found = CliRunner().invoke(main, ["hurt", "kill:voter"])
     assert (found.exit_code, found.output) == (code, "f1 kill:voter: nothing\n")
 

@@ -46,7 +46,7 @@ def test_checking_a_small_history_imports_nothing_of_clusters(tmp_path):
 def test_a_command_on_a_running_cluster_imports_nothing_of_plans_and_faults():
     program = "import sys, lab.commands.background_cluster; print(*sys.modules)"
     modules = set(subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stdout.split())
-    assert "lab.cluster_server.control_socket" in modules
+    assert "lab.control.control_socket" in modules
     assert modules.isdisjoint({*HEAVY, "nemesis", "lab.plans.plan"})
 
 

@@ -5,6 +5,7 @@ import pytest
 from lab.commands import background_cluster
 from lab.errors import SetupError
 from lab.recording.rundir import RunDir
+from tests.control_stand_ins import typed_ask
 
 NODE = {"node": "n1", "role": "master", "state": "running", "address": "a:1", "epoch": 1, "end": 7}
 STATUS = {"nodes": [NODE], "clients": [], "faults": [], "broken": [], "folder": "f"}
@@ -19,7 +20,7 @@ def test_changes_are_shown_until_the_cluster_does_not_answer(tmp_path, monkeypat
             raise SetupError("no answer")
         return answers.pop(0)
 
-    monkeypatch.setattr(background_cluster, "ask", ask)
+    monkeypatch.setattr(background_cluster, "ask", typed_ask(ask))
     monkeypatch.setattr(background_cluster, "newest_cluster", RunDir)
     monkeypatch.setattr(background_cluster, "running_clusters", lambda out: [] if has_ended else [RunDir(out)])
     monkeypatch.setattr(background_cluster, "WATCH_EVERY_S", 0)

@@ -127,7 +127,7 @@ def test_a_program_can_make_a_cluster_of_a_plan_of_its_own(tmp_path: Path, monke
         started.append(checked)
         raise SetupError("far enough")
 
-    monkeypatch.setattr("lab.cluster_server.cluster.start_cluster", start)
+    monkeypatch.setattr("lab.cluster_server.background_process.start_cluster", start)
     with pytest.raises(PlanError, match="replicas = 4"):
         Cluster(build_plan({"cluster": {"mode": "dledger", "replicas": 4}}, "plan"), ["orders"], tmp_path)
     assert started == []

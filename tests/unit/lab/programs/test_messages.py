@@ -1,6 +1,5 @@
 """Which acknowledged keys a topic lacks, and how a failed test explains them. An incomplete read proves nothing."""
 
-from base64 import b64encode
 from collections import Counter
 
 import pytest
@@ -9,6 +8,7 @@ from lab.errors import PlanError, UnprovenError
 from lab.programs.loss_explanation import FaultTimes, render_loss, render_timeline
 from lab.programs.messages import Lost, Messages
 from lab.programs.program_output import Acknowledged
+from tests.control_stand_ins import typed_ask
 
 S = 1_000_000_000
 
@@ -17,9 +17,10 @@ def topic(bodies, *, key=None, late=()):
     """Return a topic with messages of these (key, body). The late ones are returned only if the read waits for the
     index."""
 
+    @typed_ask
     def ask(command):
         stored = [
-            ("broker-a", at, b64encode(body), (), {"properties": {"KEYS": name, "UNIQ_KEY": f"id-{at}"}})
+            ("broker-a", at, body, (), {"properties": {"KEYS": name, "UNIQ_KEY": f"id-{at}"}})
             for at, (name, body) in enumerate((*bodies, *(late if command.get("whole") else ())))
         ]
         return {"messages": stored, "why": [], "doubts": [], "standstill_s": 0, "names": []}

@@ -7,11 +7,13 @@ import sys
 
 import pytest
 
+from lab.control.program_requests import StartProgram
 from lab.errors import PlanError, ProgramError, SetupError
 from lab.programs import program as module
 from lab.programs.program import Program
 from lab.programs.program_command import command_of, name_of
 from lab.recording.rundir import RunDir
+from tests.control_stand_ins import typed_ask
 
 
 @pytest.fixture
@@ -23,7 +25,7 @@ def start(monkeypatch, tmp_path):
         if command["do"] == "start":
             output = tmp_path / "output"
             with output.open("wb") as out:
-                argv = [sys.executable, "-uc", command["text"]]
+                argv = [sys.executable, "-uc", *command["argv"]]
                 processes.append(subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=out, stderr=out))
             return {"pid": processes[0].pid, "output": str(output)}
         if command["do"] == "end":
@@ -32,10 +34,12 @@ def start(monkeypatch, tmp_path):
         killed = code is not None and code < 0
         return {"running": code is None, "code": None if killed else code, "signal": "SIGKILL" if killed else None}
 
-    monkeypatch.setattr(module, "ask", ask)
+    monkeypatch.setattr(module, "ask", typed_ask(ask))
 
     def begin(text, acknowledged=None):
-        return Program(RunDir(tmp_path), "service", {"text": text}, acknowledged), processes
+        return Program(
+            RunDir(tmp_path), "service", StartProgram("service", [text], "client-1", {}, "/"), acknowledged
+        ), processes
 
     yield begin
     for process in processes:

@@ -10,6 +10,8 @@ from checkers.history.builder import build_history
 from checkers.history.event import Event
 from checkers.programs.result import ProgramFinding
 from checkers.verdict import Severity
+from lab.control.program_requests import BeginRecording
+from lab.control.request import decoded_answer
 from lab.programs.application_history import (
     Acknowledgement,
     Handling,
@@ -88,7 +90,8 @@ def test_the_promise_of_a_system_file_without_a_guide_is_not_quoted_for_a_progra
 def test_every_result_names_the_settings_that_the_lab_has_changed():
     answer = {"start_ns": 0, "meta": CLUSTER, "guide": {"changed_settings": {"appendonly": "yes", "save": ""}}}
     answer["guide"]["changed_settings"]["topic.num_replicas"] = "3"
-    assert "topic.num_replicas=3" in ApplicationRecording(answer, None).caveats[0]
-    assert ApplicationRecording(answer, None, has_topics=False).caveats == [
+    start = decoded_answer(BeginRecording(), answer)
+    assert "topic.num_replicas=3" in ApplicationRecording(start, None).caveats[0]
+    assert ApplicationRecording(start, None, has_topics=False).caveats == [
         "The servers differ from their vendor's defaults: appendonly=yes, save=''."
     ]

@@ -1,7 +1,6 @@
 """`lab try`: when the end of its programs proves that their messages are safe, and when it proves nothing. The clock
 is simulated."""
 
-import base64
 import io
 import json
 from collections import Counter
@@ -19,6 +18,7 @@ from checkers.risk import RiskGap
 from checkers.verdict import Severity
 from lab.cluster_server import trial
 from lab.commands.cli import main
+from lab.control.program_requests import RecordingStart
 from lab.discovery.reading import read_configuration
 from lab.generator.faults import FaultPlan
 from lab.plan_checks.checked_plan import check_plan
@@ -32,7 +32,9 @@ from lab.programs.program_output import Acknowledged
 from lab.programs.reporter import Reporter
 from lab.recording.rundir import RunDir
 from lab.show import Plain
+from lab.systems.interface.programs import ProgramGuide
 from nodes import proxy
+from tests.control_stand_ins import typed_ask
 from tests.servers import server_or_skip
 
 S = 1_000_000_000
@@ -118,6 +120,7 @@ class Background:
         self.cluster, self.clock, self.remaining, self.open = cluster, cluster.clock, list(faults), None
         self.due_ns = self.clock.monotonic_ns() + faults[0].plan.at_ns
 
+    @typed_ask
     def ask(self, command):
         if command["do"] == "play":
             return {}
@@ -162,7 +165,7 @@ class Cluster:
         self.plan, self.topics, self.unstarted = getattr(plan, "plan", plan), topics, list(self.programs)
         self.opened.append((self.plan.load.topic, topics))
         meta = {"format": 1, "not_applicable": {}, "claims": {}, "groups": {"p": {"nodes": ["a"], "copies": 1}}}
-        self.recording = application_report.ApplicationRecording({"start_ns": 0, "guide": {}, "meta": meta}, self.ask)
+        self.recording = application_report.ApplicationRecording(RecordingStart(0, meta, ProgramGuide()), self.ask)
         self.recording.redelivery_s = self.redelivery_s
         folder = RunDir(out)
         folder.journals.mkdir(exist_ok=True)
@@ -181,12 +184,13 @@ class Cluster:
     def play(self, faults, producer, consumers):
         return FaultPlay(Background(self, faults).ask, self.recording.faults, faults, producer, consumers)
 
+    @typed_ask
     def ask(self, command):
         if command["do"] != "read":
             return {"pending": self.pending, "other-topics": {"names": []}}[command["do"]]
         keys = [key for key in self.programs[-1].acknowledged if key not in self.missing]
         stored = [
-            ("p" if self.is_passed else f"p{key}", 10 * int(key) + copy, base64.b64encode(key.encode()), [], None)
+            ("p" if self.is_passed else f"p{key}", 10 * int(key) + copy, key.encode(), [], None)
             for key in keys
             for copy in range(self.copies.get(key, 1))
         ]

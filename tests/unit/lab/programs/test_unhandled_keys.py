@@ -6,10 +6,13 @@ from types import SimpleNamespace
 import pytest
 
 from lab.cluster_server.cluster import Cluster
+from lab.control.program_requests import BeginRecording
+from lab.control.request import decoded_answer
 from lab.errors import UnprovenError
 from lab.programs.application_report import ApplicationRecording
 from lab.programs.loss_explanation import FaultTimes
 from lab.programs.program_output import Acknowledged
+from tests.control_stand_ins import typed_ask
 
 
 def program(name, keys, *, ended=False):
@@ -21,10 +24,10 @@ def program(name, keys, *, ended=False):
 def cluster():
     cluster_object = object.__new__(Cluster)  # nothing runs
     answer = {"start_ns": 0, "guide": {"late_acknowledgement": "commit later"}, "meta": {"claims": {}}}
-    recording = cluster_object.recording = ApplicationRecording(answer, lambda command: cluster_object.pending)
+    ask = typed_ask(lambda command: cluster_object.pending)
+    recording = cluster_object.recording = ApplicationRecording(decoded_answer(BeginRecording(), answer), ask)
     recording.programs.append(program("shop-1", "1234"))
     recording.faults.append(FaultTimes("f1", "kill:leader", "killed", False, 1_000_000_000, 3_000_000_000))
-    cluster_object._programs, cluster_object._faults = recording.programs, recording.faults
     cluster_object.habits, cluster_object.reporter = lambda programs: {"receives": []}, SimpleNamespace()
     cluster_object.topics, cluster_object.losses, cluster_object.pending = ("orders",), [], {}
     return cluster_object
@@ -54,20 +57,20 @@ def test_keys_that_a_test_adds_to_those_of_a_program_are_checked_too(cluster):
 
 
 def test_the_loss_of_a_killed_consumer_comes_with_advice(cluster):
-    cluster._faults[0] = FaultTimes("f1", "kill:one", "killed", False, 1, 2, programs=("one",))
+    cluster.recording.faults[0] = FaultTimes("f1", "kill:one", "killed", False, 1, 2, programs=("one",))
     assert "commit later" in cluster.unhandled(["1"], program("one", ""), timeout_s=0).explained
 
 
 @pytest.mark.parametrize(("handled", "blames_kill"), [("34", False), ("4", False), ("24", True)])
 def test_a_consumer_that_skips_the_first_keys_is_told_to_begin_earlier(cluster, handled, blames_kill):
-    cluster._faults[0] = FaultTimes("f1", "kill:one", "killed", False, 1, 2, programs=("one",))
+    cluster.recording.faults[0] = FaultTimes("f1", "kill:one", "killed", False, 1, 2, programs=("one",))
     explained = cluster.unhandled([*"1234"], program("one", handled), timeout_s=0).explained
     assert ("sent before it joined" in explained, "commit later" in explained) == (True, blames_kill)
 
 
 @pytest.mark.parametrize(("count", "blames_kill"), [(0, True), (1, False)])
 def test_a_key_that_is_still_pending_gets_no_advice_about_acknowledgements(cluster, count, blames_kill):
-    cluster._faults[0] = FaultTimes("f1", "kill:one", "killed", False, 1, 2, programs=("one",))
+    cluster.recording.faults[0] = FaultTimes("f1", "kill:one", "killed", False, 1, 2, programs=("one",))
     cluster.pending = {"groups": [{"group": "billing", "held": count, "unacknowledged": count}]}
     left = cluster.unhandled([*"1234"], program("one", "134"), timeout_s=0)
     assert (left, "commit later" in left.explained) == (["2"], blames_kill)
@@ -92,7 +95,7 @@ def test_a_batch_is_handled_if_all_of_its_keys_are(cluster):
     [(0.9, True, False, True), (0.9, False, False, False), (0.9, True, True, False), (2, True, False, False)],
 )
 def test_a_producer_that_a_fault_has_interrupted_must_go_on(cluster, last_s, is_unawaited, ended, stands):
-    (shop,), cluster.resume_s = cluster._programs, 0
+    (shop,), cluster.resume_s = cluster.recording.programs, 0
     shop.acknowledged_ns, shop.has_unawaited_keys, shop.ended = [0.8e9, last_s * 1e9], is_unawaited, ended
     shop.last_key_seen_ns = None
     assert cluster._standstill("shop-1").startswith("shop-1 stalled after kill:leader (f1)") is stands

@@ -10,11 +10,15 @@ import select
 import shlex
 import socket
 import struct
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
-from lab.errors import LabBugError, PlanError, SetupError
+import msgspec
+
+from lab.control.cluster_requests import OpenSocket, StopCluster, Stopping
+from lab.control.request import AnswerT, Request, decoded_answer
+from lab.errors import PlanError, SetupError
 from lab.recording.rundir import UP, RunDir
 from nodes.pidfd import open_pidfd
 
@@ -24,14 +28,12 @@ PEER: Final = struct.Struct("iII")
 """struct ucred: process id, user id and group id of the peer of a unix socket."""
 LINE_MAX: Final = 4 * 1024 * 1024
 """The largest command in bytes. A command may contain the whole environment of a program."""
-OF_LOAD: Final = ("load", "recovery", "stop-load", "drain")
-"""The commands that start, await, stop and drain the lab's own load."""
 
 
-def ask(folder: RunDir, command: Mapping[str, Any]) -> dict[str, Any]:
-    """Send one command to a running cluster and return its answer. Raises PlanError if the cluster refuses the command,
+def ask(folder: RunDir, request: Request[AnswerT]) -> AnswerT:
+    """Send one request to a running cluster and return its answer. Raises PlanError if the cluster refuses the request,
     SetupError if it does not answer."""
-    return _exchange(folder, command)[0]
+    return _exchange(folder, request)[0]
 
 
 def socket_in(folder: RunDir, host: str) -> socket.socket:
@@ -40,31 +42,19 @@ def socket_in(folder: RunDir, host: str) -> socket.socket:
     A socket belongs to the network namespace in which it was created, whichever process uses it. So a test needs no
     privileges to reach the cluster.
     """
-    answer, host_socket = _exchange(folder, {"do": "socket", "host": host})
+    _, host_socket = _exchange(folder, OpenSocket(host))
     if host_socket is None:
-        raise SetupError(f"the cluster of {folder.path} gave no socket: {answer}")
+        raise SetupError(f"the cluster of {folder.path} gave no socket")
     host_socket.setblocking(False)
     return host_socket
 
 
-def takes_long(command: Mapping[str, Any]) -> bool:
-    """Return whether a command waits for the cluster, as a roll does, or a fault with a moment. It ends by time limits
-    of its own, and other commands may come during it."""
-    if command.get("do") != "hurt":
-        return command.get("do") in (*OF_LOAD, "armed", "disarm")
-    from nemesis.effects import Effect  # imported late, so that the other commands start quickly
-    from nemesis.vocabulary import effects_of
-
-    spec = str(command.get("fault"))
-    return ",when=" in spec or effects_of(spec).has(Effect.RESTARTS_PROCESS)
-
-
-def _exchange(folder: RunDir, command: Mapping[str, Any]) -> tuple[dict[str, Any], socket.socket | None]:
+def _exchange(folder: RunDir, request: Request[AnswerT]) -> tuple[AnswerT, socket.socket | None]:
     host_socket: socket.socket | None = None
     try:
         with _connect(folder) as link:
-            link.settimeout(None if takes_long(command) else ASK_S)
-            link.sendall(json.dumps(dict(command)).encode() + b"\n")
+            link.settimeout(None if request.takes_long else ASK_S)
+            link.sendall(json.dumps(msgspec.to_builtins(request)).encode() + b"\n")
             received, fds, _, _ = socket.recv_fds(link, 65536, 1)
             host_socket = socket.socket(fileno=fds[0]) if fds else None
             with link.makefile("rb") as lines:
@@ -79,11 +69,7 @@ def _exchange(folder: RunDir, command: Mapping[str, Any]) -> tuple[dict[str, Any
         raise SetupError(f"{folder.path}: {error.strerror}") from None
     except (OSError, ValueError):  # no answer, or an incomplete one
         raise SetupError(f"the cluster of {folder.path} ended before it answered") from None
-    if answer.get("is_lab_bug"):
-        raise LabBugError(answer["error"])
-    if "error" in answer:
-        raise (SetupError if answer.get("is_setup_error") else PlanError)(str(answer["error"]))
-    return answer, host_socket
+    return decoded_answer(request, answer), host_socket
 
 
 def newest_cluster(out: Path) -> RunDir:
@@ -116,6 +102,14 @@ def _user(uid: int) -> str:
         return pwd.getpwuid(uid).pw_name
     except KeyError:
         return f"#{uid}"
+
+
+def stop_cluster(folder: RunDir) -> Stopping:
+    """Stop a cluster, and return its answer when its process has ended. Raises SetupError."""
+    answer = ask(folder, StopCluster())
+    if answer.pid is not None:
+        wait_for_end(answer.pid)
+    return answer
 
 
 def wait_for_end(pid: int) -> None:

@@ -1,0 +1,69 @@
+"""The background process of a test's cluster, as the test's own process sees it: its start, its end and its folder."""
+
+import contextlib
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.cluster.cleanup.manifest import Owner
+from lab.cluster_server.differences import LoggedDifferences
+from lab.cluster_server.startup import reap, start_cluster
+from lab.control.cluster_requests import LocateHost, StopCluster
+from lab.control.control_socket import ask, wait_for_end
+from lab.control.request import AnswerT, Request
+from lab.control.topic_requests import CreateTopics, RememberStart
+from lab.errors import LabError, PlanError
+from lab.plan_checks.checked_plan import CheckedPlan
+from lab.recording.rundir import LATEST
+
+
+class BackgroundProcess:
+    """A process that runs a cluster, and ends with the calling process at the latest."""
+
+    def __init__(self, checked: CheckedPlan, topics: Sequence[str], out: Path) -> None:
+        """Start the cluster in a new folder below ``out``, and return when it has these topics. Raises SetupError."""
+        self._out = out
+        self.is_stopped = False
+        with start_cluster(checked, out, Owner.this_process()) as self.folder:
+            self.location = self.ask(LocateHost("client-1"))
+            if more_topics := [topic for topic in topics if topic != checked.plan.load.topic]:
+                self.ask(CreateTopics(more_topics))
+            with contextlib.suppress(PlanError):  # the next test then gets new nodes
+                self.ask(RememberStart())
+        self._differences = LoggedDifferences(self.folder.nodes)
+        self._reported_differences = 0
+
+    def ask(self, request: Request[AnswerT]) -> AnswerT:
+        """Send a request, and return its answer. Raises PlanError if it is refused, or the cluster was stopped."""
+        if self.is_stopped:
+            raise PlanError("the cluster was closed")
+        return ask(self.folder, request)
+
+    def has_differences(self) -> bool:
+        """Return whether our nodes have logged a call that Apache's would treat differently."""
+        return bool(self._differences.read())
+
+    def new_differences(self) -> list[str]:
+        """Return a sentence for each such call that was not returned before."""
+        texts = self._differences.read()[self._reported_differences :]
+        self._reported_differences += len(texts)
+        return texts
+
+    def stop(self) -> None:
+        """Stop the cluster with its programs, and wait until the process has ended."""
+        self.is_stopped = True
+        self._differences.read()  # while the logs exist
+        with contextlib.suppress(LabError):  # it may have been stopped already, for example by `lab down`
+            ask(self.folder, StopCluster())
+        wait_for_end(self.location.pid)
+        reap()
+
+    def delete_folder(self) -> None:
+        """Delete the cluster's folder, and the folders above it if they have nothing else."""
+        shutil.rmtree(self.folder.path, ignore_errors=True)
+        latest = self._out / LATEST
+        if latest.is_symlink() and not latest.exists():
+            latest.unlink(missing_ok=True)
+        with contextlib.suppress(OSError):  # there may be folders of other clusters
+            self.folder.path.parent.rmdir()
+            self._out.rmdir()

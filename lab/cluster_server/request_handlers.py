@@ -1,0 +1,239 @@
+"""Carries out the requests of the control socket in the background process."""
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+
+from lab.cluster_server.cluster_queries import describe_host, describe_nodes, find_node
+from lab.cluster_server.cluster_reset import ClusterReset
+from lab.cluster_server.driven_commands import DrivenCommands
+from lab.cluster_server.driven_run import DrivenRun
+from lab.cluster_server.known_topics import KnownTopics
+from lab.cluster_server.masters import Masters
+from lab.cluster_server.stored_topics import is_unknown, other_topics, send_message, store_doubts
+from lab.control.cluster_requests import ClusterStatus, FindNode, GetStatus, LocateHost, StopCluster, Stopping
+from lab.control.fault_requests import (
+    Arm,
+    AwaitArmed,
+    BeginExec,
+    Disarm,
+    EndExec,
+    FindTools,
+    Heal,
+    Healing,
+    Inject,
+    InjectIntoPrograms,
+    Injection,
+)
+from lab.control.load_requests import AwaitRecovery, CountSends, Drain, StartLoad, StopLoad
+from lab.control.program_requests import (
+    BeginRecording,
+    EndProgram,
+    GetHabits,
+    GetProgram,
+    RecordingStart,
+    StartedProgram,
+    StartProgram,
+)
+from lab.control.request import Done, Request
+from lab.control.topic_requests import (
+    CreateTopics,
+    EmptyTopics,
+    ExamineStores,
+    FollowedTopic,
+    FollowTopic,
+    GetPending,
+    ListOtherTopics,
+    ReadTopic,
+    RememberStart,
+    SendMessage,
+    SendOutcome,
+    StoreDoubts,
+    TopicNames,
+    TopicRead,
+)
+from lab.errors import PlanError
+from lab.programs.fault_play import PlayFaults, PlayState, ReportToPlay
+from lab.programs.hosted_programs import HostedPrograms
+from lab.programs.pending_messages import pending_answer
+from lab.programs.played_faults import PlayedFaults
+from lab.run.fault_scheduler import FaultScheduler
+from lab.run.testcluster import TestCluster
+from lab.systems.interface.programs import ProgramGuide
+from lab.workers.pool import WorkerPool
+
+Handlers = Mapping[type[Request[Any]], Callable[[Any], Awaitable[object]]]
+"""By the type of a request, the function that takes it and returns its answer, or None for `Done`."""
+
+
+class RequestHandlers:
+    """Carries out requests that change the cluster one after the other, and queries at once. ``stop`` ends the
+    background process."""
+
+    def __init__(self, cluster: TestCluster, pool: WorkerPool, stop: Callable[[], None]) -> None:
+        self._cluster = cluster
+        self._stop = stop
+        self._topics = KnownTopics(cluster)
+        self.run = run = DrivenRun(cluster, pool, self._topics.look)
+        self._programs = HostedPrograms(cluster)
+        self._commands = DrivenCommands(cluster, lambda: run.faults, self._programs)
+        self._masters = Masters(cluster)
+        self._reset = ClusterReset(cluster, self._masters)
+        self._played: PlayedFaults | None = None
+        self._change_lock = asyncio.Lock()
+        self._faults: Final[Handlers] = {
+            Inject: lambda request: run.faults.inject(request.fault),
+            Arm: lambda request: run.faults.arm(request.fault),
+            InjectIntoPrograms: self._inject_into_programs,
+            PlayFaults: self._play,
+            BeginExec: self._commands.begin_exec,
+        }
+        self._changes: Final[Handlers] = {
+            **self._faults,
+            Heal: self._heal,
+            StartLoad: run.begin_load,
+            AwaitRecovery: lambda _: run.await_recovery(),
+            StopLoad: lambda _: run.stop_load(),
+            StartProgram: self._start_program,
+            EndProgram: self._programs.end,
+            CreateTopics: self._create_topics,
+            RememberStart: lambda _: self._reset.remember(),
+            EmptyTopics: self._empty,
+            FollowTopic: self._follow,
+            ExamineStores: self._examine_stores,
+            BeginRecording: self._begin_recording,
+        }
+        self.known: Final[Handlers] = {
+            **self._changes,
+            GetStatus: self._status,
+            LocateHost: lambda request: describe_host(cluster, request.host),
+            FindNode: lambda request: find_node(cluster, request.word),
+            AwaitArmed: lambda request: run.faults.await_injection(request.id),
+            Disarm: lambda _: run.faults.end_waiting(),
+            EndExec: self._commands.end_exec,
+            FindTools: self._commands.find_tools,
+            CountSends: lambda _: run.count_sends(),
+            Drain: run.drain,
+            ReadTopic: self._read,
+            ListOtherTopics: self._other_topics,
+            GetHabits: self._programs.habits,
+            GetPending: lambda request: pending_answer(cluster, request.topic),
+            SendMessage: self._send,
+            GetProgram: self._commands.state,
+            ReportToPlay: self._report_to_play,
+            StopCluster: self._stop_cluster,
+        }
+
+    async def answer(self, request: Request[Any]) -> object:
+        """Carry out one of the ``known`` requests, and return its answer."""
+        handler = self.known[type(request)]
+        if type(request) in self._faults:
+            self.run.refuse_after_drain()
+        if type(request) in self._changes and not request.takes_long:
+            async with self._change_lock:
+                answer = await handler(request)
+        else:
+            answer = await handler(request)
+        return Done() if answer is None else answer
+
+    async def close(self) -> None:
+        """End all that requests have begun, before the nodes are stopped."""
+        if self._played is not None:
+            self._played.task.cancel()
+            await asyncio.wait({self._played.task})
+        self._programs.close()
+        await self.run.close()
+
+    # --- the cluster
+
+    async def _status(self, request: GetStatus) -> ClusterStatus:
+        status = await describe_nodes(self._cluster)
+        status.faults = list(self._scheduler.open)
+        status.broken = list(self._scheduler.open_specs)
+        if self.run.has_load:
+            status.load = self.run.progress
+        return status
+
+    async def _begin_recording(self, request: BeginRecording) -> RecordingStart:
+        meta = self.run.begin_recording()
+        self._programs.connections.close()
+        guide = guide_of() if (guide_of := self._cluster.system.abilities.guide) else ProgramGuide()
+        return RecordingStart(self.run.recording.journal.start_ns, meta, replace(guide, environment={}, tools={}))
+
+    async def _start_program(self, request: StartProgram) -> StartedProgram:
+        if request.step is None:
+            return await self._programs.start(request)
+        self.run.refuse_after_drain()
+        return await self._commands.spawn(request, request.step)
+
+    async def _stop_cluster(self, request: StopCluster) -> Stopping:
+        self._stop()
+        return Stopping(f"stopped; its folder stays: {self._cluster.folder.path}", os.getpid())
+
+    # --- topics
+
+    async def _create_topics(self, request: CreateTopics) -> None:
+        await self._masters.create_topics(request.names)
+        self._topics.created.update(request.names)
+
+    async def _empty(self, request: EmptyTopics) -> None:
+        self._topics.follow_first()
+        await self._reset.empty({*self._topics.created, *request.names}, request.names)
+        self._topics.reset(request.names)
+
+    async def _follow(self, request: FollowTopic) -> FollowedTopic:
+        return FollowedTopic(exists=await self._topics.follow(request.topic))
+
+    async def _read(self, request: ReadTopic) -> TopicRead:
+        return await self._topics.read(request.topic, self._scheduler.open_specs, whole=request.whole)
+
+    async def _other_topics(self, request: ListOtherTopics) -> TopicNames:
+        known = {*self._topics.created, *self._topics.incomplete()}
+        return await other_topics(self._cluster, known, request.topic)
+
+    async def _send(self, request: SendMessage) -> SendOutcome:
+        created = (*self._topics.created, self._cluster.plan.load.topic)
+        if request.topic not in created and await is_unknown(self._cluster, request.topic):
+            await self._create_topics(CreateTopics([request.topic]))
+        return await send_message(self._cluster, request)
+
+    async def _examine_stores(self, request: ExamineStores) -> StoreDoubts:
+        recording = self.run.recording
+        record = partial(recording.record.note, "stores")
+        recording.ignore_exits()  # the proof may stop all nodes
+        try:
+            return StoreDoubts(await store_doubts(self._cluster, self.run.faults.reach.store_faults, record))
+        finally:
+            recording.follow_nodes()
+
+    # --- faults
+
+    @property
+    def _scheduler(self) -> FaultScheduler:
+        """That of a plan's faults, once they are played; until then that of single faults."""
+        return self.run.faults.scheduler if self._played is None else self._played.scheduler
+
+    async def _play(self, request: PlayFaults) -> None:
+        journal = self.run.recording.journal
+        describe = partial(self.run.faults.reach.half_of, start_ns=journal.start_ns)
+        self._played = PlayedFaults(self._cluster, self._programs, journal, request, self._topics.look, describe)
+
+    async def _report_to_play(self, request: ReportToPlay) -> PlayState:
+        if self._played is None:
+            raise PlanError("no faults are being played")
+        return self._played.exchange(request)
+
+    async def _heal(self, request: Heal) -> Healing:
+        if self._played is None:
+            return await self.run.faults.heal(request.id)
+        await self._topics.look()
+        return self.run.faults.healing_answer(await self._played.scheduler.heal_all())
+
+    async def _inject_into_programs(self, request: InjectIntoPrograms) -> Injection:
+        fault = self._programs.fault(request.fault, request.names)
+        injection = await self.run.faults.inject_made(fault)
+        injection.killed = list(fault.killed)
+        return injection

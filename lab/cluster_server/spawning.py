@@ -1,0 +1,86 @@
+"""Starts a test's programs and operator's commands on the hosts of its cluster."""
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from lab.cluster_server.background_process import BackgroundProcess
+from lab.cluster_server.experiment import Experiment
+from lab.cluster_server.node_logs import Node
+from lab.control.fault_requests import FindTools
+from lab.control.program_requests import StartProgram, Supervision
+from lab.programs.application_report import ApplicationRecording
+from lab.programs.program import Program
+from lab.programs.program_command import command_of, name_of
+
+
+@dataclass(frozen=True, slots=True)
+class Launch:
+    """The arguments of `Cluster.spawn` that say what runs where."""
+
+    program: str | Path
+    arguments: Sequence[object]
+    host: str
+    cluster_env: Mapping[str, str]  # `Cluster.environment`
+    env: Mapping[str, str]
+    cwd: str | Path | None
+    supervision: Supervision
+
+
+class Spawner:
+    """Adds each program that it starts to the recording. ``numbers`` makes their names unique within the cluster's
+    folder, where each has an output file."""
+
+    def __init__(
+        self,
+        process: BackgroundProcess,
+        recording: ApplicationRecording,
+        experiment: Experiment,
+        numbers: Iterator[int],
+    ) -> None:
+        self._process = process
+        self._recording = recording
+        self._experiment = experiment
+        self._numbers = numbers
+
+    def start_program(
+        self, launch: Launch, acknowledged: str | None, handled: str | None, topic: str | None
+    ) -> Program:
+        """Start a user's program, with the patterns for the keys in its output. Raises PlanError."""
+        request = self._request(launch, self._environment(launch))
+        self._experiment.note_unplanned(f"it ran the program {request.name}")
+        if topic is not None:
+            self._recording.named_topics[request.name] = topic
+        return self._start(request, acknowledged, handled)
+
+    def start_command(
+        self, launch: Launch, target: str | Node | None, exit_code: int | None, may_remove: str
+    ) -> Program:
+        """Start an operator's command as a step of the run. It finds the vendor's tools. Raises PlanError."""
+        environment = self._environment(launch)
+        environment["PATH"] = os.pathsep.join([self._process.ask(FindTools()).folder, environment.get("PATH", "")])
+        request = self._request(launch, environment)
+        is_path = os.sep in os.fspath(launch.program)
+        run = [request.argv[0] if is_path else launch.program, *launch.arguments]
+        request.step = self._experiment.command_step(run, target, exit_code, may_remove)
+        if launch.env or launch.cwd is not None:
+            self._experiment.note_unplanned(f"it ran the program {request.name} with env or cwd")
+        return self._start(request, None, None)
+
+    def _environment(self, launch: Launch) -> dict[str, str]:
+        environment = {"PYTHONUNBUFFERED": "1", **os.environ, **launch.cluster_env, **launch.env}
+        if not any(environment.get(name) for name in ("LC_ALL", "LC_CTYPE", "LANG")):
+            environment["LC_CTYPE"] = "C.UTF-8"  # otherwise Java prints "?" for each Chinese character
+        return environment
+
+    def _request(self, launch: Launch, environment: dict[str, str]) -> StartProgram:
+        folder = Path.cwd() if launch.cwd is None else Path(launch.cwd).absolute()
+        argv = command_of(launch.program, launch.arguments, folder, environment.get("PATH"))
+        name = f"{name_of(launch.program, launch.arguments, folder)}-{next(self._numbers)}"
+        return StartProgram(name, argv, launch.host, environment, str(folder), launch.supervision)
+
+    def _start(self, request: StartProgram, acknowledged: str | None, handled: str | None) -> Program:
+        program = Program(self._process.folder, request.name, request, acknowledged, handled)
+        self._recording.programs.append(program)
+        return program
