@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
-from nemesis.command_lever import Command
+from nemesis.command_lever import Command, Removal
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
 from nemesis.kind import Kind
@@ -78,8 +78,14 @@ class CommandStep:
         if world.commands is None:
             raise UnsupportedError("command: no program can run on the hosts of this cluster")
         target = self.target_among(await roles_for(self._word, world), world.rng) if self._word else ""
+        watch = None if self._command.may_remove is Removal.NOTHING else world.topic_watch
+        if watch is not None:
+            await watch.before_removal()
         begun_ns = world.now_ns()
         result = await world.commands.run(fault_id, self._command, target)
+        ended_ns = world.now_ns()
+        if watch is not None:
+            await watch.after_removal()
         self._failure = result.failure(self._command)
         record = {
             "argv": list(result.argv),
@@ -94,7 +100,7 @@ class CommandStep:
         }
         outcome = self._failure or f"ended with {result.ending}"
         what = f"{' '.join(result.argv)} on {result.host} {outcome}"
-        return Done((target,) if target else (), what, world.now_ns(), {"command": record}, t_begun_ns=begun_ns)
+        return Done((target,) if target else (), what, ended_ns, {"command": record}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Return whether the command has ended in time, and with the expected exit code, as a proof."""

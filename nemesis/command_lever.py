@@ -63,3 +63,15 @@ class Commands(Protocol):
         """Run a command until it ends or its time is over. ``target_node`` is empty if the step has no target. Raises
         LeverError if it cannot be started."""
         ...
+
+
+class TopicWatch(Protocol):
+    """Records what the load's topic holds around a command that may remove messages."""
+
+    async def before_removal(self) -> None:
+        """Record what earlier faults have left in the topic."""
+        ...
+
+    async def after_removal(self) -> None:
+        """Record what the command has left in the topic."""
+        ...

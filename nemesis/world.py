@@ -17,7 +17,7 @@ from enum import StrEnum
 from typing import Protocol
 
 from nemesis.active_faults import ActiveFaults
-from nemesis.command_lever import Commands
+from nemesis.command_lever import Commands, TopicWatch
 from nemesis.disk_levers import FIRST_JOURNALED_STATE as FIRST_JOURNALED_STATE
 from nemesis.disk_levers import Arises as Arises
 from nemesis.disk_levers import Canaries as Canaries
@@ -399,6 +399,7 @@ class World:
     commands: Commands | None = None  # None: no program can run on the hosts
     files: FileWatch | None = None  # None: the nodes cannot be held at a file operation
     topics: TopicAdmin | None = None  # None: the system cannot change its topics
+    topic_watch: TopicWatch | None = None  # None: the load is not the lab's own
 
 
 # Names of earlier releases, by which other programs import these classes.

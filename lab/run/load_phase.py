@@ -155,7 +155,13 @@ class LoadPhase:
         world = cluster.world(self.recording.journal.now)
         sends = JournalSends([cluster.folder.journal(host) for host in self.pool.hosts])
         processes = NodesAndWorkers(world.processes, self.pool)
-        world = dataclasses.replace(world, processes=processes, sends=sends, producers=WorkerProducers(self.pool))
+        world = dataclasses.replace(
+            world,
+            processes=processes,
+            sends=sends,
+            producers=WorkerProducers(self.pool),
+            topic_watch=self.observers.extents,
+        )
         world.ledger.skips_missed = plan.nemesis.skip_missed
         return with_flawed_levers(world, [LeverFlaw(flaw) for flaw in plan.lever_flaws])
 

@@ -1,6 +1,7 @@
 """What watches the cluster from the beginning of the load to the end of the drain."""
 
 from lab.plans.topology import NAMESRV_PORT
+from lab.run.extent_watch import ExtentWatch
 from lab.run.monitoring_process import MonitoringProcess
 from lab.run.run_recording import RunRecording
 from lab.run.status_polling import StatusPoller
@@ -21,6 +22,7 @@ class Observers:
         self._record = recording.record
         self._show = show
         self._poller = StatusPoller(cluster, recording.record, recording.journal.now)
+        self.extents = ExtentWatch(cluster, recording.record.note, recording.journal.now)
         self._monitoring: MonitoringProcess | None = None
 
     async def start_monitoring(self) -> None:
@@ -35,13 +37,15 @@ class Observers:
         await self._monitoring.start()
 
     def start_polling(self) -> None:
-        """Begin to record what the nodes report about themselves."""
+        """Begin to record what the nodes report about themselves and about the topic."""
         self._poller.start()
+        self.extents.start()
 
     async def stop(self) -> None:
         """End the polling and the monitoring. Raises the error that ended the polling before, for example that of a
         full disk."""
         await self._poller.stop()
+        await self.extents.stop()
         if self._monitoring is not None:
             await self._monitoring.stop()
 

@@ -16,6 +16,7 @@ from checkers.claims import Claims
 from lab.infrastructure import Clock, NodeProcesses, NodeSpec
 from lab.plans.plan import Plan
 from lab.plans.topology import Group, Queue
+from lab.systems.interface.extents import Extent
 from lab.systems.interface.pending import PendingMessages
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.interface.words import Words
@@ -438,6 +439,8 @@ class Abilities:
     """Asks one broker what it has; returns None if it does not tell."""
     checkpoint: Callable[[str], Awaitable[str]] | None = None
     """Has a broker begin a periodic write early; returns its name, or nothing if it has none. Raises LeverError."""
+    extents: Callable[[], Awaitable[Mapping[Queue, Extent]]] | None = None
+    """Returns what each queue of the load holds now, without disturbing its consumers. Raises TopicUnreadError."""
 
 
 class System(Protocol):

@@ -16,6 +16,7 @@ from lab.systems.nats.options import client_options, connect_arguments
 from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
 from lab.systems.system_files.api import (
     Delivery,
+    Extent,
     NeverComplete,
     Node,
     NotStored,
@@ -65,6 +66,10 @@ class Client:
         await self._leave_lame_duck()
         state = (await self.jetstream.stream_info(topic)).state
         return max(1, state.first_seq), state.last_seq + 1
+
+    async def extent(self, topic: str) -> Extent:
+        state = (await self.jetstream.stream_info(topic)).state
+        return Extent(first=state.first_seq, end=state.last_seq + 1, count=state.messages)
 
     async def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
         _, end = await self.ends(topic)

@@ -16,7 +16,7 @@ from lab.systems.rabbitmq import programs, read_back
 from lab.systems.rabbitmq.application_queues import DROPPED, reached_limit
 from lab.systems.rabbitmq.queue_setup import typed
 from lab.systems.rabbitmq.queue_state import CLASSIC_COUNTS, QUORUM_COUNTS
-from lab.systems.system_files.api import Delivery, NeverComplete, Node, NotStored, Settings, Stored
+from lab.systems.system_files.api import Delivery, Extent, NeverComplete, Node, NotStored, Settings, Stored
 
 PREFETCH_MAX = 65535
 CONNECTION_OPTIONS = ("heartbeat", "timeout", "name", "auth")
@@ -100,6 +100,10 @@ class Client:
         if is_at_limit:
             raise NeverComplete("reading counts as a delivery, and the queue would drop messages at its delivery limit")
         return 0, self.end
+
+    def extent(self, topic: str) -> Extent:
+        waiting, delivered, _, _ = self.system.about_queue(self.node, topic, QUORUM_COUNTS, CLASSIC_COUNTS)
+        return Extent(count=waiting + delivered)
 
     async def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
         messages = await self.take(topic, min(limit, self.end - position))

@@ -101,6 +101,7 @@ class RocketMQ:
             consumer_groups=ConsumerGroupState(plan, topology, nodes, logs.dumps),
             election_logs=None if is_appointed else self,
             read_topic=topics.read,
+            extents=topics.extents,
             list_topics=topics.names,
             pending=topics.pending,
             guide=self._guide,

@@ -7,8 +7,9 @@ from dataclasses import fields
 from typing import Final
 
 from lab.infrastructure import Hosts
-from lab.plans.topology import Topology
+from lab.plans.topology import Queue, Topology
 from lab.systems.interface.contract import StoredMessage, TopicUnknownError, TopicUnreadError
+from lab.systems.interface.extents import Extent
 from lab.systems.interface.pending import PendingMessages
 from lab.systems.rocketmq.node_calls import CLUSTER, RocketMQNodes
 from lab.systems.rocketmq.pending import pending_messages
@@ -34,7 +35,7 @@ DETAILS: Final = tuple(
 
 
 class Topics:
-    """Implements `Emptying`, and the abilities ``read_topic``, ``list_topics`` and ``pending``."""
+    """Implements `Emptying`, and the abilities ``read_topic``, ``extents``, ``list_topics`` and ``pending``."""
 
     def __init__(self, topology: Topology, hosts: Hosts, nodes: RocketMQNodes) -> None:
         self._topology = topology
@@ -54,6 +55,16 @@ class Topics:
                     raise TopicUnknownError(f"there is no topic {topic}") from None
                 raise
             return [_stored(message) for queue in queues for message in await read_queue(consumer, queue)]
+
+    async def extents(self) -> dict[Queue, Extent]:
+        """Return the offsets between which the masters have each queue of the load. Raises TopicUnreadError."""
+        extents = {}
+        async with self._client(TopicUnreadError) as client:
+            consumer = PullConsumer(client, GROUP)
+            for queue in await consumer.queues(self._topology.queues[0].topic):
+                first, end = await consumer.bounds(queue, broker="master")
+                extents[Queue(*queue)] = Extent(first=max(0, first), end=max(0, end))
+        return extents
 
     async def names(self) -> list[str]:
         """Return the topics of applications, without those of the system. Raises TopicUnreadError."""

@@ -46,6 +46,7 @@ from lab.systems.system_files.clients import ANY_NODE, JOIN_S, MEMBERS, FileClie
 from lab.systems.system_files.connection import CLOSE_S, CONNECT_S, Connection, Entry, checked_entries
 from lab.systems.system_files.consumers import Member
 from lab.systems.system_files.description import description
+from lab.systems.system_files.extents import FileExtents
 from lab.systems.system_files.group_progress import GroupProgress
 from lab.systems.system_files.library_log import LibraryLog
 from lab.systems.system_files.node_calls import NodeCalls
@@ -110,6 +111,7 @@ class SystemOfFile:
             coordinates=self._coordinates if file.has("coordinates") and plan.load.consumes else None,
             checkpoint=self._checkpoint if file.has("begin_checkpoint") else None,
             holdings=self._holdings,
+            extents=FileExtents(topology.queues, self.connection).read,
             consumer_groups=self._group_progress(folder) if plan.load.consumes else None,
             consuming_removes=self.promise.consuming_removes,
             has_topic_kinds=file.declared.topic_kind is not None,

@@ -18,6 +18,7 @@ from lab.container_spec import Container
 from lab.settings.assignments import Assignment, Layer, Origin
 from lab.settings.declared import Declarations
 from lab.settings.resolved import Context, Resolved
+from lab.systems.interface.extents import Extent as Extent
 from lab.systems.interface.modes import Mode as Mode
 from lab.systems.interface.versions import version_numbers
 from lab.systems.interface.words import Words as Words

@@ -2,11 +2,13 @@
 
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import astuple
 from functools import partial
 from inspect import isawaitable
 from typing import Any, Final
 
 from checkers.text.escaping import visible_line
+from lab.systems.interface.extents import Extent
 from lab.systems.system_files.api import POSITION_LIMIT, Client, NeverComplete, Node, NotStored, Stored
 from lab.systems.system_files.call_thread import CallsInLoop, CallThread
 from lab.systems.system_files.method_signatures import CLIENT_METHODS, OPTIONAL_CLIENT_METHODS
@@ -108,6 +110,21 @@ class Connection:
         if not (isinstance(ends, tuple | list) and len(ends) == 2 and all(map(is_position, ends))):
             raise self._file.wrong_result(client.ends, ends, "a pair of positions")
         return ends[0], ends[1]
+
+    async def extent(self, topic: str, partition: int) -> Extent | None:
+        """Return what a partition holds now; None if the client cannot tell. Without positions, its ends() may take
+        messages away from the consumers in order to count them."""
+        client: Any = await self.open()
+        if self._file.has("extent", client):
+            ask = partial(client.extent, topic, *self._file.partition_argument(partition))
+            extent = await self._call(client.extent, ask, READ_S)
+            if isinstance(extent, Extent) and all(field is None or is_position(field) for field in astuple(extent)):
+                return extent
+            raise self._file.wrong_result(client.extent, extent, "an Extent of whole numbers")
+        if not self._file.has_positions:
+            return None
+        first, end = await self.ends(topic, partition)
+        return Extent(first=first, end=end)
 
     async def read(self, topic: str, position: int, partition: int = 0, message_bytes: int = 1) -> list[Entry]:
         """Return the next messages from a position on, which must be below the end. Of large messages fewer are asked

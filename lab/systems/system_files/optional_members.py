@@ -9,6 +9,7 @@ from typing import Protocol
 
 from lab.plans.aging_table import AgingSign
 from lab.settings.declared import Declarations
+from lab.systems.interface.extents import Extent
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.system_files.api import (
     Consumer,
@@ -200,7 +201,13 @@ class OptionalMethods(Protocol):
 
 
 class OptionalClientMethods(Protocol):
-    """Methods that a client may have, for tests of users' applications."""
+    """Methods that a client may have."""
+
+    def extent(self, topic: str) -> Extent:
+        """Return what the topic holds now, without disturbing its consumers. It shows when a limit or a command has
+        removed a message. Without this method the lab calls `ends` if the system has positions, and assumes that no
+        message is missing between them."""
+        ...
 
     def stored(self, topic: str) -> Iterable[Stored]:
         """Return a `Stored` for each message in all partitions of a topic that any application has written. Raise an

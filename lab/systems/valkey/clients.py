@@ -8,6 +8,7 @@ import redis
 from lab.settings.resolved import Resolved
 from lab.systems.system_files.api import (
     Delivery,
+    Extent,
     NeverComplete,
     NotStored,
     Stored,
@@ -125,6 +126,14 @@ class Client(MasterLink):
         last = self.server.xrevrange(topic, count=1)
         return 1, position_of(last[0][0]) + 1 if last else 1
 
+    def extent(self, topic: str) -> Extent:
+        if not self.server.exists(topic):
+            return Extent(first=0, end=0, count=0)
+        stream = self.server.xinfo_stream(topic)
+        end = position_of(stream["last-generated-id"]) + 1
+        first = position_of(stream["first-entry"][0]) if stream["length"] else end
+        return Extent(first=first, end=end, count=stream["length"])
+
     def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
         return messages(self.server.xrange(topic, min=f"0-{position}", count=limit))
 
@@ -140,6 +149,9 @@ class ListClient(MasterLink):
     def ends(self, topic: str) -> tuple[int, int]:
         self._jobs = jobs_of(self.server, topic)
         return 0, len(self._jobs)
+
+    def extent(self, topic: str) -> Extent:
+        return Extent(count=len(jobs_of(self.server, topic)))
 
     def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
         return list(enumerate(self._jobs[position : position + limit], position))

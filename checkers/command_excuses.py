@@ -1,0 +1,85 @@
+"""Applies the rule of `checkers.excuses` to operators' commands, for all checks at once.
+
+The lab does not know what a command does, so checks take it for a fault of all nodes, and demand less. A check that
+passes is therefore repeated without the commands. If it then finds something, their recorded effects must explain that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Final
+
+from checkers.check_names import CheckCode
+from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.facts.client_absences import cluster_faults
+from checkers.facts.command_effects import command_effects
+from checkers.facts.facts import Facts, gather
+from checkers.facts.fault_windows import Window
+from checkers.facts.hangs import history_before
+from checkers.facts.queue_logs import queue_logs
+from checkers.facts.rivals import faults_in_reach
+from checkers.text.formatting import at, joined
+from checkers.verdict import Anomaly, Record, Severity, Validity
+
+_ABOUT_THE_RUN: Final = (CheckCode.FAULTS_PROVEN, CheckCode.HISTORY_SOUND)
+"""These checks judge whether the run has followed its plan, so they need all its steps."""
+_ABOUT_POSITIONS: Final = (CheckCode.READ_AS_WRITTEN, CheckCode.LOG_FOLLOWS_TIME)
+
+
+def judge_with_commands(check: Callable[[Facts], Record], facts: Facts) -> Record:
+    """Return the record of a check, with the excuse that it needs from the run's commands, if any."""
+    record = check(facts)
+    commands = [window for window in facts.windows if window.is_command]
+    if not commands or record.valid is not Validity.VALID or record.checker in _ABOUT_THE_RUN:
+        return record
+    if record.checker in _ABOUT_POSITIONS and (failed := _failure_before_deletion(check, facts)) is not None:
+        return failed
+    harm = _first_harm(check(_with_commands(facts, ())))
+    if harm is None:
+        return record
+    effects = command_effects(facts)
+    effective = [effect.command for effect in effects]
+    unexplained = _first_harm(check(_with_commands(facts, effective))) if effects else harm
+    if unexplained is not None:
+        return record.with_excuse(_excuse(facts, unexplained, commands, evidence=()))
+    return record.with_excuse(_excuse(facts, harm, effective, sorted({effect.evidence for effect in effects})))
+
+
+def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> Record | None:
+    """Return the record of a check that fails on the history before a deletion of the topic. The facts of the whole run
+    leave out the positions of that time."""
+    for index in sorted({recreation.command.ops[0] for recreation in facts.logs.recreations}):
+        record = check(gather(history_before(facts.history, index)))
+        if record.valid is Validity.INVALID:
+            return record
+    return None
+
+
+def _with_commands(facts: Facts, commands: Sequence[Window]) -> Facts:
+    """Return the facts with these commands in place of the run's. What `may_remove` allows stays allowed."""
+    faults = [window for window in facts.windows if not window.is_command]
+    windows = tuple(sorted((*faults, *commands), key=lambda window: window.inject_begin))
+    logs = queue_logs(facts.history, cluster_faults(facts.history, windows), facts.drain, facts.logs.recreations)
+    return replace(facts, windows=windows, logs=logs)
+
+
+def _first_harm(record: Record) -> Anomaly | None:
+    """Return the worst finding of a record that is more than a note."""
+    return next((anomaly for anomaly in record.anomalies if anomaly.severity is not Severity.NOTE), None)
+
+
+def _excuse(facts: Facts, harm: Anomaly, commands: Sequence[Window], evidence: Sequence[int]) -> Excuse:
+    """Return the excuse that some commands give for a finding. Without evidence, the faults at its time are rivals."""
+    times = [facts.history.time_of(index) for index in harm.ops]
+    rivals = faults_in_reach(facts.cluster_windows, min(times), max(times)) if times and not evidence else []
+    steps = tuple(dict.fromkeys(command.id for command in commands))
+    return Excuse(
+        kind=ExcuseKind.COMMAND,
+        source=f"the {'command' if len(steps) == 1 else 'commands'} {joined(list(steps), 3)}",
+        harm=f"the finding {harm.type} at {at(min(times))}" if times else f"the finding {harm.type}",
+        evidence=tuple(evidence[:LISTED]),
+        steps=steps,
+        span_s=span_s(min(command.inject_begin for command in commands), max(command.inject_end for command in commands)),
+        rivals=tuple(fault.id for fault in rivals),
+    )

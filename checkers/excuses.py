@@ -1,0 +1,102 @@
+"""The one rule for everything that can turn a violation into a pass.
+
+For example, a trim with `may_remove` explains why 123 messages are gone. It holds if the topic lacked them right after
+the trim. If they were still there and a kill followed, the kill is a *rival*, and the run is unknown.
+
+An excuse names the messages or the time that it covers, and the events that are its evidence. It holds only with
+evidence and without a rival. A check whose result needs an excuse that does not hold is unknown.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Any, Final
+
+import msgspec
+
+from checkers.text.formatting import joined, many
+
+LISTED: Final = 32
+"""An excuse lists at most so many of its messages, and of its events."""
+
+
+class ExcuseKind(StrEnum):
+    """What an excuse allows, and on which evidence."""
+
+    MAY_REMOVE = "may-remove"
+    """Messages are gone that a recorded command was allowed to remove. If another step could have lost them, the
+    topic's extents must show that they outlasted that step, or were gone before it."""
+    RETENTION = "retention"
+    """The oldest messages are gone, a limit of the topic was reached for each, and no extent lacks one earlier. After
+    each step, an extent or a read must show what that step has left."""
+    NEW_TOPIC = "new-topic"
+    """Positions are used again, after a command with `may_remove` has removed all messages and before any other
+    fault."""
+    COMMAND = "command"
+    """A command counts as a fault, and starts a grace period, around each of its recorded effects: a new leader, the
+    exit of a node, or the deletion of the topic. An effect that another fault may have had does not count."""
+    GRACE_PERIOD = "grace-period"
+    """A group serves nobody during the grace period after the start of the load, a fault or a healing."""
+    IDLE_TIME = "idle-time"
+    """No acknowledgement is owed during a proven step `idle`, in which no send began."""
+    LAST_SECOND = "last-second"
+    """Consumers get nothing in the last second of the load, after all faults. The only messages that wait were
+    delivered before, or were on their way during a fault."""
+    EMPTIED_NODE = "emptied-node"
+    """The final read leaves out a node that a proven fault has destroyed or removed."""
+    CRASH_DAMAGE = "crash-damage"
+    """A node does not start, or a topic or a group has vanished, in one of the cases of the next table. A failed start
+    still leaves the run unknown."""
+    NODE_EXIT = "node-exit"
+    """A node exits during a fault of its machine, or a supervised node during or shortly after any fault."""
+    NO_PROMISE = "no-promise"
+    """What the system never promised to keep is gone: a message without an acknowledgement, its position, or after a
+    fault a consumer offset that is not durable."""
+    RETRY = "retry"
+    """A message is stored twice, and its send had several attempts, or the client is declared to repeat sends."""
+
+
+_DECIDING_RUNS: Final = {
+    ExcuseKind.MAY_REMOVE: "A run without that command decides.",
+    ExcuseKind.RETENTION: "A run without that limit decides.",
+    ExcuseKind.COMMAND: "A run without that command decides.",
+}
+
+
+class Excuse(msgspec.Struct, frozen=True, kw_only=True):
+    """One use of an excuse by a check."""
+
+    kind: ExcuseKind
+    source: str  # the step or setting that gives the excuse, as sentences name it
+    harm: str  # what would be a violation without it, likewise
+    evidence: tuple[int, ...]  # indices of events
+    steps: tuple[str, ...] = ()  # the ids of the steps in `source`
+    messages: int = 0  # how many acknowledged messages it covers
+    values: tuple[str, ...] = ()  # the oldest of them
+    span_s: tuple[float, float] | None = None  # the time that it covers, or in which those messages were sent
+    rivals: tuple[str, ...] = ()  # the ids of other steps that could have done the harm
+
+    @property
+    def holds(self) -> bool:
+        """Whether the harm is no violation."""
+        return bool(self.evidence) and not self.rivals
+
+    @property
+    def text(self) -> str:
+        """What the excuse covers. If it does not hold, the text also says why, and what would decide the run."""
+        if self.holds:
+            return f"{self.source} excuses {self.harm}"
+        remedy = _DECIDING_RUNS.get(self.kind, "Another run may decide.")
+        if not self.rivals:
+            return f"Only {self.source} could excuse {self.harm}, and nothing shows that it was the cause. {remedy}"
+        rivals = f"{'step' if len(self.rivals) == 1 else 'steps'} {joined(list(self.rivals), 3)}"
+        return f"Either {self.source} or the {rivals} may have caused {self.harm}. {remedy}"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the excuse as plain JSON values."""
+        return {**msgspec.json.decode(msgspec.json.encode(self)), "holds": self.holds, "text": self.text}
+
+
+def span_s(begin_ns: int, end_ns: int) -> tuple[float, float]:
+    """Return two times of a history as `Excuse.span_s`."""
+    return round(begin_ns / 1e9, 3), round(end_ns / 1e9, 3)

@@ -1,0 +1,87 @@
+"""Finds what an operator's commands are recorded to have done to the cluster, apart from removing messages."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from itertools import pairwise
+
+from checkers.facts.commands import ONSET_NS
+from checkers.facts.extents import extents_by_queue
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import TOLERATED
+from checkers.facts.fault_windows import Window
+from checkers.facts.rivals import faults_in_reach
+
+
+@dataclass(frozen=True, slots=True)
+class _Change:
+    """A change of the cluster that the event `index` shows. Only the exit of a node has a `node`."""
+
+    index: int
+    time: int
+    node: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class CommandEffect:
+    """A change that only a command explains. The times of `command` are narrowed to when it can have caused it."""
+
+    command: Window
+    evidence: int  # the index of the event
+
+
+def command_effects(facts: Facts) -> list[CommandEffect]:
+    """Return the changes during or soon after a command, without those that a fault may have caused.
+
+    A command such as a shell may run for a long time. It counts for one grace period before each change at most.
+    """
+    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
+    effects = []
+    for change in (*_leader_changes(facts), *_exits(facts), *_deletions(facts)):
+        if _has_rival(facts, change):
+            continue
+        for command in facts.windows:
+            if command.is_command and command.inject_begin <= change.time <= command.inject_end + ONSET_NS:
+                end = min(command.inject_end, change.time)
+                begin = max(command.inject_begin, end - grace_ns)
+                narrowed = replace(command, inject_begin=begin, inject_end=end, heal_begin=end, heal_end=end)
+                effects.append(CommandEffect(narrowed, change.index))
+    return effects
+
+
+def _has_rival(facts: Facts, change: _Change) -> bool:
+    """Tell whether a fault can have caused a change."""
+    faults = faults_in_reach(facts.cluster_windows, change.time, change.time)
+    disturbing = [fault for fault in faults if not fault.has_only(*TOLERATED)]
+    return any(not change.node or fault.touches([change.node]) for fault in disturbing)
+
+
+def _leader_changes(facts: Facts) -> Iterator[_Change]:
+    """Yield the answers in which a node has begun or ceased to lead, or leads in another term."""
+    for group in facts.history.meta.groups:
+        led_terms: dict[str, int | None] = {}
+        for status in facts.observed.of_group(group):
+            if not status.answered:
+                continue
+            led_term = (status.term or 0) if status.leads else None
+            if led_terms.get(status.node, led_term) != led_term:
+                yield _Change(status.index, status.time)
+            led_terms[status.node] = led_term
+
+
+def _exits(facts: Facts) -> Iterator[_Change]:
+    """Yield the exits of nodes that the lab has not stopped."""
+    for event in facts.history.lab("node-exit"):
+        if isinstance(event.value, dict) and event.value.get("expected") is not True:
+            yield _Change(event.index, event.time, str(event.value.get("node")))
+
+
+def _deletions(facts: Facts) -> Iterator[_Change]:
+    """Yield the events which show that the topic has ceased to exist, or exists again."""
+    for recreation in facts.logs.recreations:
+        yield _Change(recreation.evidence, facts.history.time_of(recreation.evidence))
+    for extents in extents_by_queue(facts.history).values():
+        for earlier, later in pairwise(extents):
+            if earlier.end and later.end == 0:
+                yield _Change(later.index, later.time)

@@ -1,0 +1,26 @@
+"""Tells when a step of a run can have done harm, so that it is a rival of an excuse (`checkers.excuses`).
+
+Every kind of step can, whatever it is meant to do. Only its times, its targets and recorded evidence rule one out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from checkers.facts.commands import ONSET_NS
+from checkers.facts.fault_windows import Window
+
+
+def end_of(step: Window) -> int:
+    """Return when a step was over. One that is never healed, such as a promotion, is over when it is done."""
+    return step.inject_end if step.permanent and not step.heal_seen else step.heal_end
+
+
+def faults_during(steps: Iterable[Window], begin: int, end: int) -> list[Window]:
+    """Return the steps other than commands that were active at some time from `begin` to `end`."""
+    return [step for step in steps if not step.is_command and step.disturbs_from <= end and begin <= end_of(step)]
+
+
+def faults_in_reach(steps: Iterable[Window], begin: int, end: int) -> list[Window]:
+    """Return the steps other than commands that can have caused something from `begin` to `end`."""
+    return faults_during(steps, begin - ONSET_NS, end)

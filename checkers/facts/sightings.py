@@ -1,0 +1,123 @@
+"""Narrows down when each message left its queue, by the extents that the lab has recorded and by the clients' reads.
+
+An extent with positions shows which messages are gone. A count shows only whether all the messages that are missing in
+the end were still there, or none of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+import numpy as np
+
+from checkers.facts.extents import RecordedExtent
+from checkers.facts.fault_windows import Window
+from checkers.facts.rivals import faults_during
+from checkers.facts.stored_messages import StoredMessages
+from checkers.history.columns import NEVER, Int, Mask
+
+ACKNOWLEDGING_NS: Final = 20_000_000
+"""A work queue may still count a message for so long after a consumer has handled it."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Sightings:
+    """When the messages of one queue were there. The arrays have the rows of its `StoredMessages`."""
+
+    extents: Sequence[RecordedExtent]
+    intact_until: Int  # the message was not lost before this time; -1 if nothing shows that
+    gone_by: Int  # when an extent first lacked it, or NEVER
+    uncounted_by: Int  # when a count first showed that it or another message between the ends was gone, or NEVER
+
+    def events_showing(self, rows: Mask) -> list[int]:
+        """Return the indices of the last extents with these messages, and of the first ones without them."""
+        with_them = set(np.unique(self.intact_until[rows]).tolist())
+        without_them = set(np.unique(self.gone_by[rows]).tolist())
+        return [extent.index for extent in self.extents if extent.t_asked in with_them or extent.time in without_them]
+
+
+def sightings_of(queue: StoredMessages, extents: Sequence[RecordedExtent], faults: Sequence[Window]) -> Sightings:
+    """Compare the messages of a queue with its extents. `faults` are those of the cluster."""
+    comparison = _Comparison(queue, extents)
+    for extent in extents:
+        comparison.add(extent, is_calm=not faults_during(faults, extent.t_asked, extent.time))
+    sightings = comparison.sightings
+    # A consumer's library may deliver from its buffer what the queue no longer has, so extents are preferred.
+    read = queue.last_reads(with_consumers=not extents)
+    np.maximum(sightings.intact_until, np.where(read < sightings.gone_by, read, -1), out=sightings.intact_until)
+    return sightings
+
+
+class _Comparison:
+    """Fills in `sightings` from one extent after the other. Each costs time for the messages that the queue held."""
+
+    def __init__(self, queue: StoredMessages, extents: Sequence[RecordedExtent]) -> None:
+        self._queue = queue
+        asked = np.array([-1, *(extent.t_asked for extent in extents)], dtype=np.int64)
+        stored = np.where(queue.answered < NEVER, queue.answered, queue.sent)
+        self.sightings = Sightings(
+            extents=extents,
+            intact_until=asked[np.searchsorted(asked, stored) - 1],  # nothing is lost before its acknowledgement
+            gone_by=np.full_like(stored, NEVER),
+            uncounted_by=np.full_like(stored, NEVER),
+        )
+        self._replaced = queue.replaced_at()
+        self._leaves_from, self._leaves_by = queue.consumption_span()
+        self._is_missing = ~queue.logs.drained[queue.values] & (self._leaves_by == NEVER)
+        self._rows = np.zeros(0, dtype=np.int64)  # of the messages that are sent, and not known to be trimmed
+        self._sent_count = 0
+        self._last_end = 0
+
+    def add(self, extent: RecordedExtent, *, is_calm: bool) -> None:
+        """Take the next extent into account. Unless it `is_calm`, it may come from a node that is behind the others, so
+        a low end or count proves nothing."""
+        sent_count = int(np.searchsorted(self._queue.sent, extent.time))
+        self._rows = np.append(self._rows, np.arange(self._sent_count, sent_count))
+        self._sent_count = sent_count
+        rows = self._rows
+        if self._queue.has_positions and extent.first is not None and extent.end is not None:
+            rows = self._between_ends(extent, extent.first, extent.end, is_calm=is_calm)
+            if extent.count is None or extent.count == extent.end - extent.first:
+                self._note_present(rows, extent)
+                return
+        if extent.count is not None:
+            self._compare_count(rows[self.sightings.gone_by[rows] == NEVER], extent, extent.count, is_calm=is_calm)
+
+    def _between_ends(self, extent: RecordedExtent, first: int, end: int, *, is_calm: bool) -> Int:
+        """Note the messages that are gone from either end of the queue, and return the rows of those in between.
+
+        The end may lag behind the acknowledgements, so it shows a removal only if it has moved back.
+        """
+        queue = self._queue
+        is_trimmed = queue.place[self._rows] < first
+        self._note_gone(self._rows[is_trimmed], extent)
+        rows = self._rows = self._rows[~is_trimmed]
+        is_inside = (queue.place[rows] < end) & (self._replaced[rows] > extent.time)
+        if is_calm and end < self._last_end:
+            self._note_gone(rows[~is_inside & (queue.answered[rows] < extent.t_asked)], extent)
+        if is_calm:
+            self._last_end = end
+        inside: Int = rows[is_inside]
+        return inside
+
+    def _compare_count(self, rows: Int, extent: RecordedExtent, count: int, *, is_calm: bool) -> None:
+        """Compare a count with the messages in `rows`, which the queue may have held."""
+        queue = self._queue
+        possible = rows[self._leaves_by[rows] >= extent.t_asked - ACKNOWLEDGING_NS]
+        owed = rows[(queue.answered[rows] < extent.t_asked) & (self._leaves_from[rows] > extent.time)]
+        if count >= len(possible):
+            self._note_present(possible, extent)
+        elif is_calm and count <= np.count_nonzero(~self._is_missing[owed]):
+            self._note_gone(owed[self._is_missing[owed]], extent)
+        elif is_calm and count < np.count_nonzero(queue.logs.promised[queue.values[owed]]):
+            np.minimum.at(self.sightings.uncounted_by, owed, extent.time)
+
+    def _note_present(self, rows: Int, extent: RecordedExtent) -> None:
+        np.maximum.at(self.sightings.intact_until, rows, extent.t_asked)
+        self.sightings.gone_by[rows] = NEVER
+        self.sightings.uncounted_by[rows] = NEVER
+
+    def _note_gone(self, rows: Int, extent: RecordedExtent) -> None:
+        np.minimum.at(self.sightings.gone_by, rows, extent.time)

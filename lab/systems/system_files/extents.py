@@ -1,0 +1,38 @@
+"""Implements the ability ``extents`` with the client of a system file."""
+
+from collections.abc import Callable, Sequence
+
+from lab.plans.topology import Queue
+from lab.systems.interface.contract import TopicUnreadError
+from lab.systems.interface.extents import Extent
+from lab.systems.system_files.connection import Connection
+from lab.systems.system_files.system_file import CallFailedError
+
+
+class FileExtents:
+    """Asks for the extents of the load's ``queues``, which are in the order of their partitions. ``connection`` returns
+    a new client that begins with the broker of a given number."""
+
+    def __init__(self, queues: Sequence[Queue], connection: Callable[[int], Connection]) -> None:
+        self._queues = queues
+        self._connection = connection
+        self._first_broker = 0
+
+    async def read(self) -> dict[Queue, Extent]:
+        """Return the extent of each queue; nothing if the file cannot tell. Raises TopicUnreadError, and then the next
+        call begins with another broker.
+
+        Each call has a new client, since an older one may be connected to a former leader.
+        """
+        connection = self._connection(self._first_broker)
+        extents = {}
+        try:
+            for partition, queue in enumerate(self._queues):
+                if (extent := await connection.extent(queue.topic, partition)) is not None:
+                    extents[queue] = extent
+        except CallFailedError as failure:
+            self._first_broker += 1
+            raise TopicUnreadError(str(failure)) from None
+        finally:
+            await connection.close()
+        return extents
