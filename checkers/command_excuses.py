@@ -80,6 +80,8 @@ def _excuse(facts: Facts, harm: Anomaly, commands: Sequence[Window], evidence: S
         harm=f"the finding {harm.type} at {at(min(times))}" if times else f"the finding {harm.type}",
         evidence=tuple(evidence[:LISTED]),
         steps=steps,
-        span_s=span_s(min(command.inject_begin for command in commands), max(command.inject_end for command in commands)),
+        span_s=span_s(
+            min(command.inject_begin for command in commands), max(command.inject_end for command in commands)
+        ),
         rivals=tuple(fault.id for fault in rivals),
     )

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.text.formatting import joined, many
+from checkers.text.formatting import joined
 
 LISTED: Final = 32
 """An excuse lists at most so many of its messages, and of its events."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -133,8 +133,8 @@ class QueueRemovals:
 
 
 def rivals_of_limits(queue: StoredMessages, sightings: Sightings, due: Int) -> Iterator[tuple[Window, Mask]]:
-    """Yield each step after which nobody has looked at the queue, with the messages that it may have lost before a limit
-    allowed their removal (`due`)."""
+    """Yield each step after which nobody has looked at the queue, with the messages that it may have lost before a
+    limit allowed their removal (`due`)."""
     for step in queue.windows:
         if hits_only_clients(queue.history, step) or not queue.is_hit_by(step):
             continue

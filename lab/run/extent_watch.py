@@ -57,7 +57,7 @@ class ExtentWatch:
         """Begin the periodic readings, if the topic has a limit. Where consuming removes messages, a limit excuses
         nothing, since it takes only those that nobody has handled."""
         cluster = self._cluster
-        cluster.at_close.append(self.stop)
+        cluster.at_close.append(self._cancel)
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
         pause_s = reading_pause_s(claims.limits, cluster.plan.load.rate / len(cluster.topology.queues))
         if math.isfinite(pause_s) and not claims.consuming_removes:
@@ -65,13 +65,10 @@ class ExtentWatch:
 
     async def stop(self) -> None:
         """End all readings. Raises the error that has ended one of them before, such as that of a full disk."""
-        tasks = self._tasks
-        self._tasks = []
-        for task in tasks:
-            task.cancel()
-        for outcome in await asyncio.gather(*tasks, return_exceptions=True):
-            if isinstance(outcome, Exception):
-                raise outcome
+        await self._cancel()
+        for task in self._tasks:
+            if not task.cancelled():
+                task.result()
 
     async def before_removal(self) -> None:
         """See `TopicWatch`."""
@@ -81,6 +78,11 @@ class ExtentWatch:
         """See `TopicWatch`."""
         await asyncio.wait([self._begin(self._read_conclusively())], timeout=PATIENCE_S)
         self._begin(self._read_after(LATER_PAUSES_S))
+
+    async def _cancel(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
 
     def _begin(self, readings: Coroutine[None, None, None]) -> asyncio.Task[None]:
         task = asyncio.create_task(readings)

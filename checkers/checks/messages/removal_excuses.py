@@ -10,7 +10,7 @@ from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.commands import removing_commands
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
-from checkers.history.columns import Int, Mask
+from checkers.history.columns import Mask
 from checkers.text.formatting import many
 
 
