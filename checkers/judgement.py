@@ -7,6 +7,7 @@ depends on the machine, and whether a check exceeds its budget, which makes it u
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -17,6 +18,7 @@ from checkers.check_names import NAMES, code_of, known_words
 from checkers.checks.declaration import AfterRestart
 from checkers.checks.declaration import Checker as Checker
 from checkers.checks.service import progress_with_quorum
+from checkers.command_excuses import judge_with_commands
 from checkers.facts.facts import Facts, gather
 from checkers.history.builder import build_history, load_history
 from checkers.history.columns import History
@@ -62,12 +64,13 @@ def _applies(checker: Checker, facts: Facts) -> bool:
 def run_checker(checker: Checker, facts: Facts, budget: Budget) -> Record:
     """Run one check. An exception or an exceeded budget makes its record unknown, never valid. A violation from
     before the restart of a cluster that hung stays, even if the restart has repaired it."""
-    record = record_within_budget(checker.name, checker.title, checker.check, facts.before_restart or facts, budget)
+    check = partial(judge_with_commands, checker.check)
+    record = record_within_budget(checker.name, checker.title, check, facts.before_restart or facts, budget)
     if facts.before_restart is None or facts.restart is None or checker.after_restart is AfterRestart.NEVER:
         return record
     if facts.restart.doubtful and checker.after_restart is AfterRestart.IF_NOTHING_REMOVED:
         return record
-    later = record_within_budget(checker.name, checker.title, checker.check, facts, budget)
+    later = record_within_budget(checker.name, checker.title, check, facts, budget)
     return record if record.valid is Validity.INVALID and later.valid is not Validity.INVALID else later
 
 

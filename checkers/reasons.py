@@ -16,6 +16,7 @@ class ReasonKind(StrEnum):
     VIOLATION = "violation"
     UNDECIDED = "undecided"
     NOT_READ_BACK = "not-read-back"  # undecided because the run or the final read of a queue did not reach its end
+    UNPROVEN_EXCUSE = "unproven-excuse"  # undecided because an excuse lacks evidence, or has a rival
     CRASHED = "crashed"
     OVER_BUDGET = "over-budget"
 

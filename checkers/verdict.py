@@ -10,11 +10,14 @@ import enum
 import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import reduce
+from itertools import chain
 from typing import Any, Final, TypeVar
 
 import msgspec
 
 from checkers.check_names import code_of, name_of
+from checkers.excuses import Excuse
 from checkers.reasons import Reason, ReasonKind, Sentence, json_of, texts_of
 from checkers.summary import (
     VERDICT_EXIT,
@@ -149,6 +152,8 @@ class Record:
     shows nothing about the system."""
     typed_reasons: tuple[Reason, ...] = ()
     """`reasons` with the kind of each."""
+    excuses: tuple[Excuse, ...] = ()
+    """What the check has not counted as a violation, and why."""
 
     def __post_init__(self) -> None:
         """Keep `typed_reasons` in step with `reasons`, which a user's own check may give or replace alone."""
@@ -162,6 +167,13 @@ class Record:
         """Return the record with one more reason why it cannot be valid."""
         typed = (*self.typed_reasons, reason)
         return replace(self, valid=max(self.valid, Validity.UNKNOWN), reasons=texts_of(typed), typed_reasons=typed)
+
+    def with_excuse(self, excuse: Excuse) -> Record:
+        """Return the record with one more excuse that it relies on. It cannot be valid unless that holds."""
+        record = replace(self, excuses=(*self.excuses, excuse))
+        if excuse.holds:
+            return record
+        return replace(record, judged_nothing="").with_doubt(Reason(ReasonKind.UNPROVEN_EXCUSE, excuse.text))
 
     @property
     def reasons_without_anomalies(self) -> tuple[str, ...]:
@@ -203,6 +215,11 @@ class Record:
         return record
 
 
+def excuses_of(records: Iterable[Record]) -> tuple[Excuse, ...]:
+    """Return the excuses of several checks, each once."""
+    return tuple(dict.fromkeys(chain.from_iterable(record.excuses for record in records)))
+
+
 class Findings:
     """Collects the anomalies of one check and builds its record.
 
@@ -219,6 +236,7 @@ class Findings:
         self.details: dict[str, Any] = {}
         self.mode = ""
         self.judged_nothing = ""
+        self.excuses: list[Excuse] = []
         self._doubts: dict[str, Reason] = {}
         self._kept: dict[tuple[str, Severity], list[Anomaly]] = {}
         self._found: dict[tuple[str, Severity], int] = {}
@@ -271,7 +289,7 @@ class Findings:
             if severity is not Severity.NOTE:
                 reasons.append(self._counting_reason(kind, severity))
         reasons.extend(self._doubts.values())
-        return Record(
+        record = Record(
             checker=self.checker,
             title=self.title,
             valid=valid,
@@ -286,6 +304,7 @@ class Findings:
             details=dict(self.details),
             judged_nothing=self.judged_nothing if valid is Validity.VALID else "",
         )
+        return reduce(Record.with_excuse, self.excuses, record)
 
 
 @dataclass(frozen=True, slots=True)
@@ -339,6 +358,11 @@ class Verdict:
     def exit_code(self) -> ExitCode:
         """Return the exit code of the command that reached this verdict."""
         return exit_code([self.valid])
+
+    @property
+    def excuses(self) -> tuple[Excuse, ...]:
+        """Return what the checks have not counted as violations, and why. One that does not hold rules out *valid*."""
+        return excuses_of(self.records)
 
     def record(self, checker: str) -> Record | None:
         """Return the record of a check by its name or code, or None if it did not run."""
@@ -414,6 +438,7 @@ class Verdict:
             "required": list(self.required),
             "not_applicable": dict(self.not_applicable),
             "faults": [dict(fault) for fault in self.faults],
+            "excuses": [excuse.to_json() for excuse in self.excuses],
             "records": [record.to_json(with_cost=with_cost) for record in self.records],
         }
 

@@ -136,7 +136,7 @@ def excused_text(facts: Facts) -> str:
     if not (count := facts.excused_count):
         return ""
     removals = facts.retention.by_commands
-    begins = set(np.unique(removals.allowed_from[removals.excused]).tolist())
-    commands = [command for command in removing_commands(facts.windows) if command.inject_begin in begins]
+    removing = removing_commands(facts.windows)
+    commands = [removing[number] for number in np.unique(removals.command[removals.excused])]
     gone = f"{many(count, 'acknowledged message')} {'is' if count == 1 else 'are'} gone"
     return f"{gone} after {_commands_text(commands)}, as the plan allows with may_remove."

@@ -58,7 +58,7 @@ from checkers.remedy import Remedy, combined
 from checkers.summary import Cause, Way
 from checkers.text.formatting import joined
 from checkers.text.passwords import MASK
-from checkers.verdict import Record, Severity, Validity
+from checkers.verdict import Record, Severity, Validity, excuses_of
 
 LOSSES_EXPLAINED: Final = 3
 """How many losses are explained in sentences; the report shows the others."""
@@ -146,6 +146,7 @@ def explain(
         crash_state_text(facts) if valid is Validity.INVALID else "",
         removal_text(facts, [message.row for message in unhandled.messages]),
         excused_text(facts),
+        *(excuse.text for excuse in excuses_of(records) if not excuse.holds),
         *late_messages_texts(facts, records),
         *(Sentence(SentenceKind.IDLE, text) for text in idle_texts(facts, valid)),
         *(Sentence(SentenceKind.CAVEAT, text) for text in caveats),
@@ -345,8 +346,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         return f"{beginning} the cluster broke other promises: {checks}."
     if undecided and not facts.span.drained:
         return f"{missing} were not looked for: the cluster was not read back."
-    if undecided and undecided == len(facts.lost.removed):
-        return f"No message is known to be lost, but only the newest {promised - undecided:,} could be read back."
+    if not undecided and not facts.history.meta.consumer_groups and (expired := len(facts.lost.removed)):
+        return f"No message is known to be lost, but only the newest {promised - expired:,} could be read back."
     if undecided:
         return f"{missing} are missing, and nothing proves them lost."
     if differences_of(facts.history):

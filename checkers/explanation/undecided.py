@@ -26,6 +26,7 @@ from checkers.verdict import Record, Validity
 _COVERED: Final[Mapping[str, tuple[str, ...]]] = {
     CheckCode.HISTORY_SOUND: ("insufficient-activity",),
     CheckCode.FAULTS_PROVEN: (
+        "hidden-by-command",
         "missing-fault",
         "no-target",
         "nothing-at-risk",
@@ -47,9 +48,10 @@ _UNREAD: Final[Mapping[str, tuple[str, ...]]] = {
 
 def is_covered_by_unknown_reasons(facts: Facts, record: Record, reason: Reason) -> bool:
     """Tell whether `unknown_reasons` already covers a check's reason for being undecided."""
-    if reason.finding in _COVERED.get(record.checker, ()):
+    if reason.kind is ReasonKind.UNPROVEN_EXCUSE or reason.finding in _COVERED.get(record.checker, ()):
         return True
     unread = not facts.span.drained or facts.span.interrupted or bool(facts.drain.doubts)
+    unread |= bool(facts.retention.rivals)
     return unread and (reason.finding in _UNREAD.get(record.checker, ()) or reason.kind is ReasonKind.NOT_READ_BACK)
 
 
@@ -139,7 +141,9 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
         elif DrainRule.HEALED not in rules:
             unread.append((facts.queue_name(queue), doubts[0].detail))
     yield from _not_ready_sentences(facts, groups)
-    undecided = facts.history.sends.value[facts.lost.undecided]
+    rows = facts.lost.undecided if meta.consumer_groups else np.union1d(facts.lost.undecided, facts.lost.removed)
+    undecided = facts.history.sends.value[rows]
+    undecided = undecided[~facts.retention.contested[undecided]]
     if limits := facts.retention.settings(facts.history, undecided[~facts.retention.beyond_limits(undecided)]):
         if doubtful := int(facts.retention.doubtful[undecided].sum()):
             yield f"{joined(limits)} may have removed {many(doubtful, 'message')}. A run without that limit decides."

@@ -1,17 +1,14 @@
-"""Reads the operators' commands of a run, and decides which missing messages their key may_remove excuses."""
+"""Reads the operators' commands of a run."""
 
 from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Final
 
 import msgspec
-import numpy as np
 
 from checkers.facts.fault_windows import Window
-from checkers.history.columns import HANDLE, NEVER, OK, POLL, History, Int, Mask
 from checkers.text.escaping import clipped, visible_line
 
 CONSUMED: Final = "consumed"
@@ -21,8 +18,6 @@ ONSET_NS: Final = 10_000_000_000
 """A change of the leader or a loss that begins up to so long after a command may be its result."""
 AFTERMATH_NS: Final = 30_000_000_000
 """The same for an outage, which may begin only when the clients learn of that change."""
-OVERTAKING_NS: Final = 1_000_000_000
-"""For so long before a command, a reader may get a message while an older one is still on its way to another."""
 SHOWN_CHARACTERS: Final = 200
 
 
@@ -32,6 +27,7 @@ class RecordedCommand(msgspec.Struct, frozen=True):
     argv: tuple[str, ...] = ()
     output: str = ""
     may_remove: str = ""
+    exit_code: int | None = 0  # None if a signal has ended it
 
     @property
     def line(self) -> str:
@@ -81,78 +77,3 @@ def failure_text(command: Window) -> str:
 def removing_commands(windows: Sequence[Window]) -> list[Window]:
     """Return the commands that may remove messages."""
     return [window for window in windows if recorded_command(window).may_remove in (CONSUMED, ALL)]
-
-
-@dataclass(frozen=True, slots=True, eq=False)
-class Removals:
-    """What commands were allowed to remove. The arrays are indexed by value number.
-
-    `allowed_from` is when the first command began that may remove a message, or NEVER. `excused` marks the missing
-    messages among these, and `unowed` those of them that no consumer group had to handle any more. `unverified` are the
-    excused ones that were never consumed, and `hidden` has, by the id of another fault, those of them that it may have
-    cost before the command came.
-    """
-
-    allowed_from: Int
-    excused: Mask
-    unowed: Mask
-    unverified: Mask
-    hidden: Mapping[str, Mask]
-
-    @classmethod
-    def none(cls, count: int) -> Removals:
-        """Return the removals of a run with `count` values in which no command may remove any."""
-        nothing = np.zeros(count, dtype=bool)
-        return cls(np.full(count, NEVER, dtype=np.int64), nothing, nothing, nothing, {})
-
-
-def judge_removals(history: History, windows: Sequence[Window], missing: Mask, gone_by: Int, passed: Int) -> Removals:
-    """Return which missing messages are excused, because a command among these faults was allowed to remove them.
-
-    The arrays have an entry for each value: `missing` says that the final read lacks it, `gone_by` when readers showed
-    it to be gone, and `passed` when a consumer group went past it without receiving it.
-    """
-    sent = np.full(len(history.values), NEVER, dtype=np.int64)
-    sent[history.sends.value] = history.events.time[history.sends.invoked]
-    consumed = _consumed_at(history)
-    commands = removing_commands(windows)
-    begun = np.full_like(sent, NEVER)
-    ended = np.full_like(sent, NEVER)
-    # In reverse, so that the earliest command that may remove a message is written last.
-    for command in reversed(commands):
-        removable_from = sent if recorded_command(command).may_remove == ALL else consumed
-        is_covered = removable_from <= command.inject_end
-        begun[is_covered] = command.inject_begin
-        ended[is_covered] = command.inject_end
-    # A message that was gone before the command began is not excused by it.
-    excused = missing & (begun < NEVER) & (gone_by >= begun - OVERTAKING_NS)
-    if history.meta.claims.consuming_removes:  # these have left without any command
-        excused &= consumed == NEVER
-    unconsumed = excused & (consumed == NEVER)
-    hidden = {
-        fault.id: unconsumed & (fault.inject_begin <= ended) & (sent <= fault.heal_end + ONSET_NS)
-        for fault in windows
-        if fault not in commands
-    }
-    unowed = excused & (passed >= begun - OVERTAKING_NS)
-    return Removals(allowed_from=begun, excused=excused, unowed=unowed, unverified=unconsumed, hidden=hidden)
-
-
-def _consumed_at(history: History) -> Int:
-    """Return for each message (by value number) the time by which every consumer group had handled it.
-
-    It is NEVER if some group did not, or if the run has no groups. For a group that records no handling, receiving the
-    message counts.
-    """
-    reads = history.reads
-    entries = history.entries
-    by_group = []
-    for group in history.meta.consumer_groups:
-        is_in_group = reads.group == (list(history.groups).index(group) if group in history.groups else -2)
-        has_handlers = history.meta.handling_ns is not None or bool((is_in_group & (reads.kind == HANDLE)).any())
-        is_done = is_in_group & (reads.kind == (HANDLE if has_handlers else POLL)) & (reads.type == OK)
-        rows = np.flatnonzero(is_done[entries.read] & (entries.value >= 0))
-        first_handled = np.full(len(history.values), NEVER, dtype=np.int64)
-        np.minimum.at(first_handled, entries.value[rows], history.events.time[reads.returned[entries.read[rows]]])
-        by_group.append(first_handled)
-    return np.max(by_group, axis=0) if by_group else np.full(len(history.values), NEVER, dtype=np.int64)

@@ -108,7 +108,7 @@ def _losses(
     weak = (sends.type == 1) & ~promised
     removed = ~logs.drained[sends.value] & retention.removed[sends.value]
     expired = removed & ~retention.by_commands.excused[sends.value]
-    missing = ~kept & (~decided | retention.doubtful[sends.value] | expired & (not history.meta.consumer_groups))
+    missing = ~kept & (~decided | retention.doubtful[sends.value]) & ~removed
     gone &= retention.beyond_limits(sends.value)
     return Lost(
         lost=np.flatnonzero(promised & gone & ~seen),
@@ -146,10 +146,13 @@ def _without_impossible_cleanup(history: History, faults: Sequence[Window], drai
     return replace(drain, decided=decided, doubts=doubts)
 
 
-def _with_doubts_of_limits(history: History, drain: Drain, retention: Retention, queue: Int, undecided: Int) -> Drain:
-    """Return the drain with rule D10 broken for each queue in which a limit leaves some of these sends undecided."""
+def _with_doubts_of_limits(history: History, drain: Drain, retention: Retention, queue: Int, lost: Lost) -> Drain:
+    """Return the drain with rule D10 broken for each queue in which a limit leaves some sends undecided, or has
+    removed messages that no consumer group was there to get."""
     decided, doubts, values = drain.decided.copy(), dict(drain.doubts), history.sends.value
-    rows = undecided[~retention.beyond_limits(values[undecided])]
+    rows = lost.undecided[(retention.doubtful & ~retention.contested)[values[lost.undecided]]]
+    if not history.meta.consumer_groups:
+        rows = np.union1d(rows, lost.removed)
     for number in np.unique(queue[rows]).tolist():
         settings = ", ".join(retention.settings(history, values[rows[queue[rows] == number]]))
         decided[number] = False
@@ -232,7 +235,7 @@ def _gathered(history: History, dumps: Path | None) -> Facts:
         history=history,
         span=span,
         windows=faults,
-        drain=_with_doubts_of_limits(history, drain, retention, queue, lost.undecided),
+        drain=_with_doubts_of_limits(history, drain, retention, queue, lost),
         logs=logs,
         replicas=replicas,
         promised=promised,

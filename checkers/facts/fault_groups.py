@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 from checkers.facts.fault_windows import Window
-from checkers.facts.group_outages import has_independent_groups
 from checkers.history.meta import Meta
+
+
+def has_independent_groups(meta: Meta) -> bool:
+    """Return whether there are several groups, and no node belongs to two of them."""
+    nodes = [node for group in meta.groups.values() for node in group.nodes]
+    return len(meta.groups) > 1 and len(nodes) == len(set(nodes))
 
 
 def groups_hit(meta: Meta, fault: Window) -> frozenset[str]:

@@ -14,7 +14,6 @@ import numpy as np
 from checkers.facts.fault_windows import Window
 from checkers.facts.outages import FaultPeriod, Scope
 from checkers.facts.serving_conditions import Span
-from checkers.history.meta import Meta
 
 SHORTEST_NS: Final = 3_000_000_000
 SENDS_PER_GROUP: Final = 20
@@ -39,12 +38,6 @@ def avoided_group_outages(rto: Mapping[str, Any]) -> list[GroupOutage]:
     because producers sent to other groups instead."""
     outages = msgspec.convert(rto.get("groups_down", ()), list[GroupOutage])
     return [outage for outage in outages if outage.seconds > 2 * rto["rto"][0]]
-
-
-def has_independent_groups(meta: Meta) -> bool:
-    """Return whether there are several groups, and no node belongs to two of them."""
-    nodes = [node for group in meta.groups.values() for node in group.nodes]
-    return len(meta.groups) > 1 and len(nodes) == len(set(nodes))
 
 
 def group_outages(

@@ -10,6 +10,7 @@ reads are committed, only the loss of disks takes a message back, and none sent 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 import numpy as np
@@ -18,6 +19,7 @@ import numpy.typing as npt
 from checkers.facts.drain import Drain, promises, split_queue
 from checkers.facts.fault_effects import TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.recreations import Recreation, find_recreations
 from checkers.history.columns import ALIAS_TOPICS, FAIL, NEVER, OK, History, Int, Mask
 from checkers.history.meta import GroupMeta
 
@@ -60,6 +62,7 @@ class QueueLogs:
     rewound: Mask
     revocable: Mask
     clashes: Int
+    recreations: Sequence[Recreation] = ()  # the rows from before them are disowned
 
     def span(self, queue: int) -> tuple[int, int]:
         """Return the first row of a queue and the row after its last."""
@@ -204,8 +207,11 @@ def rerouted(history: History) -> Mask:
     return marks
 
 
-def queue_logs(history: History, windows: tuple[Window, ...], drain: Drain) -> QueueLogs:
-    """Build the table of queues, offsets and values of a history."""
+def queue_logs(
+    history: History, windows: tuple[Window, ...], drain: Drain, recreations: Sequence[Recreation] | None = None
+) -> QueueLogs:
+    """Build the table of queues, offsets and values of a history. The `recreations` of queues follow from the
+    `windows`, unless they are given."""
     sends, reads, entries = history.sends, history.reads, history.entries
     values = len(history.values)
     alias = np.array([name.startswith(ALIAS_TOPICS) for name in history.queues], dtype=bool)
@@ -251,6 +257,13 @@ def queue_logs(history: History, windows: tuple[Window, ...], drain: Drain) -> Q
         was_answered = np.zeros(len(queue), dtype=bool)
         was_answered[inverse[len(of_entry) :]] = True
         holds_promise &= was_answered | ~was_resent[value]
+    if recreations is None:
+        recreations = find_recreations(history, windows, drained)
+    for recreation in recreations:
+        is_former = np.isin(value, recreation.former_values)
+        holds_promise &= ~is_former
+        revocable |= is_former
+        rewound[recreation.queue] = True
     # A reader that leaves out the message of an aborted transaction skips nothing, even if another reader has got it.
     may_be_aborted = bool(history.lab("transaction"))
     settled = ~(revocable | may_be_aborted) | in_drain | holds_promise
@@ -278,6 +291,7 @@ def queue_logs(history: History, windows: tuple[Window, ...], drain: Drain) -> Q
         rewound=rewound,
         revocable=revocable,
         clashes=clashes,
+        recreations=recreations,
     )
 
 

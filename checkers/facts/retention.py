@@ -12,22 +12,26 @@ started empty and never copied.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 import numpy as np
 
 from checkers.claims import Limit
-from checkers.facts.client_absences import hits_only_clients
+from checkers.facts.client_absences import cluster_faults, hits_only_clients
 from checkers.facts.clock_errors import largest_clock_error_ns
-from checkers.facts.commands import Removals, judge_removals, removing_commands
+from checkers.facts.commands import removing_commands
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.drain import Drain
+from checkers.facts.extents import extents_by_queue
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.queue_logs import QueueLogs
-from checkers.history.columns import FAIL, HANDLE, NEVER, OK, POLL, History, Int, Mask
+from checkers.facts.removals import QueueRemovals, Removals, rivals_of_limits
+from checkers.facts.sightings import Sightings, sightings_of
+from checkers.facts.stored_messages import StoredMessages
+from checkers.history.columns import HANDLE, NEVER, OK, POLL, History, Int, Mask
 from checkers.history.meta import APPLICATION
 
 LONGEST_NS: Final = int(NEVER) // 2
@@ -45,7 +49,8 @@ class Retention:
     `too_late` marks those for which a consumer group came too late, as opposed to those that it went past, and
     `perhaps_too_late` those that no consumer received and for which the history allows both.
 
-    A command that may remove a message counts like a limit; `by_commands` has its part alone.
+    A command that may remove a message counts like a limit; `by_commands` has its part alone. The
+    `contested` messages are doubtful because another step may have lost them; `rivals` has their values by its id.
     """
 
     due: Int
@@ -56,6 +61,16 @@ class Retention:
     too_late: Mask
     perhaps_too_late: Mask
     by_commands: Removals
+    contested: Mask
+    rivals: dict[str, Int]
+    sightings: list[tuple[Int, Sightings]]  # of each queue, with the values of their rows
+
+    def events_showing(self, covered: Mask) -> list[int]:
+        """Return the indices of the extents which show when the marked values left their queues."""
+        events = []
+        for values, sightings in self.sightings:
+            events += sightings.events_showing(covered[values])
+        return sorted(events)
 
     def beyond_limits(self, values: Int) -> Mask:
         """Mark the values of which it is certain that no limit explains their absence from the final read."""
@@ -85,73 +100,56 @@ def judge_retention(history: History, windows: Sequence[Window], drain: Drain, l
         doubtful=nothing.copy(),
         too_late=nothing.copy(),
         perhaps_too_late=nothing.copy(),
-        by_commands=_removals(history, windows, logs, queues) if has_commands else Removals.none(count),
+        by_commands=Removals.none(count),
+        contested=nothing.copy(),
+        rivals={},
+        sightings=[],
     )
-    for queue in queues if limits else ():
-        queue.judge(result)
-    _add_removals(result)
+    extents = extents_by_queue(history)
+    faults = cluster_faults(history, windows)
+    for queue in queues:
+        sightings = sightings_of(queue, extents.get(history.queues[queue.number], ()), faults)
+        result.sightings.append((queue.values, sightings))
+        if limits:
+            queue.judge(result, sightings)
+        if has_commands:
+            _judge_commands(result, queue, sightings)
+        is_expired = (result.removed & ~result.by_commands.excused)[queue.values]
+        if is_expired.any():
+            is_expired &= queue.consumed < NEVER  # a limit is no excuse for the others in any case
+            _contest(result, queue, is_expired, rivals_of_limits(queue, sightings, result.due[queue.values]))
+    np.minimum(result.due, result.by_commands.allowed_from, out=result.due)
     return result
 
 
-def _removals(history: History, windows: Sequence[Window], logs: QueueLogs, queues: Sequence[_Queue]) -> Removals:
-    gone_by, passed = np.full((2, len(history.values)), NEVER, dtype=np.int64)
-    for queue in queues:
-        gone_by[queue.values], passed[queue.values] = queue.missed_by_readers(), queue.skipped_by_consumers()
-    if history.meta.claims.consuming_removes:  # such a queue delivers the oldest message first
-        gone_by = np.minimum(gone_by, passed)
-    return judge_removals(history, windows, ~logs.drained, gone_by, passed)
+def _judge_commands(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
+    """Let what commands have removed from a queue count like the removals of a limit."""
+    removals = QueueRemovals(queue, sightings)
+    is_explained = removals.explained(expired=result.removed[queue.values])
+    values = queue.values[is_explained]
+    result.perhaps_gone[values] = np.minimum(result.perhaps_gone[values], removals.allowed_from[is_explained])
+    result.removed[values] = True
+    result.doubtful[values] = False
+    _contest(result, queue, is_explained, removals.rivals())
+    removals.fill(result.by_commands, is_explained, result.contested[queue.values])
 
 
-def _add_removals(result: Retention) -> None:
-    """Let the commands' removals count like those of a limit."""
-    removals = result.by_commands
-    excused = removals.excused
-    np.minimum(result.due, removals.allowed_from, out=result.due)
-    result.perhaps_gone[excused] = np.minimum(result.perhaps_gone, removals.allowed_from)[excused]
-    result.removed[excused] = True
-    result.doubtful[excused] = False
+def _contest(result: Retention, queue: StoredMessages, covered: Mask, rivals: Iterable[tuple[Window, Mask]]) -> None:
+    """Make those messages of a queue doubtful that an excuse covers, and that one of its rivals may have lost."""
+    for step, at_stake in rivals:
+        values = queue.values[covered & at_stake]
+        if len(values):
+            result.rivals[step.id] = np.union1d(result.rivals.get(step.id, values), values)
+            result.contested[values] = True
+            result.doubtful[values] = True
+            result.removed[values] = False
 
 
-class _Queue:
-    """The messages that one queue is known to have stored. All arrays have a row for each of them.
+class _Queue(StoredMessages):
+    """The messages of one queue, compared with the limits of its topic."""
 
-    Message B is certainly newer than message A if `place[B] > last_place[A]`. These are positions, or in a system
-    without positions the times at which a send began and ended.
-    """
-
-    def __init__(self, history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs, number: int) -> None:
-        self.history, self.windows, self.drain, self.logs, self.number = history, windows, drain, logs, number
-        sends, time = history.sends, history.events.time
-        self.has_positions = history.meta.abilities.has_positions
-        self.log_rows = np.arange(*logs.span(number))
-        self.log_rows = self.log_rows[logs.value[self.log_rows] >= 0]
-        offset = np.full(len(history.values), -1, dtype=np.int64)
-        np.maximum.at(offset, logs.value[self.log_rows], logs.offset[self.log_rows])
-        self.send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue).astype(np.int64)
-        mine = (self.send_queue == number) & (sends.type != FAIL)
-        is_stored = offset[sends.value] >= 0 if self.has_positions else (sends.type == OK) | logs.seen[sends.value]
-        self.rows = rows = np.flatnonzero(mine & is_stored)
-        self.unknown_sends = int(np.count_nonzero(mine & ~is_stored)) + self._further_copies()
-        # Aborted messages, and the markers that end transactions, may count towards a limit as well.
-        self.unknown_sends += sum(len(event.value["values"]) + 1 for event in history.lab("transaction"))
-        self.values = sends.value[rows].astype(np.int64)
-        self.sent = time[sends.invoked[rows]]
-        self.answered = np.where(sends.type[rows] == OK, time[sends.returned[rows]], NEVER)
-        self.place: Int = offset[self.values] if self.has_positions else self.sent
-        self.last_place: Int = self.place if self.has_positions else self.answered
-
-    def _further_copies(self) -> int:
-        """Count the second and later copies of messages that the queue is known to have stored. A limit counts them."""
-        reads, entries = self.history.reads, self.history.entries
-        if self.has_positions:
-            stored = [self.logs.value[self.log_rows]]
-        else:
-            final = np.flatnonzero(self.drain.final & (reads.queue == self.number)).tolist()
-            stored = [entries.value[reads.start[read] : reads.stop[read]] for read in final]
-        return max((len(values) - len(np.unique(values)) for values in stored), default=0)
-
-    def judge(self, result: Retention) -> None:
-        """Fill in the rows of this queue's messages."""
+    def judge(self, result: Retention, sightings: Sightings) -> None:
+        """Fill in what the limits say about this queue's messages."""
         history, values, claims = self.history, self.values, self.history.meta.claims
         certain, possible = np.array([self._due(limit) for limit in claims.limits]).swapaxes(0, 1)
         due, earliest = certain.min(axis=0), possible.min(axis=0)
@@ -181,7 +179,10 @@ class _Queue:
             missing &= received == NEVER
             gone_ns = np.minimum(gone_ns, passed)
         gone_ns = np.minimum(gone_ns, self.missed_by_readers())
-        removed = missing & is_oldest & (due <= gone_ns) & ~self._shares_position()
+        gone_ns = np.where(sightings.gone_by < earliest, sightings.gone_by, gone_ns)
+        first_command = min((command.inject_begin for command in removing_commands(self.windows)), default=NEVER)
+        may_be_early = sightings.uncounted_by < np.minimum(earliest, first_command)
+        removed = missing & is_oldest & (due <= gone_ns) & ~self._shares_position() & ~may_be_early
         result.removed[values] = removed
         result.doubtful[values] = missing & ~removed & (is_oldest & (earliest <= gone_ns) | requeued)
         is_received = received < NEVER
@@ -220,37 +221,6 @@ class _Queue:
             ranks = np.minimum(older + max(0, newer - self.unknown_sends), len(self.sent))
             possible = np.minimum(possible, np.append(np.sort(self.sent), NEVER)[ranks])
         return np.maximum(certain, self.sent), np.maximum(possible, self.sent)
-
-    def _first_reads(self, reads: Mask) -> Int:
-        """Return when one of these rows of `Reads` first returned each message; NEVER if none did. A delivery to a
-        consumer need not name its queue."""
-        history, entries = self.history, self.history.entries
-        is_mine = (history.reads.queue == self.number) | (history.reads.group >= 0)
-        rows = np.flatnonzero((reads & is_mine)[entries.read] & (entries.value >= 0))
-        first = np.full(len(history.values), NEVER, dtype=np.int64)
-        np.minimum.at(first, entries.value[rows], history.events.time[history.reads.returned[entries.read[rows]]])
-        return first[self.values]
-
-    def _first_of_newer(self, times: Int) -> Int:
-        """Return for each message the earliest of these times among the messages that are certainly newer."""
-        order = np.argsort(self.place, kind="stable")
-        earliest = np.append(np.minimum.accumulate(times[order][::-1])[::-1], NEVER)
-        return earliest[np.searchsorted(self.place[order], self.last_place, side="right")]
-
-    def skipped_by_consumers(self) -> Int:
-        """Return for each message that no consumer received when one got a newer message; NEVER for all others."""
-        reads = self.history.reads
-        received = self._first_reads((reads.group >= 0) & ((reads.kind == POLL) | (reads.kind == HANDLE)))
-        return np.where(received == NEVER, self._first_of_newer(received), NEVER)
-
-    def missed_by_readers(self) -> Int:
-        """Return for each message that nobody ever read when the lab's own readers, which read in order and had begun
-        before it, got a newer one. It is NEVER for all other messages."""
-        reads = self.history.reads
-        read = self._first_reads((reads.group < 0) & (reads.kind == POLL) & (reads.gaps_allowed == 0))
-        is_missed = ~self.logs.seen[self.values] & (self.place > self.last_place[read < NEVER].min(initial=NEVER))
-        passed = self._first_of_newer(read)  # it may precede the send, if a deposed leader had been further ahead
-        return np.where(is_missed & (passed > self.sent), passed, NEVER)
 
     def _shares_position(self) -> Mask:
         """Mark the messages whose position another message may have taken from them."""

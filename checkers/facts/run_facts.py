@@ -43,7 +43,7 @@ class Lost:
     longer in the log at the end. Both are proven. `undecided` were promised and are missing at the end, read before or
     not, but the drain proves nothing about their queue. `weak` were answered ok with a weaker status and are proven
     gone. `weak_undecided` are missing as well, without a proof. `removed` were promised, and are not lost: a limit of
-    the topic has removed them. In a run without a consumer group these are `undecided`, too.
+    the topic has removed them.
     """
 
     lost: Int

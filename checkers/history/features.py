@@ -100,6 +100,8 @@ FEATURES: Final = (
     Feature(name="repairs", events=("meta",), when=has_key("bounds", "repairs")),
     # The claim `cleanup` and the disks' usage decide whether a log that begins late has lost messages.
     Feature(name="cleanup", events=("drain-step",), when=_reports_late_beginning, claim="cleanup"),
+    # An extent shows that messages were gone before a limit or a command allowed it.
+    Feature(name="extents", events=("extent",)),
     # A run whose stores did not age as planned is not valid.
     Feature(name="incomplete-aging", events=("aging",), when=lambda event: bool(value_at(event, "lacking"))),
 )

@@ -28,7 +28,8 @@ PROTOCOLS: Final[Mapping[str, type]] = {
 """What the file defines, by the heading of its table."""
 VALUES: Final = (
     api.Node, api.Settings, api.Program, api.Promise, api.Limit, api.Status, api.Role, api.Words, api.Delivery,
-    api.Mode, api.Stored, api.Pending, ProgramGuide, Habit, Remedy, Declarations, Setting, Scope, Deviation, ByVersion,
+    api.Mode, api.Stored, api.Extent, api.Pending,
+    ProgramGuide, Habit, Remedy, Declarations, Setting, Scope, Deviation, ByVersion,
     Resolved, AgingSign, api.Repair,
 )  # fmt: skip
 EXCEPTIONS: Final = (api.NotStored, api.NoSuchTopic, api.NeverComplete)

@@ -15,9 +15,10 @@ from checkers.claims import Limit
 from checkers.facts.extents import EXTENT
 from lab.plans.topology import Queue
 from lab.run.testcluster import TestCluster
-from lab.systems.interface.contract import TopicUnreadError
-from lab.systems.interface.extents import NO_TOPIC, Extent
+from lab.systems.interface.contract import Extent, TopicUnreadError
 
+NO_TOPIC: Final = Extent(first=0, end=0, count=0)
+"""The extent of each queue of a topic that does not exist."""
 READINGS_PER_LIFETIME: Final = 20
 SHORTEST_PAUSE_S: Final = 0.25
 PATIENCE_S: Final = 2.0

@@ -12,6 +12,7 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
+from checkers.checks.messages.removal_excuses import removal_excuses
 from checkers.checks.order.contradicting_offsets import events_of_row
 from checkers.drain_rules import DrainRule
 from checkers.explanation.loss_faults import causing_faults
@@ -40,6 +41,7 @@ def check_acknowledged_survive(facts: Facts) -> Record:
     _report_never_sent(facts, findings)
     _report_duplicates(facts, findings)
     _report_undecidable(facts, findings)
+    findings.excuses += removal_excuses(facts)
     return findings.record()
 
 

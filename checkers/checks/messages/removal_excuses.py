@@ -9,6 +9,7 @@ import numpy as np
 from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.commands import removing_commands
 from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import TAKES_STORE
 from checkers.facts.fault_windows import Window
 from checkers.history.columns import Mask
 from checkers.text.formatting import many

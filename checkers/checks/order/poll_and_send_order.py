@@ -30,7 +30,7 @@ def _entry_ranks(facts: Facts) -> Int:
 def _follows_removal(facts: Facts, entries: Int) -> Mask:
     """Mark the entries with which their queue may have begun when they were read, because of a limit or a command."""
     history, logs = facts.history, facts.logs
-    if not (history.meta.claims.limits or facts.retention.by_commands.excused.any()) or not len(logs.value):
+    if not (history.meta.claims.limits or (facts.retention.by_commands.command >= 0).any()) or not len(logs.value):
         return np.zeros(len(entries), dtype=bool)
     row = logs.entry_row[entries]
     before = logs.value[np.maximum(row - 1, 0)]

@@ -34,9 +34,10 @@ from checkers.facts.client_absences import absences
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_groups import has_independent_groups
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
-from checkers.facts.group_outages import GroupOutage, group_outages, has_independent_groups
+from checkers.facts.group_outages import GroupOutage, group_outages
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.facts.new_clients import new_clients, sends_of_new_clients

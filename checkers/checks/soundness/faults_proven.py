@@ -107,11 +107,13 @@ def _without_effect(facts: Facts, findings: Findings, window: Window) -> None:
 
 def _hidden_by_command(facts: Facts, findings: Findings, window: Window) -> None:
     """Report a fault whose losses would not show, since a command was allowed to remove the same messages."""
-    hidden = facts.retention.by_commands.hidden.get(window.id)
-    if hidden is not None and (count := int(np.count_nonzero(facts.promised & hidden[facts.history.sends.value]))):
+    at_stake = facts.retention.rivals.get(window.id)
+    if at_stake is None:
+        return
+    if count := np.count_nonzero(facts.logs.promised[at_stake] & (facts.retention.by_commands.command[at_stake] >= 0)):
         text = (
             f"{window.title} at {seconds_text(window.inject_begin)} may have cost up to {count:,} of the messages that "
-            "a later command was allowed to remove; a run that removes only consumed messages decides"
+            "a command was allowed to remove"
         )
         findings.found(_undecided_fault(HIDDEN_BY_COMMAND, text, window))
 
@@ -381,7 +383,7 @@ CHECKER: Final = Checker(
         "no-effect": "Undecided: a killed, paused or cut-off node went on answering, a store had no messages, "
         "the faults of consumers hit none that had got a message, or no client gave up a request during a hold.",
         "nothing-at-risk": "Undecided: each fault of a broker met an empty queue, no replica or no send.",
-        "hidden-by-command": "Undecided: a command was allowed to remove messages that an earlier fault may have cost.",
+        "hidden-by-command": "Undecided: a command was allowed to remove messages that another step may have cost.",
         "unknown-injection": "Undecided: a fault was healed whose injection is not in the history.",
     },
 )

@@ -16,7 +16,7 @@ from checkers.claims import Claims
 from lab.infrastructure import Clock, NodeProcesses, NodeSpec
 from lab.plans.plan import Plan
 from lab.plans.topology import Group, Queue
-from lab.systems.interface.extents import Extent
+from lab.systems.interface.extents import Extent as Extent
 from lab.systems.interface.pending import PendingMessages
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.interface.words import Words

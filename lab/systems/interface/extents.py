@@ -1,7 +1,6 @@
 """What a queue holds at one instant, as the ability ``extents`` and a system file's ``extent`` report it."""
 
 from dataclasses import dataclass
-from typing import Final
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -11,7 +10,3 @@ class Extent:
     first: int | None = None  # the position of the oldest message; `end` if there is none
     end: int | None = None  # one more than the last position that was used
     count: int | None = None  # the number of messages, including delivered ones that await their acknowledgement
-
-
-NO_TOPIC: Final = Extent(first=0, end=0, count=0)
-"""The extent of each queue of a topic that does not exist."""

@@ -6,6 +6,7 @@ import pytest
 
 from checkers.facts.aging import AGING
 from checkers.facts.crashes import CRASH, GROUP_CREATED, VANISHED
+from checkers.facts.extents import EXTENT
 from checkers.facts.restarts import FAILED_START, HANG
 from checkers.history import HistoryError, load_history, read_events
 from checkers.programs.observations import EVENTS
@@ -37,6 +38,7 @@ CASES = [
     ([fault("alter", "partitions")], {}, ["topic-changes"]),
     ([fault("kill", programs=["shop"])], {}, ["program-observations"]),
     ([fault("add", **{UNKNOWN_OUTCOME: "a node failed"})], {}, ["unconfirmed-steps"]),
+    ([noted(EXTENT)], {}, ["extents"]),
     ([noted(HANG)], {}, ["restart-after-hang"]),
     ([noted(VANISHED)], {}, ["vanished-metadata"]),
     ([noted(GROUP_CREATED), fault("kill")], {}, []),

@@ -1,0 +1,147 @@
+"""The messages that one queue has stored, with the times at which clients sent, read and consumed them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cached_property
+
+import numpy as np
+
+from checkers.facts.drain import Drain, split_queue
+from checkers.facts.fault_groups import groups_hit
+from checkers.facts.fault_windows import Window
+from checkers.facts.queue_logs import QueueLogs
+from checkers.history.columns import FAIL, HANDLE, NEVER, OK, POLL, History, Int, Mask
+
+
+class StoredMessages:
+    """The messages that one queue is known to have stored. All arrays have a row for each of them.
+
+    Message B is certainly newer than message A if `place[B] > last_place[A]`. These are positions, or in a system
+    without positions the times at which a send began and ended.
+    """
+
+    def __init__(self, history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs, number: int) -> None:
+        self.history = history
+        self.windows = windows
+        self.drain = drain
+        self.logs = logs
+        self.number = number
+        sends, time = history.sends, history.events.time
+        self.has_positions = history.meta.abilities.has_positions
+        self.log_rows = np.arange(*logs.span(number))
+        self.log_rows = self.log_rows[logs.value[self.log_rows] >= 0]
+        offset = np.full(len(history.values), -1, dtype=np.int64)
+        np.maximum.at(offset, logs.value[self.log_rows], logs.offset[self.log_rows])
+        self.send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue).astype(np.int64)
+        mine = (self.send_queue == number) & (sends.type != FAIL)
+        is_stored = offset[sends.value] >= 0 if self.has_positions else (sends.type == OK) | logs.seen[sends.value]
+        self.rows = rows = np.flatnonzero(mine & is_stored)
+        self.unknown_sends = int(np.count_nonzero(mine & ~is_stored)) + self._further_copies()
+        # Aborted messages, and the markers that end transactions, may count towards a limit as well.
+        self.unknown_sends += sum(len(event.value["values"]) + 1 for event in history.lab("transaction"))
+        self.values = sends.value[rows].astype(np.int64)
+        self.sent = time[sends.invoked[rows]]
+        self.answered = np.where(sends.type[rows] == OK, time[sends.returned[rows]], NEVER)
+        self.place: Int = offset[self.values] if self.has_positions else self.sent
+        self.last_place: Int = self.place if self.has_positions else self.answered
+
+    def _further_copies(self) -> int:
+        """Count the second and later copies of messages that the queue is known to have stored. A limit counts them."""
+        reads, entries = self.history.reads, self.history.entries
+        if self.has_positions:
+            stored = [self.logs.value[self.log_rows]]
+        else:
+            final = np.flatnonzero(self.drain.final & (reads.queue == self.number)).tolist()
+            stored = [entries.value[reads.start[read] : reads.stop[read]] for read in final]
+        return max((len(values) - len(np.unique(values)) for values in stored), default=0)
+
+    def _first_reads(self, reads: Mask) -> Int:
+        """Return when one of these rows of `Reads` first returned each message; NEVER if none did. A delivery to a
+        consumer need not name its queue."""
+        history, entries = self.history, self.history.entries
+        is_mine = (history.reads.queue == self.number) | (history.reads.group >= 0)
+        rows = np.flatnonzero((reads & is_mine)[entries.read] & (entries.value >= 0))
+        first = np.full(len(history.values), NEVER, dtype=np.int64)
+        np.minimum.at(first, entries.value[rows], history.events.time[history.reads.returned[entries.read[rows]]])
+        return first[self.values]
+
+    def _first_of_newer(self, times: Int) -> Int:
+        """Return for each message the earliest of these times among the messages that are certainly newer."""
+        order = np.argsort(self.place, kind="stable")
+        earliest = np.append(np.minimum.accumulate(times[order][::-1])[::-1], NEVER)
+        return earliest[np.searchsorted(self.place[order], self.last_place, side="right")]
+
+    def skipped_by_consumers(self) -> Int:
+        """Return for each message that no consumer received when one got a newer message; NEVER for all others."""
+        reads = self.history.reads
+        received = self._first_reads((reads.group >= 0) & ((reads.kind == POLL) | (reads.kind == HANDLE)))
+        return np.where(received == NEVER, self._first_of_newer(received), NEVER)
+
+    def missed_by_readers(self) -> Int:
+        """Return for each message that nobody ever read when the lab's own readers, which read in order and had begun
+        before it, got a newer one. It is NEVER for all other messages."""
+        reads = self.history.reads
+        read = self._first_reads((reads.group < 0) & (reads.kind == POLL) & (reads.gaps_allowed == 0))
+        is_missed = ~self.logs.seen[self.values] & (self.place > self.last_place[read < NEVER].min(initial=NEVER))
+        passed = self._first_of_newer(read)  # it may precede the send, if a deposed leader had been further ahead
+        return np.where(is_missed & (passed > self.sent), passed, NEVER)
+
+    def is_hit_by(self, fault: Window) -> bool:
+        """Tell whether a fault of the cluster can have disturbed the group of this queue."""
+        meta = self.history.meta
+        spared = meta.groups.keys() - groups_hit(meta, fault)
+        return split_queue(self.history.queues[self.number])[1] not in spared
+
+    def last_reads(self, *, with_consumers: bool) -> Int:
+        """Return for each message when the last read began that returned it; -1 if none did."""
+        history = self.history
+        entries = history.entries
+        rows = np.flatnonzero(((history.reads.group < 0) | with_consumers)[entries.read] & (entries.value >= 0))
+        last = np.full(len(history.values), -1, dtype=np.int64)
+        np.maximum.at(last, entries.value[rows], history.events.time[history.reads.invoked[entries.read[rows]]])
+        return last[self.values]
+
+    def replaced_at(self) -> Int:
+        """Return for each message when the next send began that got the same position; NEVER if none did."""
+        order = np.argsort(self.place, kind="stable")
+        is_same = np.diff(self.place[order]) == 0
+        replaced = np.full_like(self.sent, NEVER)
+        replaced[order[:-1][is_same]] = self.sent[order[1:][is_same]]
+        return replaced
+
+    @cached_property
+    def consumed(self) -> Int:
+        """For each message the time by which every consumer group had handled it, or NEVER."""
+        return _consumed_at(self.history)[self.values]
+
+    def consumption_span(self) -> tuple[Int, Int]:
+        """Return for each message the earliest and the latest time at which a consumer took it out of the queue. Both
+        are NEVER if none did, as in every log."""
+        claims = self.history.meta.claims
+        if not claims.consuming_removes:
+            return np.full_like(self.sent, NEVER), np.full_like(self.sent, NEVER)
+        if not claims.to_acknowledge_late:
+            return self.consumed, self.consumed
+        received = self._first_reads(self.history.reads.group >= 0)  # it may have waited in the consumer's library
+        return np.where(received < NEVER, self.sent, NEVER), received
+
+
+def _consumed_at(history: History) -> Int:
+    """Return for each message (by value number) the time by which every consumer group had handled it.
+
+    It is NEVER if some group did not, or if the run has no groups. For a group that records no handling, receiving the
+    message counts.
+    """
+    reads = history.reads
+    entries = history.entries
+    by_group = []
+    for group in history.meta.consumer_groups:
+        is_in_group = reads.group == (list(history.groups).index(group) if group in history.groups else -2)
+        has_handlers = history.meta.handling_ns is not None or bool((is_in_group & (reads.kind == HANDLE)).any())
+        is_done = is_in_group & (reads.kind == (HANDLE if has_handlers else POLL)) & (reads.type == OK)
+        rows = np.flatnonzero(is_done[entries.read] & (entries.value >= 0))
+        first_handled = np.full(len(history.values), NEVER, dtype=np.int64)
+        np.minimum.at(first_handled, entries.value[rows], history.events.time[reads.returned[entries.read[rows]]])
+        by_group.append(first_handled)
+    return np.max(by_group, axis=0) if by_group else np.full(len(history.values), NEVER, dtype=np.int64)

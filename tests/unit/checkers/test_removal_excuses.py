@@ -1,0 +1,253 @@
+"""When `may_remove` and a topic's limits excuse missing messages, and which evidence rules out other steps."""
+
+import pytest
+
+from checkers.excuses import ExcuseKind
+from checkers.judgement import judge
+from checkers.verdict import Validity
+from tests.unit.checkers.command_phrases import command, extent, kill
+from tests.unit.checkers.test_check_scripts import Script
+
+SYSTEM = (
+    'run declared mode="" claims={"by":"mine.py","abilities":{"reads_committed":true},"redelivery_s":2} '
+    'not_applicable.C15="no statuses" consumer_groups=["g"] clients=["client-1"]'
+)
+A_AND_B = "at 1 s; c0 sends a b: SEND_OK at 0 1"
+HANDLED = "at 2 s; c5 handles a@0 b@1: ok"
+TRIM = f"at 20 s; {command('trim', 'all')}"
+BEFORE = extent(19.9, 0, 2)
+EMPTIED = extent(20.5, 2, 2)
+UNCHANGED = extent(20.5, 0, 2)
+ONLY_C = "at 50 s; c0 sends c: SEND_OK at 2; c5 handles c@2: ok; drain ends=false top=3: c@2; c5 handles r/9/1@3: ok"
+END = "group g; end"
+
+
+@pytest.fixture
+def judged(tmp_path):
+    def verdict_of(*phrases):
+        script = Script(tmp_path, "")
+        script.do("; ".join(phrases))
+        return judge(script.events(), tmp_path)
+
+    return verdict_of
+
+
+def removals(verdict):
+    """Return the steps, the number of messages and the rivals of each excuse for messages."""
+    return [(excuse.steps, excuse.messages, excuse.rivals) for excuse in verdict.excuses if excuse.messages]
+
+
+def step(at_s, name="other", may_remove="nothing", lasts=0.1, exit_code=0):
+    return f"at {at_s} s; {command(name, may_remove, exit_code=exit_code)} lasts={lasts}"
+
+
+RIVALS_OF_A_TRIM = {
+    "alone": ([], ()),
+    "alone, and carried out later": ([BEFORE, UNCHANGED], ()),
+    "later kill, no extent": ([kill(30, 31)], ("kill",)),
+    "later kill, left by the trim": ([BEFORE, UNCHANGED, kill(30, 31)], ("kill",)),
+    "later kill, gone before it": ([EMPTIED, kill(30, 31)], ()),
+    "later kill, gone only after it": ([kill(30, 31), extent(32, 2, 2)], ("kill",)),
+    "later kill, back before it": ([BEFORE, extent(20.5, 0, 0), extent(22, 0, 2), kill(30, 31)], ("kill",)),
+    "later kill, the end has moved back": ([BEFORE, extent(20.5, 0, 0), kill(30, 31)], ()),
+    "later kill, the end only lags": ([extent(19.9, 0, 0), extent(20.5, 0, 0), kill(30, 31)], ("kill",)),
+    "later kill, none is counted": ([extent(20.5, 0, 2, 0), kill(30, 31)], ()),
+    "later kill, one is counted": ([extent(20.5, 0, 2, 1), kill(30, 31)], ("kill",)),
+    "later kill, another queue is empty": ([extent(20.5, 2, 2, queue="t/broker-a/1"), kill(30, 31)], ("kill",)),
+    "later kill, an overlapping extent": ([UNCHANGED, extent(20.505, 2, 2), kill(30, 31)], ("kill",)),
+    "later command": ([UNCHANGED, step(30)], ("other",)),
+    "later command that may remove them": ([step(30, may_remove="all")], ()),
+    "later command that may remove others": ([step(30, may_remove="consumed")], ("other",)),
+    "earlier kill, no extent": ([kill(5, 6)], ("kill",)),
+    "earlier kill, consumed before it": ([HANDLED, kill(5, 6)], ("kill",)),
+    "earlier kill, there after it": ([kill(5, 6), BEFORE], ()),
+    "earlier kill, read after it": ([kill(5, 6), "at 8 s; c1 polls: a@0 b@1", EMPTIED], ()),
+    "earlier kill, handled from a buffer": ([kill(5, 6), "at 8 s; c5 handles a@0 b@1: ok", EMPTIED], ("kill",)),
+    "earlier kill, there only during it": ([kill(5, 8), extent(7, 0, 2)], ("kill",)),
+    "earlier kill, a hole after it": ([kill(5, 6), extent(19.9, 0, 2, 1)], ("kill",)),
+    "kill just before the sends": ([kill(0.1, 0.4)], ("kill",)),
+    "kill and extent before the sends": ([kill(0.1, 0.4), extent(0.8, 0, 0)], ()),
+    "earlier command, no extent": ([step(10)], ("other",)),
+    "earlier command, there after it": ([step(10), BEFORE], ()),
+    "kill around the trim": ([kill(15, 40), BEFORE, EMPTIED], ()),
+    "command around the trim": ([step(15, lasts=20), BEFORE, EMPTIED], ()),
+    "kill around it, distant extents": ([kill(15, 40), BEFORE, extent(35, 2, 2)], ("kill",)),
+    "kill around it, left by the trim": ([kill(15, 40), UNCHANGED, extent(22, 2, 2)], ("kill",)),
+    "kill around it, a low end": ([extent(10, 0, 2), kill(15, 40), BEFORE, extent(20.5, 0, 0)], ("kill",)),
+    "kill around it, a low count": ([kill(15, 40), BEFORE, extent(20.5, 0, 2, 0)], ("kill",)),
+    "kill between the extents": ([BEFORE, kill(20.2, 40), EMPTIED], ("kill",)),
+    "healing between the extents": ([kill(15, 20.2), BEFORE, EMPTIED], ("kill",)),
+    "earlier kill of a consumer": ([kill(5, 6, "client-1"), BEFORE], ("kill",)),
+    "earlier kill of a consumer that was done": ([HANDLED, kill(5, 6, "client-1")], ()),
+    "later kill of a consumer": ([kill(30, 31, "client-1")], ()),
+}
+
+
+@pytest.mark.parametrize(("steps", "rivals"), RIVALS_OF_A_TRIM.values(), ids=RIVALS_OF_A_TRIM)
+def test_may_remove_holds_unless_another_step_can_have_lost_the_messages(judged, steps, rivals):
+    verdict = judged(SYSTEM, A_AND_B, TRIM, *steps, ONLY_C, END)
+    assert removals(verdict) == [(("trim",), 2, rivals)]
+    assert verdict.record("acknowledged-survive").valid is (Validity.UNKNOWN if rivals else Validity.VALID)
+    assert verdict.summary.undecided == (2 if rivals else 0)
+    assert verdict.summary.lost == 0
+
+
+def test_a_trim_excuses_only_the_part_that_it_has_removed(judged):
+    verdict = judged(SYSTEM, A_AND_B, TRIM, extent(20.5, 1, 2), kill(30, 31), ONLY_C, END)
+    assert [(excuse.values, excuse.holds) for excuse in verdict.excuses] == [(("r/0/a",), True), (("r/0/b",), False)]
+    assert verdict.excuses[1].text in verdict.summary.why
+
+
+def test_a_fault_long_before_the_sends_is_no_rival(judged):
+    verdict = judged(SYSTEM, kill(1, 2), "at 15 s; c0 sends a b: SEND_OK at 0 1", TRIM, ONLY_C, END)
+    assert removals(verdict) == [(("trim",), 2, ())]
+
+
+@pytest.mark.parametrize(("node", "rivals"), [("broker-a-0", ("kill",)), ("broker-b-0", ())])
+def test_a_fault_of_another_group_is_no_rival(judged, node, rivals):
+    groups = 'set groups.broker-b={"nodes":["broker-b-0"]}'
+    assert removals(judged(SYSTEM, groups, A_AND_B, TRIM, kill(30, 31, node), ONLY_C, END)) == [(("trim",), 2, rivals)]
+
+
+def test_what_an_extent_lacks_before_the_command_is_lost(judged):
+    verdict = judged(SYSTEM, A_AND_B, extent(19.9, 1, 2), TRIM, ONLY_C, END)
+    assert verdict.summary.lost == 1
+    assert removals(verdict) == [(("trim",), 1, ())]
+
+
+def test_the_command_that_has_removed_the_messages_is_named_with_its_evidence(judged):
+    verdict = judged(SYSTEM, A_AND_B, step(10, may_remove="all"), extent(11, 0, 2), BEFORE, TRIM, EMPTIED, ONLY_C, END)
+    (excuse,) = verdict.excuses
+    assert (excuse.kind, excuse.steps) == (ExcuseKind.MAY_REMOVE, ("trim",))
+    begin, end, *extents = excuse.evidence
+    assert extents == [begin - 1, end + 1]
+    assert excuse.span_s == pytest.approx((1, 1), abs=0.01)
+
+
+@pytest.mark.parametrize(
+    ("exit_code", "steps", "rivals"),
+    [
+        (1, [HANDLED, kill(21, 23)], ()),
+        (0, [HANDLED, kill(21, 23)], ("kill",)),
+        (1, [kill(21, 23)], ("kill",)),
+        (1, [HANDLED, kill(25, 26)], ("kill",)),
+        (1, [HANDLED, kill(21, 30), extent(25, 0, 2)], ("kill",)),
+    ],
+)
+def test_a_fault_that_breaks_off_the_removal_of_consumed_messages_is_no_rival(judged, exit_code, steps, rivals):
+    trim = step(20, "trim", "all", lasts=2, exit_code=exit_code)
+    assert removals(judged(SYSTEM, A_AND_B, trim, *steps, ONLY_C, END)) == [(("trim",), 2, rivals)]
+
+
+WORK_QUEUE = 'set claims.consuming_removes=true claims.abilities={"has_positions":false}'
+
+
+@pytest.mark.parametrize(
+    ("handled_s", "steps", "rivals"),
+    [
+        (40, [extent(21, count=1), kill(30, 31)], ()),
+        (40, [extent(21, count=2), kill(30, 31)], ("kill",)),
+        (20.5, [extent(21, count=1), kill(30, 31)], ("kill",)),
+        (20.5, [extent(21, count=0), kill(30, 31)], ()),
+        (40, [kill(5, 6), extent(19.9, count=3)], ()),
+        (40, [kill(5, 6), extent(19.9, count=2)], ("kill",)),
+        (19.89, [kill(5, 6), extent(19.9, count=2)], ("kill",)),
+        (19.5, [kill(5, 6), extent(19.9, count=2)], ()),
+    ],
+)
+def test_the_count_of_a_work_queue_allows_for_the_jobs_that_are_handled(judged, handled_s, steps, rivals):
+    jobs = f"at 1 s; c0 sends c a b: SEND_OK at 0 1 2; at {handled_s} s; c5 handles c@null: ok"
+    verdict = judged(SYSTEM, WORK_QUEUE, jobs, TRIM, *steps, "at 50 s; drain ends=false", END)
+    assert removals(verdict) == [(("trim",), 2, rivals)]
+
+
+AGE_LIMIT = 'set claims.limits=[{"setting":"max_age=30s","age_s":30}]'
+RIVALS_OF_A_LIMIT = {
+    "alone": ([], ()),
+    "gone in time": ([extent(32, 2, 2)], ()),
+    "command": ([step(5)], ("other",)),
+    "command, an extent before it": ([extent(4, 0, 2), step(5)], ("other",)),
+    "command, an extent after it": ([step(5), extent(6, 0, 2)], ()),
+    "command, a late extent with them": ([step(5), extent(25, 0, 2)], ()),
+    "command, a late extent without them": ([step(5), extent(35, 2, 2)], ("other",)),
+    "command before the sends": ([step(0.5)], ()),
+    "command after the expiry": ([step(35)], ()),
+    "kill": ([kill(5, 6)], ("kill",)),
+    "kill, one is read after it": ([kill(5, 6), "at 7 s; c1 polls: b@1"], ()),
+    "kill until the expiry": ([kill(5, 35), extent(36, 2, 2)], ()),
+    "kill of a consumer": ([kill(5, 6, "client-1")], ()),
+    "a trim that has left them": ([TRIM, UNCHANGED], ()),
+    "a count that was low only once": ([extent(5, 0, 2, 1), extent(6, 0, 2, 2)], ()),
+    "a low count after the expiry": ([extent(32, 0, 2, 1)], ()),
+}
+
+
+@pytest.mark.parametrize(("steps", "rivals"), RIVALS_OF_A_LIMIT.values(), ids=RIVALS_OF_A_LIMIT)
+def test_a_limit_holds_if_the_queue_was_inspected_after_each_step(judged, steps, rivals):
+    verdict = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, *steps, ONLY_C, END)
+    assert removals(verdict) == [((), 2, rivals)]
+    assert verdict.excuses[0].kind is ExcuseKind.RETENTION
+    assert verdict.record("acknowledged-survive").valid is (Validity.UNKNOWN if rivals else Validity.VALID)
+
+
+def test_a_newer_message_does_not_show_that_a_command_has_left_the_older_ones(judged):
+    verdict = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, step(5), "at 7 s; c1 polls: b@1", ONLY_C, END)
+    assert removals(verdict) == [((), 1, ()), ((), 1, ("other",))]
+
+
+@pytest.mark.parametrize(
+    ("reading", "lost", "undecided"),
+    [(extent(6, 2, 2), 2, 0), (extent(6, 1, 2), 1, 0), (extent(6, 0, 1), 1, 0), (extent(6, 0, 2, 1), 0, 2)],
+)
+def test_a_limit_does_not_excuse_what_was_gone_before_it_was_reached(judged, reading, lost, undecided):
+    summary = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, extent(4, 0, 2), reading, ONLY_C, END).summary
+    assert (summary.lost, summary.undecided) == (lost, undecided)
+
+
+def test_a_trim_that_removes_nothing_does_not_hide_an_expiry_before_the_delivery(judged):
+    assert judged(SYSTEM, AGE_LIMIT, A_AND_B, TRIM, UNCHANGED, ONLY_C, END).summary.never_handled == 2
+    assert judged(SYSTEM, AGE_LIMIT, A_AND_B, TRIM, EMPTIED, ONLY_C, END).valid is Validity.VALID
+
+
+def test_what_a_limit_has_removed_is_not_counted_as_perhaps_lost(judged):
+    end = "at 50 s; c0 sends c: SEND_OK at 2; drain top=3: c@2"
+    verdict = judged(SYSTEM, "set consumer_groups=[]", AGE_LIMIT, A_AND_B, end)
+    assert verdict.valid is Validity.UNKNOWN
+    assert verdict.summary.undecided == 0
+
+
+FROM_THE_START = "at 50 s; c0 sends c d: SEND_OK at 0 1"
+BOTH_HANDLED = "c5 handles c@0 d@1: ok"
+NEW_DRAIN = "drain ends=false top=2: c@0 d@1; c5 handles r/9/1@2: ok"
+DELETED = extent(20.5, 0, 0, 0)
+NEW_TOPICS = {
+    "deleted": ([TRIM], Validity.VALID),
+    "created by a second command": ([BEFORE, TRIM, DELETED, step(22)], Validity.VALID),
+    "a kill after the deletion": ([BEFORE, TRIM, DELETED, kill(30, 31)], Validity.VALID),
+    "a kill around all of it": ([kill(15, 40), BEFORE, TRIM, DELETED], Validity.UNKNOWN),
+    "without permission": ([step(20)], Validity.INVALID),
+    "a kill has wiped it": ([TRIM, UNCHANGED, kill(30, 31)], Validity.INVALID),
+    "a kill after a purge": ([TRIM, EMPTIED, kill(30, 31)], Validity.INVALID),
+    "a healing after the command": ([kill(15, 40), TRIM], Validity.INVALID),
+    "the old positions went on": ([TRIM, "at 25 s; c0 sends e: SEND_OK at 2"], Validity.INVALID),
+    "a position twice before it": (["at 3 s; c2 sends e: SEND_OK at 1", TRIM], Validity.INVALID),
+}
+
+
+@pytest.mark.parametrize(("steps", "valid"), NEW_TOPICS.values(), ids=NEW_TOPICS)
+def test_positions_may_start_again_only_after_a_permitted_deletion(judged, steps, valid):
+    verdict = judged(SYSTEM, A_AND_B, HANDLED, *steps, FROM_THE_START, BOTH_HANDLED, NEW_DRAIN, END)
+    assert verdict.valid is valid
+    assert ("inconsistent-offsets" in verdict.record("read-as-written").counts) is (valid is Validity.INVALID)
+
+
+def test_a_group_that_keeps_its_offset_in_a_new_topic_is_invalid(judged):
+    verdict = judged(SYSTEM, A_AND_B, HANDLED, TRIM, FROM_THE_START, "at 60 s", NEW_DRAIN, END)
+    assert ExcuseKind.NEW_TOPIC in {excuse.kind for excuse in verdict.excuses}
+    assert verdict.summary.never_handled == 2
+    assert verdict.valid is Validity.INVALID
+
+
+def test_a_position_is_not_free_while_an_older_message_is_there(judged):
+    reuse = "at 50 s; c0 sends c: SEND_OK at 1; drain top=2: a@0 c@1"
+    assert judged(SYSTEM, A_AND_B, TRIM, reuse).record("read-as-written").valid is Validity.INVALID
