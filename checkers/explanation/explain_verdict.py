@@ -56,7 +56,7 @@ from checkers.programs.result import ACKNOWLEDGED_KEYS, LOST_KEYS
 from checkers.reasons import Reason, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.remedy import Remedy, combined
 from checkers.summary import Cause, Way
-from checkers.text.formatting import joined
+from checkers.text.formatting import joined, listed, many
 from checkers.text.passwords import MASK
 from checkers.verdict import Record, Severity, Validity, excuses_of
 
@@ -165,6 +165,7 @@ def explain(
     changes = [explanation.change for _, explanation in explained]
     changes += [Remedy(dict(unhandled.change))] if unhandled.count else []
     changes += [change] if is_broken and (change := advice_for_transactions(facts)) else []
+    changes += _remedy_for_promoted_leaders(facts, combined(changes))
     advice, edits = _advice(facts.history.meta, changes, folder)
     causes = totals(facts, causes_of_lost(facts), "lost") if explained else []
     causes += totals(facts, unhandled.messages, "never handled")
@@ -273,6 +274,20 @@ def _drawback(meta: Meta, change: Remedy) -> Sentence:
     return Sentence(SentenceKind.DRAWBACK, to_copy.drawback if is_advised else "")
 
 
+def _remedy_for_promoted_leaders(facts: Facts, change: Remedy) -> list[Remedy]:
+    """Return what the run's promoted leaders need in order to wait for a copy, if `change` makes the first leader wait.
+
+    It is left out if a fault lasts to the end of the load, since such a leader might never get a follower.
+    """
+    claims = facts.history.meta.claims
+    if not claims.to_copy or not claims.to_copy_after_promotion:
+        return []
+    is_advised = bool(claims.to_copy.settings) and claims.to_copy.settings.items() <= change.settings.items()
+    has_promotion = any(window.has(Effect.PROMOTES) for window in facts.windows)
+    is_healed = all(window.permanent or window.heal_begin < facts.span.load_end for window in facts.windows)
+    return [claims.to_copy_after_promotion] if is_advised and has_promotion and is_healed else []
+
+
 def _advice(meta: Meta, changes: Sequence[Remedy], folder: Path | None) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the command that would have avoided all losses, and the edits of the user's files that it needs; nothing
     if some loss has no known setting."""
@@ -362,21 +377,21 @@ def _planted_flaws_text(facts: Facts) -> str:
 
 
 def _weaker_answers_text(facts: Facts) -> str:
-    """Return how many messages got a weaker answer, which promises nothing, and how many of them are gone."""
-    count, lost_count = int(np.count_nonzero(facts.weak)), len(facts.lost.weak)
+    """Return how many sends got a status that promises nothing, and how many of their messages are lost."""
+    history = facts.history
+    count = int(np.count_nonzero(facts.weak))
     if not count:
         return ""
-    verb = "is" if lost_count == 1 else "are"
-    fate_text = (
-        "all of them are gone"
-        if lost_count == count > 1
-        else f"{lost_count:,} {verb} gone"
-        if lost_count
-        else "none is known to be gone"
-    )
-    stored_verb = "was" if count == 1 else "were"
-    answer = f"a weaker answer than {facts.history.meta.words.an_acknowledgement}"
-    return f"{count:,} more {stored_verb} stored with {answer}, which promises nothing; {fate_text}."
+    numbers = np.unique(history.sends.status[facts.weak]).tolist()
+    statuses = listed((history.statuses[number] for number in numbers if number >= 0), "or") or "an answer"
+    lost_count = len(facts.lost.weak)
+    if lost_count == count:
+        fate = "Its message is lost" if count == 1 else "Their messages are lost"
+    elif lost_count:
+        fate = f"{lost_count:,} of their messages {'is' if lost_count == 1 else 'are'} lost"
+    else:
+        fate = "No such message is known to be lost"
+    return f"{many(count, 'send')} got {statuses}, which is not an acknowledgement. {fate}."
 
 
 def command_with(meta: Meta, change: Remedy, folder: Path | None) -> str | None:

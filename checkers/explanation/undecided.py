@@ -81,7 +81,9 @@ def _injection_doubt(facts: Facts, window: Window) -> tuple[str, str]:
     if window.injected.holds:
         return "", " hit nothing. A run with a target for it decides."
     if window.injected is not Proof.FALSE:
-        remedy = "A real run decides." if is_simulated else "A machine that can prove it decides; see `lab doctor`."
+        if not window.targets and isinstance(evidence, Mapping) and (reason := evidence.get("reason")):
+            return "The fault ", f" did not take effect: {reason}."
+        remedy = "Run it on a real cluster." if is_simulated else "`lab doctor` says what this machine lacks."
         return "Nothing confirms that ", f" had an effect. {remedy}"
     if window.is_command:
         return "The ", failure_text(window)

@@ -164,10 +164,10 @@ def test_a_verdict_is_kept_as_json() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("told", [True, False], ids=["by the lab", "by the group's settings alone"])
 @pytest.mark.parametrize("flush", ["ASYNC_FLUSH", "SYNC_FLUSH"])
-def test_every_report_calls_a_promise_without_fsync_weaker(flush: str, told: bool) -> None:
-    """The page, the lines for a terminal and the JSON; and none of them calls the stronger one so."""
+def test_every_report_says_that_a_promise_lacks_an_fsync(flush: str, told: bool) -> None:
+    """The page, the lines for a terminal and the JSON; and none of them says so of the stronger one."""
     groups = {GROUP: {"nodes": THREE, "copies": 2, "flush": flush, "role": "LEADER"}}
-    promise = "SEND_OK: written by 2 of 3 replicas, weaker" if flush == "ASYNC_FLUSH" else "SEND_OK: synced"
+    promise = "SEND_OK: in memory" if flush == "ASYNC_FLUSH" else "SEND_OK: synced"
     events = simulate_raft_run(SimulatedRaftRun(meta={"groups": groups, **({"promise": promise} if told else {})}))
     verdict = judge(events)
     stored = msgspec.json.decode(verdict.encode())
@@ -176,7 +176,7 @@ def test_every_report_calls_a_promise_without_fsync_weaker(flush: str, told: boo
     page = render_html(verdict, build_history(events))
     promise_on_page = next(line for line in page.splitlines() if "Promise: " in line)
     for text in (stored["promise"], promise_line, promise_on_page):
-        assert ("weaker" in text) is weak, text
+        assert ("in memory" in text) is weak, text
 
 
 def test_an_empty_run_can_be_reported() -> None:

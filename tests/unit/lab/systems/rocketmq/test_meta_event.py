@@ -32,7 +32,7 @@ def test_the_weaker_promise_is_named() -> None:
     """ASYNC_FLUSH keeps nothing through a loss of power, and every report says so."""
     strong, weak = plan(), plan({"flushDiskType": "ASYNC_FLUSH"})
     assert promise(strong, values_of(strong)) == "SEND_OK means that 2 of 3 brokers have the message on disk (fsync)"
-    assert "weaker" in promise(weak, values_of(weak))
+    assert "power cut" in promise(weak, values_of(weak))
     assert promise(build_plan({}, "t"), {}) == ""
     assert group_value(weak, Group("g", ("a", "b", "c"), ()))["flush"] == "ASYNC_FLUSH"
 
