@@ -60,7 +60,10 @@ def _members(kind: type) -> Iterator[tuple[str, str, str]]:
                 comment = source.splitlines()[statement.lineno - 1].partition("  # ")[2]
                 yield code(name), _default(default), _markdown(docstrings.get(name, comment))
             case ast.FunctionDef(name=name, args=arguments, decorator_list=decorators) if not name.startswith("_"):
-                call = f"{name}({', '.join(argument.arg for argument in arguments.args)})"
+                names = [argument.arg for argument in arguments.args]
+                if arguments.kwonlyargs:
+                    names += ["*", *(argument.arg for argument in arguments.kwonlyargs)]
+                call = f"{name}({', '.join(names)})"
                 yield code(name if decorators else call), "", _markdown(ast.get_docstring(statement))
 
 

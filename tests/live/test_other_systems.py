@@ -43,6 +43,15 @@ def starter(folder, old="", new=""):
     return str(folder / "mine.toml")
 
 
+@thorough
+@pytest.mark.parametrize("fault", ["kill:leader", "pause:leader"])
+def test_status_proves_the_faults_of_a_node_without_a_ping_or_an_open_port(fault, tmp_path):
+    plan = starter(tmp_path, "port=PORT, ping=", "port=PORT + 1)  # ")
+    Path(plan).write_text(SHORT_PLAN.format(fault=fault))
+    verdict = brokerlab.run(plan, out=tmp_path / "runs")
+    assert verdict, str(verdict)
+
+
 def short_run(folder, fault, old="", new="", **options):
     """Run the first system file, with one text replaced, for ten seconds with one fault."""
     plan = Path(starter(folder, old, new))

@@ -53,10 +53,12 @@ from lab.systems.system_files.node_calls import NodeCalls
 from lab.systems.system_files.pending import FilePending
 from lab.systems.system_files.plan_checks import fault_refusal
 from lab.systems.system_files.programs import node_spec, program_of, refused_faults
+from lab.systems.system_files.status_probe import StatusProbe
 from lab.systems.system_files.system_file import CallFailedError, system_file_of
 from lab.systems.system_files.topic_changes import FileTopicChanges
 from lab.systems.system_files.transactional_clients import OPEN_S, TransactionalClients
 from lab.systems.system_files.transactors import write_inputs
+from lab.systems.system_files.whole_numbers import with_plain_numbers
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.outcomes import Guarantee
 from lab.workloads.transactions import input_topic
@@ -88,6 +90,7 @@ class SystemOfFile:
         self.failures: dict[str, CallFailedError] = {}
         """Why the last call about each node failed, if it did."""
         self._calls = NodeCalls(file, plan, folder, hosts)
+        self._status_probe = StatusProbe(self._call, hosts, plan.load.topic)
         self._specs: dict[str, NodeSpec] = {}
         self._partitions = {group.name: number for number, group in enumerate(topology.groups)}
         self._partition_counts: dict[str, int] = {}  # of each topic, the most that status() has told
@@ -151,8 +154,11 @@ class SystemOfFile:
         if node in self._specs and self._specs[node].uid:  # the file would write through links of that user
             return self._specs[node]
         given = self._calls.node(node)
-        self._specs[node] = node_spec(given, program_of(self.file, given), self.file.message_files)
-        return self._specs[node]
+        spec = node_spec(given, program_of(self.file, given), self.file.message_files)
+        if not spec.ping and spec.container is None:
+            spec = replace(spec, answers=partial(self._status_probe.answers, spec), ping_s=STATUS_S)
+        self._specs[node] = spec
+        return spec
 
     async def set_up(self, startup: Startup) -> None:
         """Create the load's topic through the first broker, and wait until its replicas agree."""
@@ -352,7 +358,12 @@ class SystemOfFile:
                 reasons.append(str(failure))
             else:
                 return [
-                    StoredMessage(self._group_name(one.partition), one.position, one.body, tuple(map(str, one.keys)))
+                    StoredMessage(
+                        self._group_name(one.partition),
+                        with_plain_numbers(one.position),
+                        one.body,
+                        tuple(map(str, one.keys)),
+                    )
                     for one in messages
                 ]
             finally:
@@ -433,12 +444,13 @@ class SystemOfFile:
 
     async def _broker_views(self, node: str, topic: str) -> Views:
         try:
-            answer = await self._call(node, "status", STATUS_S, topic)
+            answer = with_plain_numbers(await self._call(node, "status", STATUS_S, topic))
         except NoSuchTopic:
             view = self._view(node, Status(None), True)
             view = replace(view, lacks_topic=True, event={**view.event, "lacks": [Missing.TOPIC.value]})
             return dict.fromkeys(self._partitions, view)
         statuses = answer if self.file.is_partitioned else [answer]
+        self.file.check_numbers(self.file.system.status, statuses, Status)
         expected = "a Status with whole numbers as term, end and position"
         if not isinstance(statuses, list | tuple) or not statuses or not all(map(_is_status, statuses)):
             each = f"a list with, for each partition, {expected},"

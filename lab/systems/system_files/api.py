@@ -119,8 +119,10 @@ class Program:
     """How a node runs. It counts as running when it answers the bytes ``ping`` on ``port`` with at least one byte."""
 
     argv: Sequence[str | Path]  # the command; it stays in the foreground, and its children die with it
-    port: int  # a TCP port on which it listens
-    ping: bytes  # to which a running node sends any reply
+    port: int  # a TCP port on which it listens; without `ping`, a standby need not open it
+    ping: bytes = b""
+    """Bytes to which a running node sends any reply. Without them, a broker counts as running when
+    `MessageSystem.status` answers. The nodes of other roles need them."""
     env: Mapping[str, str] = field(default_factory=dict)  # added to the lab's own environment
     before: Sequence[Sequence[str | Path]] = ()
     """Commands that run to their end before each start, for example to format an empty store; `MessageSystem.program`

@@ -13,6 +13,7 @@ from lab.systems.system_files.api import POSITION_LIMIT, Client, NeverComplete, 
 from lab.systems.system_files.call_thread import CallsInLoop, CallThread
 from lab.systems.system_files.method_signatures import CLIENT_METHODS, OPTIONAL_CLIENT_METHODS
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
+from lab.systems.system_files.whole_numbers import is_whole, with_plain_numbers
 
 Entry = tuple[int, bytes]
 """The position and the body of a message."""
@@ -40,12 +41,15 @@ def checked_entries(file: SystemFile, method: Callable[..., Any], result: object
     entries = []
     for entry in result:
         is_pair = isinstance(entry, tuple | list) and len(entry) == 2
-        if not is_pair or not is_position(entry[0]) or not isinstance(entry[1], bytes | bytearray):
+        if not is_pair or not isinstance(entry[1], bytes | bytearray):
             raise file.wrong_result(method, [entry], ENTRIES)
-        if entry[0] < first:
+        position = file.whole_number(method, "position", entry[0])
+        if not is_position(position):
+            raise file.wrong_result(method, [entry], ENTRIES)
+        if position < first:
             raise file.wrong_result(method, [entry], f"a position from {first} on")
-        entries.append((entry[0], bytes(entry[1])))
-        first = entry[0] + 1
+        entries.append((position, bytes(entry[1])))
+        first = position + 1
     return entries
 
 
@@ -83,7 +87,7 @@ class Connection:
             return None
         if not is_position(position):  # for example False, or a future: neither is an acknowledgement
             expected = f"a position below {POSITION_LIMIT:,} (or None, with positions = False in class System)"
-            raise self._file.wrong_result(client.send, position, expected)
+            raise self._file.wrong_number(client.send, position, expected)
         return int(position) if self._file.has_positions else None
 
     async def publish(
@@ -99,7 +103,7 @@ class Connection:
         is_pair = isinstance(place, tuple | list) and len(place) == 2
         if not is_pair or not is_position(place[0]) or not (place[1] is None or is_position(place[1])):
             raise self._file.wrong_result(client.publish, place, "a pair of a partition and a position or None")
-        return place[0], place[1]
+        return with_plain_numbers((place[0], place[1]))
 
     async def ends(self, topic: str, partition: int = 0) -> tuple[int, int]:
         """Return the first position, and one more than the last."""
@@ -107,9 +111,12 @@ class Connection:
         ends = await self._call(
             client.ends, partial(client.ends, topic, *self._file.partition_argument(partition)), READ_S
         )
-        if not (isinstance(ends, tuple | list) and len(ends) == 2 and all(map(is_position, ends))):
-            raise self._file.wrong_result(client.ends, ends, "a pair of positions")
-        return ends[0], ends[1]
+        if isinstance(ends, tuple | list) and len(ends) == 2:
+            first = self._file.whole_number(client.ends, "first", ends[0])
+            end = self._file.whole_number(client.ends, "end", ends[1])
+            if is_position(first) and is_position(end):
+                return first, end
+        raise self._file.wrong_result(client.ends, ends, "a pair of positions")
 
     async def extent(self, topic: str, partition: int) -> Extent | None:
         """Return what a partition holds now; None if the client cannot tell. Without positions, its ends() may take
@@ -117,7 +124,8 @@ class Connection:
         client: Any = await self.open()
         if self._file.has("extent", client):
             ask = partial(client.extent, topic, *self._file.partition_argument(partition))
-            extent = await self._call(client.extent, ask, READ_S)
+            extent = with_plain_numbers(await self._call(client.extent, ask, READ_S))
+            self._file.check_numbers(client.extent, [extent], Extent)
             if isinstance(extent, Extent) and all(field is None or is_position(field) for field in astuple(extent)):
                 return extent
             raise self._file.wrong_result(client.extent, extent, "an Extent of whole numbers")
@@ -200,4 +208,4 @@ def _is_stored(message: object) -> bool:
 
 def is_position(value: object) -> bool:
     """Return whether a value is a position that the contract allows."""
-    return type(value) is int and 0 <= value < POSITION_LIMIT
+    return is_whole(value) and 0 <= value < POSITION_LIMIT

@@ -15,9 +15,10 @@ from lab.infrastructure import NodeSpec
 from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
 from lab.systems.system_files.api import Node, Program
-from lab.systems.system_files.failure_texts import short
+from lab.systems.system_files.failure_texts import number_text, short
 from lab.systems.system_files.system_file import SystemFile
 from lab.systems.system_files.topic_changes import refused_changes
+from lab.systems.system_files.whole_numbers import with_plain_numbers
 from nemesis.effects import Need
 from nemesis.restarting import Change
 from nemesis.vocabulary import kinds_with
@@ -48,24 +49,13 @@ def program_of(file: SystemFile, node: Node) -> Program:
     """Have the file write a node's configuration, and return its checked program. Raises PlanError for a mistake in the
     file, and SetupError if a command is not on this machine."""
     node.folder.mkdir(parents=True, exist_ok=True)
-    program: object = file.call_now("program", lambda: file.system.program(node))
+    program: object = file.call_now("program", lambda: with_plain_numbers(file.system.program(node)))
     place = f"{file.place(file.system.program)}: program()"
     if not isinstance(program, Program):
         raise PlanError(f"{place} returned {short(program)}; a Program is expected")
     if program.container is not None:
         return program
-    if type(program.port) is not int or not 0 < program.port < 65536:
-        raise PlanError(f"{place} says port={short(program.port)}; a number from 1 to 65535 is expected")
-    if type(program.ping) is not bytes or not program.ping:
-        raise PlanError(f"{place} says ping={short(program.ping)}; bytes that the node answers are expected")
-    if not _are_words([*program.env, *program.env.values()]) and program.env:
-        raise PlanError(f"{place} says env={short(program.env)}; names and values must be strings without NUL")
-    if program.user is not None and type(program.user) not in (str, int):
-        raise PlanError(f"{place} says user={short(program.user)}; a user's name or number is expected")
-    if not isinstance(program.drain_signal, Signals | None):
-        raise PlanError(f"{place} says drain_signal={short(program.drain_signal)}; one like signal.SIGUSR2 is expected")
-    if type(program.drain_s) not in (int, float) or not program.drain_s >= 0:
-        raise PlanError(f"{place} says drain_s={short(program.drain_s)}; a number of seconds is expected")
+    _check_fields(program, place, is_broker=node.role == file.roles[0].name)
     try:
         user = _user(program)
     except SetupError as error:
@@ -82,6 +72,24 @@ def program_of(file: SystemFile, node: Node) -> Program:
             if user is not None and not is_in_folder and (closed := closed_folder(path, user)):
                 raise SetupError(f"{place} runs {path}, but the user {user.name} may not enter {closed}")
     return program
+
+
+def _check_fields(program: Program, place: str, *, is_broker: bool) -> None:
+    """Raise PlanError for a field with a wrong type or value. ``place`` begins the message."""
+    if type(program.port) is not int or not 0 < program.port < 65536:
+        raise PlanError(f"{place} says port={number_text(program.port)}; a number from 1 to 65535 is expected")
+    if type(program.ping) is not bytes:
+        raise PlanError(f"{place} says ping={short(program.ping)}; bytes that the node answers are expected")
+    if not program.ping and not is_broker:
+        raise PlanError(f"{place} has no ping for a node that is no broker, and status() is called only for brokers")
+    if not _are_words([*program.env, *program.env.values()]) and program.env:
+        raise PlanError(f"{place} says env={short(program.env)}; names and values must be strings without NUL")
+    if program.user is not None and type(program.user) not in (str, int):
+        raise PlanError(f"{place} says user={short(program.user)}; a user's name or number is expected")
+    if not isinstance(program.drain_signal, Signals | None):
+        raise PlanError(f"{place} says drain_signal={short(program.drain_signal)}; one like signal.SIGUSR2 is expected")
+    if type(program.drain_s) not in (int, float) or not program.drain_s >= 0:
+        raise PlanError(f"{place} says drain_s={short(program.drain_s)}; a number of seconds is expected")
 
 
 def node_spec(node: Node, program: Program, message_files: str) -> NodeSpec:

@@ -6,12 +6,13 @@ from collections.abc import Iterable
 from signal import Signals
 from typing import Any, Final, TypeGuard, TypeVar, cast
 
-from lab.systems.system_files.api import Delivery, Pending, Status
+from lab.systems.system_files.api import Delivery, Extent, Pending, Status
 
 Value = TypeVar("Value")
 NUMBER_FIELDS: Final[dict[type, tuple[str, ...]]] = {
     Status: ("term", "end", "position"),
     Delivery: ("partition", "position"),
+    Extent: ("first", "end", "count"),
     Pending: ("unacknowledged", "held"),
 }
 """The fields of results that must be whole numbers."""

@@ -85,7 +85,7 @@ def test_a_consumer_that_reconnects_acknowledges_the_rest_of_its_batch(consumed)
     "wrong", [None, [b"a"], [Delivery("a")], [Delivery(b"a", 1)], [Delivery(b"a", -1)], [Delivery(b"a", 0, "7")]]
 )
 def test_a_wrong_result_of_the_first_receive_is_a_mistake_of_the_file(wrong, consumed):
-    with pytest.raises(SetupError, match="a list of Delivery"):
+    with pytest.raises(SetupError, match=r"a list of Delivery|position='7' of type str"):
         consumed(wrong)
 
 

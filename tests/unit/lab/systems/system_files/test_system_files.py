@@ -110,6 +110,31 @@ def sent_and_read(described):
     return asyncio.run(work())
 
 
+def test_subclasses_of_int_become_plain_numbers(tmp_path):
+    source = IN_MEMORY + "class Long(int): pass\n"
+    for number in ("3 * len(System.log)", "System.log[-1][0] + 1", "7000", "4"):
+        source = source.replace(number, f"Long({number})")
+    described = system(tmp_path, IN_MEMORY, source.replace("Promise(2", "Promise(Long(2)"))
+    sent, read = sent_and_read(described)
+    (view,) = asyncio.run(described.observe("broker-a-0", "t")).values()
+    numbers = [sent[1], read[1][0], view.event["term"], described.promise.copies, described.prepare("broker-a-0").port]
+    assert (numbers, {*map(type, numbers)}) == ([3, 3, 4, 2, 7000], {int})
+
+
+@pytest.mark.parametrize(("term", "kind"), [("True", "bool"), ("4.0", "float")])
+def test_a_refused_number_is_named_with_its_field_and_type(term, kind, tmp_path):
+    described = system(tmp_path, "term=4", f"term={term}")
+    assert asyncio.run(described.observe("broker-a-0", "t")) is None
+    assert f"term={term} of type {kind}" in str(described.failures["broker-a-0"])
+
+
+@pytest.mark.parametrize(("error", "later"), [("NoSuchTopic", True), ("RuntimeError", False)])
+def test_without_a_ping_an_error_of_status_is_an_answer_only_at_the_first_start(error, later, tmp_path):
+    source = IN_MEMORY.replace(', b"ping"', "").replace("return Status(", f"raise {error}  # ")
+    spec = system(tmp_path, IN_MEMORY, source).prepare("broker-a-0")
+    assert [asyncio.run(spec.answers(60)) for _ in range(2)] == [True, later]
+
+
 @pytest.fixture
 def servers(tmp_path, monkeypatch):
     """A cache with a stand-in for the program of every shipped system."""
@@ -188,7 +213,7 @@ def test_the_downloaded_libraries_are_those_of_the_extras():
         ('settings["sync"] == "true"', 'settings["sync"]', "synced='false'; True or False"),
         ('settings["sync"]', 'settings["snyc"]', r"mine.py:9: promise\(\): KeyError"),
         ('["sleep", "60"]', '"sleep 60"', "mine.py:10: .* a list of strings"),
-        ('b"ping"', 'b""', "bytes that the node answers"),
+        ('b"ping"', '"ping"', "bytes that the node answers"),
         ("return Program", "(node.store / 'a').mkdir(parents=True); return Program", "writes into node.store"),
     ],
 )
