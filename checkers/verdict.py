@@ -31,6 +31,7 @@ from checkers.summary import (
     WeakerPromise,
     worst_recovery,
 )
+from checkers.text.escaping import visible_line
 from checkers.words import Words
 
 _Row = TypeVar("_Row")
@@ -353,6 +354,15 @@ class Verdict:
     def __bool__(self) -> bool:
         """Tell whether the run is valid, so that `assert run("demo")` fails for an invalid or unknown run."""
         return bool(self.valid)
+
+    def __str__(self) -> str:
+        """Return the result, its explanation, the advice and the run's folder, as lines of text."""
+        result, *reasons = self.told or self.why or (self.headline,)
+        lines = [f"{self.valid.word}: {result}", *reasons, *self.edits]
+        lines += (f"Try: {command}" for command in self.advice)
+        if self.folder:
+            lines.append(f"run: {self.folder}")
+        return "\n".join(map(visible_line, lines))
 
     @property
     def exit_code(self) -> ExitCode:

@@ -34,6 +34,7 @@ from checkers.explanation.restart_explanations import (
     roll_texts,
     vanished_texts,
 )
+from checkers.explanation.restart_hazards import restart_hazard_sentences
 from checkers.explanation.risk_explanations import riskless_fault_sentences
 from checkers.explanation.transaction_explanations import (
     advice_for_transactions,
@@ -133,6 +134,7 @@ def explain(
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
+        *restart_hazard_sentences(facts, combined(explanation.change for _, explanation in explained).settings),
         *lost_leader_sentences(facts),
         Sentence(SentenceKind.NOT_RECOVERED, operator_restart_text(facts)),
         _drawback(facts.history.meta, combined(explanation.change for _, explanation in explained)),

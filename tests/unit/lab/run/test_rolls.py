@@ -66,6 +66,8 @@ def test_a_roll_takes_the_leader_last_after_a_handover_and_waits_for_a_fault_dur
     pause = {"kind": "pause:follower", "during": "f1", "at": "1500ms", "for": "3s"}
     verdict, history = rolled(tmp_path, {"kind": f"roll,{CHANGE}", "at": "2s"}, pause)
     assert verdict, verdict.why
+    assert str(verdict).splitlines()[0] == f"valid: {verdict.summary.why[0]}"
+    assert len(str(verdict)) < 2000
     first, paused, *brokers = verdict.faults
     assert (first["id"], first["targets"], paused["id"]) == ("f1.1", ["namesrv-1"], "f2")
     assert brokers[0]["from"][0] > paused["to"][1]

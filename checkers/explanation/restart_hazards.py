@@ -1,0 +1,31 @@
+"""Warns of settings that lose messages if a restart deploys them, when a roll has done so or the advice names them."""
+
+import re
+from collections.abc import Iterator, Mapping
+
+from checkers.claims import Claims
+from checkers.facts.facts import Facts
+from checkers.facts.restarts import rolls
+from checkers.reasons import Sentence, SentenceKind
+
+_ROLE = re.compile(r"^role\.[^.]+\.")
+
+
+def restart_hazard_sentences(facts: Facts, advised: Mapping[str, str]) -> Iterator[Sentence]:
+    """Yield a warning for each such value among the settings of the run's rolls and the ``advised`` ones."""
+    claims = facts.history.meta.claims
+    rolled: dict[str, str] = {}
+    for roll in rolls(facts.history):
+        if roll.steps:
+            rolled |= _warnings(claims, roll.settings)
+    for change, warning in rolled.items():
+        yield Sentence(SentenceKind.OTHER, f"The roll set {change}, but {warning}.")
+    for change, warning in _warnings(claims, advised).items():
+        if change not in rolled:
+            yield Sentence(SentenceKind.DRAWBACK, f"About {change}: {warning}.")
+
+
+def _warnings(claims: Claims, settings: Mapping[str, str]) -> dict[str, str]:
+    """Return those of the claims' restart hazards that are among these settings."""
+    changes = {f"{_ROLE.sub('', key)}={value}".casefold() for key, value in settings.items()}
+    return {change: warning for change, warning in claims.restart_hazards.items() if change.casefold() in changes}

@@ -1,0 +1,29 @@
+"""A run's explanation warns of a setting that a restart must not deploy."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from checkers.claims import Claims
+from checkers.explanation import restart_hazards
+from checkers.facts.restarts import Roll
+from checkers.reasons import SentenceKind
+
+ON = {"appendonly": "yes"}
+
+
+@pytest.mark.parametrize(
+    ("rolled", "steps", "advised", "kinds"),
+    [
+        ({"role.broker.appendonly": "YES"}, ("f1.1",), {}, [SentenceKind.OTHER]),
+        (ON, ("f1.1",), ON, [SentenceKind.OTHER]),
+        (ON, (), {}, []),
+        ({}, ("f1.1",), ON, [SentenceKind.DRAWBACK]),
+        ({"appendonly": "no"}, ("f1.1",), {"wait": "1"}, []),
+    ],
+)
+def test_a_roll_or_the_advice_gets_one_warning(rolled, steps, advised, kinds, monkeypatch):
+    monkeypatch.setattr(restart_hazards, "rolls", lambda _: [Roll(id="f1", settings=rolled, steps=steps)])
+    meta = SimpleNamespace(claims=Claims(restart_hazards={"appendonly=yes": "it starts empty"}))
+    sentences = restart_hazards.restart_hazard_sentences(SimpleNamespace(history=SimpleNamespace(meta=meta)), advised)
+    assert [sentence.kind for sentence in sentences] == kinds
