@@ -54,6 +54,7 @@ _NEW_PATHS: Final = {
     "lab.audit.failure_domains": "lab.audit.proof.failure_domains",
     "lab.audit.finding": "lab.findings.finding",
     "lab.audit.findings": "lab.systems.rocketmq.rules",
+    "lab.audit.hazard_checks": "lab.audit.hazard_rule",
     "lab.audit.host_findings": "lab.systems.rocketmq.rules.hosts",
     "lab.audit.kubernetes_files": "lab.settings.formats.kubernetes_files",
     "lab.audit.one_machine": "lab.audit.compose_findings",

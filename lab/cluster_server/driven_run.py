@@ -301,6 +301,7 @@ class DrivenRun:
         self._meta["time_limit_ns"] = max(1, self.faults.schedule.load_end_ns(now_ns) - load_begin_ns)
         self._write_meta()
         await drain_run(load, has_hit_stores=self.faults.has_hit_stores)
+        await self._cluster.infrastructure.write_file_operations()
         self.recording.ignore_exits()
         self._cluster.stop_supervising()
         self._pool.close()

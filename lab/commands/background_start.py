@@ -1,5 +1,6 @@
 """Carries out `lab up`: starts a cluster that runs in the background, and says how to use it."""
 
+import contextlib
 import re
 from pathlib import Path
 from typing import Final
@@ -44,7 +45,7 @@ def bring_up(path: Path | None, options: RunOptions, out: Path, *, with_load: bo
     for sentence in (*render_foreign_programs(checked.plan, watched=with_load), *checked.about_services):
         show.line(sentence)
     show.line(f"starting {topology.size_text()}")
-    with start_cluster(checked, out) as folder:
+    with contextlib.closing(show), start_cluster(checked, out) as folder:
         location = ask(folder, LocateHost(topology.clients[0]))
         for warning in location.warnings:
             show.line(warning)

@@ -11,7 +11,7 @@ class _LogFile(logging.FileHandler):
         del record
 
 
-def log_workers(path: Path, *, forked: bool = True) -> None:
+def log_workers(path: Path) -> None:
     """Collect the log records of the lab and its forked workers in one file.
 
     Each process appends a record with one write, so the processes need no queue or lock between them.

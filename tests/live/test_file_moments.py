@@ -162,6 +162,6 @@ def test_a_program_arms_a_kill_at_a_file_operation(tmp_path: Path):
                 assert armed.node == follower.name
             load.wait(acknowledged=20, timeout=120)
             verdict = cluster.judge()
+        operations = json.loads((cluster.folder / "file-operations.json").read_text())
     assert verdict, verdict.why
-    operations = json.loads((cluster.folder / "file-operations.json").read_text())
     assert [kind for kind, counts in operations.items() if counts["crashes"]] == ["broker write:/commitlog/#"]
