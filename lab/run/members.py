@@ -80,6 +80,7 @@ class Members:
                 steps.append(await cluster.supervisor.start(node))
             await self._answers(node)
             steps.append(await self._ask_leader(node, "add", self._calls.add_member, _is_voter))
+        self._tell_clients(node, is_member=True)
         self._added.add(node)
         self._may_be_out.discard(node)
         if node in self._roles.left:
@@ -102,6 +103,7 @@ class Members:
         remove = self._calls.remove_member
         with noting_steps(node) as steps:
             steps.append(await self._ask_leader(node, "remove", remove, _is_removed, first=by, least_s=recover_s))
+            self._tell_clients(node, is_member=False)
             if node not in self._roles.left:
                 self._roles.left.append(node)
             if stop and self._cluster.supervisor.state(node) is NodeState.RUNNING:
@@ -120,6 +122,10 @@ class Members:
         May be called again after a failure. Raises LeverError.
         """
         return [await self.leave(lost), await self.join(spare)]
+
+    def _tell_clients(self, node: str, *, is_member: bool) -> None:
+        if (note_member := self._cluster.system.abilities.note_member) is not None:
+            note_member(node, is_member)
 
     def _voters(self, group: Group) -> int:
         """Return the smallest possible number of voters of the group; a node whose disk is lost stays a voter until it

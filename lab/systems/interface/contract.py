@@ -441,6 +441,8 @@ class Abilities:
     """Has a broker begin a periodic write early; returns its name, or nothing if it has none. Raises LeverError."""
     extents: Callable[[], Awaitable[Mapping[Queue, Extent]]] | None = None
     """Returns what each queue of the load holds now, without disturbing its consumers. Raises TopicUnreadError."""
+    note_member: Callable[[str, bool], None] | None = None
+    """Is told that a node has become a member (True) or has left, if clients do not find that out by themselves."""
 
 
 class System(Protocol):

@@ -52,6 +52,7 @@ from lab.systems.system_files.library_log import LibraryLog
 from lab.systems.system_files.node_calls import NodeCalls
 from lab.systems.system_files.pending import FilePending
 from lab.systems.system_files.plan_checks import fault_refusal
+from lab.systems.system_files.present_brokers import note_membership, present_brokers
 from lab.systems.system_files.programs import node_spec, program_of, refused_faults
 from lab.systems.system_files.status_probe import StatusProbe
 from lab.systems.system_files.system_file import CallFailedError, system_file_of
@@ -108,6 +109,7 @@ class SystemOfFile:
             replicas=self if file.has("replica") and not self.promise.why_no_replica else None,
             promotion=self if file.has("promote") else None,
             membership=self,
+            note_member=lambda node, is_member: note_membership(self._calls.node(node), is_member=is_member),
             changes=changes,
             features=changes if file.has("features") and file.has("finalize") else None,
             step_down=changes.step_down if file.has("step_down") else None,
@@ -136,8 +138,11 @@ class SystemOfFile:
         return not self._is_leaderless
 
     def brokers(self) -> tuple[Node, ...]:
-        """Return the brokers that start with the cluster, as the file gets them."""
-        return tuple(map(self._calls.node, self._topology.brokers))
+        """Return the brokers that belong to the cluster now, as the file gets them."""
+        return present_brokers(self._brokers_and_spares())
+
+    def _brokers_and_spares(self) -> list[Node]:
+        return [self._calls.node(name) for name in (*self._topology.brokers, *self._topology.spares)]
 
     def connection(self, first: int = 0) -> Connection:
         """Return a new client on a client host, which tries the broker with the number ``first`` first. The caller has
@@ -241,7 +246,7 @@ class SystemOfFile:
 
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:
         """See `System`."""
-        make = partial(FileClients, file=self.file, nodes=self.brokers(), partitions=self._partitions)
+        make = partial(FileClients, file=self.file, nodes=self._brokers_and_spares(), partitions=self._partitions)
         if self._plan.load.workload in TRANSACTIONAL:
             threads = threads_of(self._plan, self._topology)
             transactional = partial(TransactionalClients, all_threads=threads, **make.keywords)
@@ -250,7 +255,7 @@ class SystemOfFile:
 
     def environment(self) -> dict[str, str]:
         """Return the addresses of the brokers as BROKERS, and those of each other role under its plural."""
-        roles = {"broker": self._topology.brokers, **self._topology.others}
+        roles = {"broker": [node.name for node in self.brokers()], **self._topology.others}
         return {
             plural(role).upper().replace("-", "_"): ",".join(
                 f"{self._hosts.address(node)}:{self._specs[node].port}" for node in nodes
@@ -343,7 +348,7 @@ class SystemOfFile:
         """Read with the client's stored(), or else each partition between its ends. Any broker may be down, so each is
         tried first once."""
         reasons = []
-        for first in range(len(self._topology.brokers)):
+        for first in range(len(self.brokers())):
             connection = self.connection(first)
             try:
                 if (messages := await connection.stored(topic)) is None:
@@ -374,7 +379,7 @@ class SystemOfFile:
         """Ask all brokers how many partitions a topic has. Raises CallFailedError if none has ever told."""
         if not self.file.is_partitioned:
             return 1
-        await asyncio.gather(*(self.observe(node, topic) for node in self._topology.brokers))
+        await asyncio.gather(*(self.observe(node.name, topic) for node in self.brokers()))
         if topic not in self._partition_counts:
             raise CallFailedError(f"no broker tells how many partitions {topic} has", is_mistake=False)
         return self._partition_counts[topic]

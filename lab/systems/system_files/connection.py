@@ -12,6 +12,7 @@ from lab.systems.interface.extents import Extent
 from lab.systems.system_files.api import POSITION_LIMIT, Client, NeverComplete, Node, NotStored, Stored
 from lab.systems.system_files.call_thread import CallsInLoop, CallThread
 from lab.systems.system_files.method_signatures import CLIENT_METHODS, OPTIONAL_CLIENT_METHODS
+from lab.systems.system_files.present_brokers import present_brokers
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
 from lab.systems.system_files.whole_numbers import is_whole, with_plain_numbers
 
@@ -60,8 +61,7 @@ class Connection:
         self, file: SystemFile, nodes: Sequence[Node], first: int, enter: Callable[[], None] | None = None
     ) -> None:
         self._file = file
-        first %= len(nodes)  # the number of the node that the client tries first
-        self._nodes = (*nodes[first:], *nodes[:first])
+        self._nodes = present_brokers(nodes, first)
         self._thread = (
             CallsInLoop() if file.clients_never_block and enter is None else CallThread(enter or (lambda: None))
         )

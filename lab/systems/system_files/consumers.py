@@ -17,6 +17,7 @@ from lab.systems.system_files.api import Consumer, Delivery, Node
 from lab.systems.system_files.call_thread import CallsInLoop, CallThread, NoReturnError
 from lab.systems.system_files.connection import CLOSE_S, CONNECT_S, READ_S, as_list, is_position
 from lab.systems.system_files.method_signatures import CONSUMER_METHODS
+from lab.systems.system_files.present_brokers import present_brokers
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
 from lab.systems.system_files.whole_numbers import is_whole, with_plain_numbers
 from lab.workloads.client_process import ClientProcess, Entries
@@ -49,8 +50,7 @@ class Member:
         self.name = name
         self._on_creation = on_creation
         self._file = file
-        first %= len(nodes)  # the number of the node that the consumer tries first
-        self._nodes = (*nodes[first:], *nodes[:first])
+        self._nodes = present_brokers(nodes, first)
         self._load = load
         self._thread = (
             CallsInLoop() if file.clients_never_block and enter is None else CallThread(enter or (lambda: None))

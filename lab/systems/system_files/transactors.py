@@ -13,6 +13,7 @@ from lab.systems.system_files.api import Node, NotStored
 from lab.systems.system_files.call_thread import CallThread
 from lab.systems.system_files.connection import CLOSE_S, Connection, is_position
 from lab.systems.system_files.method_signatures import PIPELINE_METHODS, TRANSACTOR_METHODS
+from lab.systems.system_files.present_brokers import present_brokers
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
 from lab.workloads.client_process import WorkerContext
 from lab.workloads.transactions import RETRY_PAUSE_S, TransactionError, input_count, input_topic
@@ -44,7 +45,7 @@ class FileTransactor:
             return
         load, system = self._context.plan.load, self._file.system
         make = getattr(system, "transactor")  # noqa: B009 - it is optional
-        self._own = await self._call(make, self._nodes, self.name, load.operation_timeout.s)
+        self._own = await self._call(make, present_brokers(self._nodes), self.name, load.operation_timeout.s)
         methods = {**TRANSACTOR_METHODS, **(PIPELINE_METHODS if load.workload == PIPELINE else {})}
         if mistakes := self._file.method_mistakes(self._own, methods, {}):
             raise SetupError("; ".join(mistakes))

@@ -40,6 +40,8 @@ class FakeCluster:
         self.topology = self.supervisor = self.system = self
         self.groups, self.declaration = (GROUP,), SimpleNamespace(leaders_are_claimed=False, start_s=0.0, recover_s=0.0)
         self.clock = time
+        self.told_to_clients: dict[str, bool] = {}
+        self.abilities = SimpleNamespace(note_member=self.told_to_clients.__setitem__)
         self.plan = Plan()
         self.roles = Roles(cast(RunningCluster, self))
 
@@ -161,6 +163,7 @@ def test_replacing_a_node_whose_disk_is_lost_weakens_no_promise_of_a_group_of_th
         await group.leave("broker-a-1")
 
     asyncio.run(story())
+    assert cluster.told_to_clients == dict.fromkeys(GROUP.nodes, False) | {"broker-a-3": True}
     assert [step for step in cluster.done if "weaken" in step] == [
         "weaken broker-a to 2",
         "weaken broker-a to 2",

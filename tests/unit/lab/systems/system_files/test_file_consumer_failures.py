@@ -51,7 +51,9 @@ def consumed(tmp_path, monkeypatch):
         file = SystemFile(tmp_path / "mine.py", IN_MEMORY.encode())
         file.system.consumer, file.consumer_reconnects = Consumer, reconnects
         process = FileProcess(context, 0, Mock(), [], {})
-        member = consumers.FileConsumer(process, file, ["node"], [Queue("lab", "broker-a", 0)])
+        member = consumers.FileConsumer(
+            process, file, [Mock(folder=tmp_path, spares={})], [Queue("lab", "broker-a", 0)]
+        )
         try:
             await member.run(clock)
         finally:

@@ -1,0 +1,32 @@
+"""Tells new clients which brokers belong to the cluster now, as an operator would after replacing one.
+
+Clients run in other processes, so each change is noted as a file in the node's folder.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from lab.systems.system_files.api import Node
+
+CHANGED: Final = "membership-changed"
+"""This file marks a spare that was added, or one of the first brokers that was removed."""
+
+
+def note_membership(node: Node, *, is_member: bool) -> None:
+    """Record that a broker has been added or removed."""
+    if is_member == (node.name in node.spares):
+        (node.folder / CHANGED).touch()
+    else:
+        (node.folder / CHANGED).unlink(missing_ok=True)
+
+
+def present_brokers(nodes: Sequence[Node], first: int = 0) -> tuple[Node, ...]:
+    """Return the members among these brokers and spares, rotated to begin with the member number ``first``."""
+    members = [node for node in nodes if _is_member(node)] or nodes
+    first %= len(members)
+    return (*members[first:], *members[:first])
+
+
+def _is_member(node: Node) -> bool:
+    has_changed = (node.folder / CHANGED).exists()
+    return has_changed if node.name in node.spares else not has_changed
