@@ -7,6 +7,7 @@ from checkers.claims import Claims
 from checkers.facts.facts import Facts
 from checkers.facts.restarts import rolls
 from checkers.reasons import Sentence, SentenceKind
+from checkers.text.formatting import sentence
 
 _ROLE = re.compile(r"^role\.[^.]+\.")
 
@@ -18,11 +19,11 @@ def restart_hazard_sentences(facts: Facts, advised: Mapping[str, str]) -> Iterat
     for roll in rolls(facts.history):
         if roll.steps:
             rolled |= _warnings(claims, roll.settings)
-    for change, warning in rolled.items():
-        yield Sentence(SentenceKind.OTHER, f"The roll set {change}, but {warning}.")
+    for warning in rolled.values():
+        yield Sentence(SentenceKind.OTHER, sentence(warning))
     for change, warning in _warnings(claims, advised).items():
         if change not in rolled:
-            yield Sentence(SentenceKind.DRAWBACK, f"About {change}: {warning}.")
+            yield Sentence(SentenceKind.DRAWBACK, sentence(warning))
 
 
 def _warnings(claims: Claims, settings: Mapping[str, str]) -> dict[str, str]:

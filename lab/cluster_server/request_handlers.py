@@ -201,6 +201,7 @@ class RequestHandlers:
         return await send_message(self._cluster, request)
 
     async def _examine_stores(self, request: ExamineStores) -> StoreDoubts:
+        await self._cluster.infrastructure.write_file_operations()  # without a load, this request precedes the verdict
         recording = self.run.recording
         record = partial(recording.record.note, "stores")
         recording.ignore_exits()  # the proof may stop all nodes

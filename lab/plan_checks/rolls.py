@@ -37,8 +37,7 @@ def roll_remarks(plan: Plan) -> list[str]:
     first, *later = map(shadowed_sentences, values)
     remarks = [f"after the roll, {sentence}" for sentence in chain(*later) if sentence not in first]
     for before, after in pairwise(values):
-        for name, hazard in hazards_between(before, after).items():
-            remarks.append(f"the roll sets {name}={hazard.value}, but {hazard.warning}")
+        remarks += (hazard.warning for hazard in hazards_between(before, after).values())
     return list(dict.fromkeys(remarks))
 
 

@@ -52,7 +52,7 @@ class RestartHazard:
     """A value that loses messages if a running server gets it by a restart."""
 
     value: str
-    harm: str  # a clause
+    harm: str  # a clause that names the setting
     first_step: str  # an imperative clause: what avoids the harm
 
     @property

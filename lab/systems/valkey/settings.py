@@ -92,8 +92,8 @@ def _secret(name: str, *spellings: str) -> Setting:
 
 _IGNORED_SNAPSHOT: Final = RestartHazard(
     "yes",
-    "a server that restarts into appendonly ignores its snapshot and loses its messages",
-    "first run `CONFIG SET appendonly yes` on each server and wait for the rewrite",
+    "a restart into appendonly=yes ignores the snapshot and loses its messages",
+    "first run `CONFIG SET appendonly yes` on each server and await the rewrite",
 )
 DECLARED: Final = Declarations(
     # Persistence
