@@ -20,7 +20,7 @@ from checkers.facts.hangs import history_before
 from checkers.facts.queue_logs import queue_logs
 from checkers.facts.rivals import faults_in_reach
 from checkers.text.formatting import at, joined
-from checkers.verdict import Anomaly, Record, Severity, Validity
+from checkers.verdict import Record, Severity, Validity
 
 _ABOUT_THE_RUN: Final = (CheckCode.FAULTS_PROVEN, CheckCode.HISTORY_SOUND)
 """These checks judge whether the run has followed its plan, so they need all its steps."""
@@ -35,15 +35,16 @@ def judge_with_commands(check: Callable[[Facts], Record], facts: Facts) -> Recor
         return record
     if record.checker in _ABOUT_POSITIONS and (failed := _failure_before_deletion(check, facts)) is not None:
         return failed
-    harm = _first_harm(check(_with_commands(facts, ())))
-    if harm is None:
+    without_commands = check(_with_commands(facts, ()))
+    if without_commands.valid:
         return record
     effects = command_effects(facts)
     effective = [effect.command for effect in effects]
-    unexplained = _first_harm(check(_with_commands(facts, effective))) if effects else harm
-    if unexplained is not None:
-        return record.with_excuse(_excuse(facts, unexplained, commands, evidence=()))
-    return record.with_excuse(_excuse(facts, harm, effective, sorted({effect.evidence for effect in effects})))
+    with_effects = check(_with_commands(facts, effective)) if effects else without_commands
+    if not with_effects.valid:
+        return record.with_excuse(_excuse(facts, with_effects, commands, evidence=()))
+    evidence = sorted({effect.evidence for effect in effects})
+    return record.with_excuse(_excuse(facts, without_commands, effective, evidence))
 
 
 def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> Record | None:
@@ -64,20 +65,18 @@ def _with_commands(facts: Facts, commands: Sequence[Window]) -> Facts:
     return replace(facts, windows=windows, logs=logs)
 
 
-def _first_harm(record: Record) -> Anomaly | None:
-    """Return the worst finding of a record that is more than a note."""
-    return next((anomaly for anomaly in record.anomalies if anomaly.severity is not Severity.NOTE), None)
-
-
-def _excuse(facts: Facts, harm: Anomaly, commands: Sequence[Window], evidence: Sequence[int]) -> Excuse:
-    """Return the excuse that some commands give for a finding. Without evidence, the faults at its time are rivals."""
-    times = [facts.history.time_of(index) for index in harm.ops]
+def _excuse(facts: Facts, failed: Record, commands: Sequence[Window], evidence: Sequence[int]) -> Excuse:
+    """Return the excuse that some commands give for a check that has `failed` without them. If it has no evidence, the
+    faults at the time of the worst finding are its rivals."""
+    worst = next((anomaly for anomaly in failed.anomalies if anomaly.severity is not Severity.NOTE), None)
+    harm = f"the finding {worst.type}" if worst else f"a doubt of {failed.name} ({'; '.join(failed.reasons[:1])})"
+    times = [facts.history.time_of(index) for index in worst.ops] if worst else []
     rivals = faults_in_reach(facts.cluster_windows, min(times), max(times)) if times and not evidence else []
     steps = tuple(dict.fromkeys(command.id for command in commands))
     return Excuse(
         kind=ExcuseKind.COMMAND,
         source=f"the {'command' if len(steps) == 1 else 'commands'} {joined(list(steps), 3)}",
-        harm=f"the finding {harm.type} at {at(min(times))}" if times else f"the finding {harm.type}",
+        harm=f"{harm} at {at(min(times))}" if times else harm,
         evidence=tuple(evidence[:LISTED]),
         steps=steps,
         span_s=span_s(

@@ -72,7 +72,7 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
     evidence: tuple[int, ...]  # indices of events
     steps: tuple[str, ...] = ()  # the ids of the steps in `source`
     messages: int = 0  # how many acknowledged messages it covers
-    values: tuple[str, ...] = ()  # the oldest of them
+    values: tuple[str, ...] = ()  # the first of the messages that it covers
     span_s: tuple[float, float] | None = None  # the time that it covers, or in which those messages were sent
     rivals: tuple[str, ...] = ()  # the ids of other steps that could have done the harm
 
@@ -91,6 +91,14 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
             return f"Only {self.source} could excuse {self.harm}, and nothing shows that it was the cause. {remedy}"
         rivals = f"{'step' if len(self.rivals) == 1 else 'steps'} {joined(list(self.rivals), 3)}"
         return f"Either {self.source} or the {rivals} may have caused {self.harm}. {remedy}"
+
+    def render(self) -> str:
+        """Return the excuse as an item of a list, with its time and its first events."""
+        when = f", {self.span_s[0]:.1f}–{self.span_s[1]:.1f} s" if self.span_s else ""
+        if not self.holds:
+            return f"{self.kind}{when}, does not hold: {self.text}"
+        events = joined([str(index) for index in self.evidence], 4)
+        return f"{self.kind}{when}: {self.text} ({'event' if len(self.evidence) == 1 else 'events'} {events})"
 
     def to_json(self) -> dict[str, Any]:
         """Return the excuse as plain JSON values."""

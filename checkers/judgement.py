@@ -7,7 +7,7 @@ depends on the machine, and whether a check exceeds its budget, which makes it u
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from functools import partial
+from functools import partial, reduce
 from pathlib import Path
 from typing import Final
 
@@ -17,6 +17,7 @@ from checkers.check_catalogue import CHECKERS as CHECKERS
 from checkers.check_names import NAMES, code_of, known_words
 from checkers.checks.declaration import AfterRestart
 from checkers.checks.declaration import Checker as Checker
+from checkers.checks.noted_excuses import noted_excuses
 from checkers.checks.service import progress_with_quorum
 from checkers.command_excuses import judge_with_commands
 from checkers.facts.facts import Facts, gather
@@ -61,10 +62,16 @@ def _applies(checker: Checker, facts: Facts) -> bool:
         return True
 
 
+def _record_with_excuses(checker: Checker, facts: Facts) -> Record:
+    """Run a check, and add the excuses that all checks have in common."""
+    record = judge_with_commands(checker.check, facts)
+    return reduce(Record.with_excuse, noted_excuses(facts, record), record)
+
+
 def run_checker(checker: Checker, facts: Facts, budget: Budget) -> Record:
     """Run one check. An exception or an exceeded budget makes its record unknown, never valid. A violation from
     before the restart of a cluster that hung stays, even if the restart has repaired it."""
-    check = partial(judge_with_commands, checker.check)
+    check = partial(_record_with_excuses, checker)
     record = record_within_budget(checker.name, checker.title, check, facts.before_restart or facts, budget)
     if facts.before_restart is None or facts.restart is None or checker.after_restart is AfterRestart.NEVER:
         return record

@@ -21,6 +21,7 @@ class _Change:
     index: int
     time: int
     node: str = ""
+    is_deletion: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +30,7 @@ class CommandEffect:
 
     command: Window
     evidence: int  # the index of the event
+    is_deletion: bool  # of the topic
 
 
 def command_effects(facts: Facts) -> list[CommandEffect]:
@@ -36,18 +38,27 @@ def command_effects(facts: Facts) -> list[CommandEffect]:
 
     A command such as a shell may run for a long time. It counts for one grace period before each change at most.
     """
+    commands = [window for window in facts.windows if window.is_command]
+    if not commands:
+        return []
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     effects = []
     for change in (*_leader_changes(facts), *_exits(facts), *_deletions(facts)):
         if _has_rival(facts, change):
             continue
-        for command in facts.windows:
-            if command.is_command and command.inject_begin <= change.time <= command.inject_end + ONSET_NS:
+        for command in commands:
+            if command.inject_begin <= change.time <= command.inject_end + ONSET_NS:
                 end = min(command.inject_end, change.time)
                 begin = max(command.inject_begin, end - grace_ns)
                 narrowed = replace(command, inject_begin=begin, inject_end=end, heal_begin=end, heal_end=end)
-                effects.append(CommandEffect(narrowed, change.index))
+                effects.append(CommandEffect(narrowed, change.index, change.is_deletion))
     return effects
+
+
+def disturbing_steps(facts: Facts) -> list[Window]:
+    """Return the faults of the cluster, and the commands around their effects."""
+    faults = [window for window in facts.cluster_windows if not window.is_command]
+    return [*faults, *(effect.command for effect in command_effects(facts))]
 
 
 def _has_rival(facts: Facts, change: _Change) -> bool:
@@ -78,10 +89,10 @@ def _exits(facts: Facts) -> Iterator[_Change]:
 
 
 def _deletions(facts: Facts) -> Iterator[_Change]:
-    """Yield the events which show that the topic has ceased to exist, or exists again."""
+    """Yield the events which show that the topic has ceased to exist, or counts its positions from the start."""
     for recreation in facts.logs.recreations:
-        yield _Change(recreation.evidence, facts.history.time_of(recreation.evidence))
+        yield _Change(recreation.evidence, facts.history.time_of(recreation.evidence), is_deletion=True)
     for extents in extents_by_queue(facts.history).values():
         for earlier, later in pairwise(extents):
             if earlier.end and later.end == 0:
-                yield _Change(later.index, later.time)
+                yield _Change(later.index, later.time, is_deletion=True)

@@ -34,7 +34,7 @@ class Excuse(StrEnum):
     PLAN = "plan"
     """An earlier fault has damaged, filled or emptied a disk, or removed a node. For a failed start it must be this
     node's, and an emptied disk counts only until the node has served again. A topic or a group may also vanish if the
-    plan has added a member, removed a group of brokers, or run a command that may delete it."""
+    plan has added a member or removed a group of brokers."""
     REPAIR = "repair"
     """A node does not start, and the vendor documents a repair, as Valkey does for its append-only file after a power
     cut."""
@@ -44,6 +44,9 @@ class Excuse(StrEnum):
     NOT_DURABLE = "not-durable"
     """A topic or a group has vanished, and the topic is not durable: a kill or a failover may lose acknowledged
     messages, or the server may evict or expire it."""
+    COMMAND = "command"
+    """A group has vanished after a command, or a topic after one with `may_remove`. The run is unknown unless the
+    command is recorded to have deleted the topic."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -227,8 +230,7 @@ def _absence_excuse(facts: Facts, missing: Missing, crashes: Sequence[Crash], ti
     claims = facts.history.meta.claims
     faults = _faults_begun_by(facts, time)
     is_group = missing is Missing.GROUP
-    commands = [fault for fault in faults if fault.is_command] if is_group else removing_commands(faults)
-    if commands or any(fault.has(*DAMAGES_STORE, *MOVES_TOPICS) for fault in faults):
+    if any(fault.has(*DAMAGES_STORE, *MOVES_TOPICS) for fault in faults):
         return Excuse.PLAN
     may_be_dropped = claims.idle_limit is not None or bool(claims.to_stop_eviction)
     may_be_uncopied = claims.replicas > 1 and claims.copies == 1 and claims.metadata_synced is None
@@ -237,7 +239,10 @@ def _absence_excuse(facts: Facts, missing: Missing, crashes: Sequence[Crash], ti
     if not claims.written and claims.metadata_synced is None:
         return Excuse.NOT_DURABLE
     is_synced = claims.synced if claims.metadata_synced is None else claims.metadata_synced
-    return Excuse.NO_SYNC if not is_synced and _has_lost_power(facts, crashes) else None
+    if not is_synced and _has_lost_power(facts, crashes):
+        return Excuse.NO_SYNC
+    commands = [fault for fault in faults if fault.is_command] if is_group else removing_commands(faults)
+    return Excuse.COMMAND if commands else None
 
 
 def _faults_begun_by(facts: Facts, time: int) -> list[Window]:

@@ -29,7 +29,7 @@ overlap it. All times are nanoseconds. docs/reference/verdicts.md publishes thes
   waits for half a second while nothing in its queue is handled. With gRPC, all queues count as one. Such a stall
   belongs to a fault only if it began with that fault.
 * If all faults are over and the newest message is handled in the last second of the load, an older one that is
-  delivered during the drain shows no stall. It may have waited for its redelivery.
+  delivered during the drain shows no stall, if it was delivered before or was on its way during a fault.
 """
 
 from __future__ import annotations

@@ -69,8 +69,11 @@ class QueueRemovals:
             self._command_end[is_suspect] = command.inject_end
 
     def explained(self, expired: Mask) -> Mask:
-        """Mark the missing messages that a command may have removed. It has not if they were gone before it, or if they
-        have outlasted it and a limit explains them (`expired`)."""
+        """Mark the missing messages that a command may have removed. It has not if they were gone before it.
+
+        Brokers may carry out a removal later, from the oldest message on. So a message that has outlasted the command
+        is still explained, unless an older one has stayed, or a limit explains it (`expired`).
+        """
         queue = self._queue
         is_missing = ~queue.logs.drained[queue.values]
         missed = queue.missed_by_readers()
@@ -78,7 +81,8 @@ class QueueRemovals:
             missed = np.minimum(missed, queue.skipped_by_consumers())
             is_missing &= queue.consumed == NEVER
         is_in_time = (self._command >= 0) & (missed >= self.allowed_from - OVERTAKING_NS)
-        explained: Mask = is_missing & is_in_time & ~(expired & self._has_outlasted_command())
+        is_ruled_out = self._has_outlasted_command() & (expired | self._is_counted_behind_survivor())
+        explained: Mask = is_missing & is_in_time & ~is_ruled_out
         return explained
 
     def rivals(self) -> Iterator[tuple[Window, Mask]]:
@@ -103,6 +107,14 @@ class QueueRemovals:
 
     def _has_outlasted_command(self) -> Mask:
         return self._sightings.intact_until >= self._command_end
+
+    def _is_counted_behind_survivor(self) -> Mask:
+        """Mark the messages that are newer than one in the final read. That needs extents with counts, since the two
+        ends alone do not show a removal between them."""
+        queue = self._queue
+        has_counts = any(extent.count is not None for extent in self._sightings.extents)
+        is_newer: Mask = queue.place > queue.last_place[queue.logs.drained[queue.values]].min(initial=NEVER)
+        return is_newer & has_counts
 
     def _may_have_been_dropped(self, fault: Window) -> Mask:
         """Mark the messages that a fault of a client may have taken from a consumer before their command ended. The

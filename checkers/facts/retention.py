@@ -108,7 +108,7 @@ def judge_retention(history: History, windows: Sequence[Window], drain: Drain, l
     extents = extents_by_queue(history)
     faults = cluster_faults(history, windows)
     for queue in queues:
-        sightings = sightings_of(queue, extents.get(history.queues[queue.number], ()), faults)
+        sightings = sightings_of(queue, extents.get(history.queues[queue.number], ()), faults, queue.earliest_expiry())
         result.sightings.append((queue.values, sightings))
         if limits:
             queue.judge(result, sightings)
@@ -194,6 +194,15 @@ class _Queue(StoredMessages):
             too_late |= is_received & (removed & is_overdue | requeued)
             result.perhaps_too_late[values[is_open]] |= self._may_have_been_caught(self.rows[is_open])
         result.too_late[values] = too_late
+
+    def earliest_expiry(self) -> Int:
+        """Return from when on a limit may remove each message of a log; NEVER in a work queue, where that depends on
+        the backlog."""
+        claims = self.history.meta.claims
+        earliest = np.full_like(self.sent, NEVER)
+        for limit in () if claims.consuming_removes else claims.limits:
+            earliest = np.minimum(earliest, self._due(limit)[1])
+        return earliest
 
     def _due(self, limit: Limit) -> tuple[Int, Int]:
         """Return from when on a limit certainly allows the removal of each message, and from when on it may."""

@@ -38,9 +38,12 @@ class Sightings:
         return [extent.index for extent in self.extents if extent.t_asked in with_them or extent.time in without_them]
 
 
-def sightings_of(queue: StoredMessages, extents: Sequence[RecordedExtent], faults: Sequence[Window]) -> Sightings:
-    """Compare the messages of a queue with its extents. `faults` are those of the cluster."""
-    comparison = _Comparison(queue, extents)
+def sightings_of(
+    queue: StoredMessages, extents: Sequence[RecordedExtent], faults: Sequence[Window], expiry: Int
+) -> Sightings:
+    """Compare the messages of a queue with its extents. `faults` are those of the cluster, and `expiry` says from when
+    on a limit may remove each message."""
+    comparison = _Comparison(queue, extents, expiry)
     for extent in extents:
         comparison.add(extent, is_calm=not faults_during(faults, extent.t_asked, extent.time))
     sightings = comparison.sightings
@@ -53,8 +56,9 @@ def sightings_of(queue: StoredMessages, extents: Sequence[RecordedExtent], fault
 class _Comparison:
     """Fills in `sightings` from one extent after the other. Each costs time for the messages that the queue held."""
 
-    def __init__(self, queue: StoredMessages, extents: Sequence[RecordedExtent]) -> None:
+    def __init__(self, queue: StoredMessages, extents: Sequence[RecordedExtent], expiry: Int) -> None:
         self._queue = queue
+        self._expiry = expiry
         asked = np.array([-1, *(extent.t_asked for extent in extents)], dtype=np.int64)
         stored = np.where(queue.answered < NEVER, queue.answered, queue.sent)
         self.sightings = Sightings(
@@ -76,12 +80,13 @@ class _Comparison:
         sent_count = int(np.searchsorted(self._queue.sent, extent.time))
         self._rows = np.append(self._rows, np.arange(self._sent_count, sent_count))
         self._sent_count = sent_count
-        rows = self._rows
         if self._queue.has_positions and extent.first is not None and extent.end is not None:
             rows = self._between_ends(extent, extent.first, extent.end, is_calm=is_calm)
             if extent.count is None or extent.count == extent.end - extent.first:
                 self._note_present(rows, extent)
                 return
+        else:
+            rows = self._rows = self._rows[self._expiry[self._rows] > extent.time]
         if extent.count is not None:
             self._compare_count(rows[self.sightings.gone_by[rows] == NEVER], extent, extent.count, is_calm=is_calm)
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from checkers.check_names import CheckCode, name_of
+from checkers.excuses import Excuse
 from checkers.facts.downtime import downtime_of
 from checkers.report.tables import tables
 from checkers.risk import NO_RISK_CELL
@@ -38,6 +39,7 @@ def render_text(verdict: Verdict, *, width: int = WIDTH) -> str:
     lines += _render_logged(verdict, width)
     lines += _render_tables(verdict, width)
     lines += _render_checks(verdict, width)
+    lines += _render_excuses(verdict.excuses, width)
     lines += _render_verdict(verdict, width)
     return "\n".join(lines) + "\n"
 
@@ -176,6 +178,13 @@ def _render_crashes(verdict: Verdict, width: int) -> list[str]:
     return ["What the crashes left", *rows, ""] if rows else []
 
 
+def _render_excuses(excuses: Sequence[Excuse], width: int) -> list[str]:
+    rows = []
+    for excuse in excuses:
+        rows += _wrap(visible_line(excuse.render()), width, "  • ", "    ")
+    return ["Excuses", *rows, ""] if rows else []
+
+
 def _render_logged(verdict: Verdict, width: int) -> list[str]:
     quoted = [row for line in verdict.logged for row in _wrap(visible_line(line.render()), width, "  ", "      ")]
     return ["Unusual lines of the affected nodes", *quoted, ""] if quoted else []
@@ -227,6 +236,7 @@ def render_check(verdict: Verdict, record: Record, meanings: Mapping[str, str], 
     if figures:
         names, values = (max(len(row[column]) for row in figures) for column in range(2))
         lines += [*(f"  {name.ljust(names)}  {value.rjust(values)}" for name, value in figures), ""]
+    lines += _render_excuses(record.excuses, width)
     if record.checker in FAULT_CHECKS:
         lines += _render_faults(verdict, width)
     for table in tables(verdict):

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from types import ModuleType
 
 from checkers.drain_rules import DrainRule
+from checkers.excuses import ExcuseKind
 from checkers.facts import idle_time, outages
 from checkers.facts.crash_outcomes import Excuse
 from checkers.facts.drain import RULES
@@ -23,6 +24,8 @@ def tables() -> Iterator[Table]:
     yield Table("Faults without a risk", ("`no_risk` of the fault in `verdict.json`", "why nothing was at risk"), gaps)
     yield _numbered_rules("Downtime", outages)
     yield _numbered_rules("Idle time", idle_time)
+    kinds = [(code(kind), meaning) for kind, meaning in value_meanings(ExcuseKind).items()]
+    yield Table("Excuses", ("`kind` in `excuses` of `verdict.json`", "what it allows, and on which evidence"), kinds)
     excuses = [(meaning,) for meaning in value_meanings(Excuse).values()]
     yield Table("Excused damage after a crash", ("it is no finding in these cases",), excuses)
     keys = [(code(key), meaning) for key, meaning in attribute_docstrings(Summary).items()]

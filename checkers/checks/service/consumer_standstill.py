@@ -14,8 +14,9 @@ from typing import Final
 
 import numpy as np
 
+from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.client_absences import absent_hosts
-from checkers.facts.deliveries_under_way import hits_consumer
+from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
@@ -41,6 +42,7 @@ class Standstills:
 
     def __init__(self, facts: Facts) -> None:
         self._facts = facts
+        self.excuses: list[Excuse] = []  # those that `of` has used
 
     @cached_property
     def _members(self) -> Members:
@@ -59,25 +61,42 @@ class Standstills:
         """Return the outages of a scope, without those during which every member was there and busy, and without a
         last wait for a redelivery."""
         load = (self._facts.span.load_begin, self._facts.span.load_end)
-        return [
-            outage
-            for outage in outages(scope, self._facts.windows, load)
-            if scope.may_wait or self._not_busy_ns(*outage.certain) >= _least_asking_ns(outage)
-            if not self._is_last_wait_for_redelivery(scope, outage)
-        ]
+        counted = []
+        for outage in outages(scope, self._facts.windows, load):
+            if not scope.may_wait and self._not_busy_ns(*outage.certain) < _least_asking_ns(outage):
+                continue
+            excuse = self._last_wait_excuse(scope, outage)
+            if excuse is None:
+                counted.append(outage)
+            elif excuse not in self.excuses:
+                self.excuses.append(excuse)
+        return counted
 
-    def _is_last_wait_for_redelivery(self, scope: Scope, outage: Outage) -> bool:
-        """Tell whether an outage only shows that the producers stopped a moment before the load ended.
+    def _last_wait_excuse(self, scope: Scope, outage: Outage) -> Excuse | None:
+        """Return an excuse if an outage only shows that the producers stopped a moment before the load ended.
 
         All faults were over, and the group had handled the newest message. An older one that waits for its redelivery
         would not have counted while newer ones came.
         """
         if scope.due is None:
-            return False
-        begin, load_end = outage.certain[0], self._facts.span.load_end
+            return None
+        facts = self._facts
+        begin = outage.certain[0]
+        load_end = facts.span.load_end
         newest_handled = int(scope.end[scope.due == scope.due.max()].max())
         is_at_end = load_end - STANDSTILL_NS < begin and load_end < outage.possible[1]
-        return is_at_end and newest_handled <= begin and all(period.end < begin for period in self._periods)
+        if not is_at_end or newest_handled > begin or any(period.end >= begin for period in self._periods):
+            return None
+        waiting = np.flatnonzero(facts.promised & np.isin(_ready_times(facts), scope.due[scope.end > begin]))
+        if not (evidence := _first_deliveries(facts, waiting, begin)):
+            return None
+        return Excuse(
+            kind=ExcuseKind.LAST_SECOND,
+            source="the end of the load",
+            harm="a last wait for a redelivery",
+            evidence=tuple(evidence[:LISTED]),
+            span_s=span_s(begin, load_end),
+        )
 
     def _not_busy_ns(self, begin: int, end: int) -> int:
         """Return for how much of a span one member asked for messages, or was away. A paused one only seems busy."""
@@ -133,6 +152,33 @@ class Standstills:
         return max(unexplained, key=lambda outage: outage.certain[1] - outage.certain[0], default=None)
 
 
+def _ready_times(facts: Facts) -> Int:
+    """Return for each send from when on its message waits for a consumer."""
+    history = facts.history
+    delay_ns = history.meta.delay_ns
+    return history.events.time[history.sends.returned] + (delay_ns + TIMER_PRECISION_NS if delay_ns else 0)
+
+
+def _first_deliveries(facts: Facts, rows: Int, until: int) -> list[int]:
+    """Return the events which show that the messages of these sends had all been delivered by a time; none if one had
+    not. No consumer records a delivery that a fault has caught on its way, so that fault is the evidence."""
+    history = facts.history
+    values = history.sends.value[rows]
+    is_delivered = np.zeros(len(rows), dtype=bool)
+    events: list[int] = []
+    for group in [RECEIVERS] if history.lab("receive") else history.meta.consumer_groups:
+        deliveries = deliveries_to(history, group)
+        is_earlier = np.isin(deliveries.value, values) & (history.events.time[deliveries.event] <= until)
+        is_delivered |= np.isin(values, deliveries.value[is_earlier])
+        events += deliveries.event[is_earlier].tolist()
+    faults = [fault for fault in facts.windows if fault in facts.cluster_windows or hits_consumer(history, fault)]
+    for fault, is_caught in zip(faults, under_way(history, faults, facts.send_queue, rows), strict=True):
+        if is_caught.any() and not fault.is_command:
+            is_delivered |= is_caught
+            events += fault.ops
+    return events if is_delivered.all() else []
+
+
 def _least_asking_ns(outage: Outage) -> float:
     """Return for how much of an outage a member asks for messages at least, unless it is busy."""
     return (1 - BUSY) * (outage.certain[1] - outage.certain[0])
@@ -158,7 +204,7 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
         progress = [deliveries_to(history, RECEIVERS)]
     elif not (progress := [occurrences(history, group, HANDLE) for group in meta.consumer_groups]):
         return []
-    ready = history.events.time[sends.returned] + (meta.delay_ns + TIMER_PRECISION_NS if meta.delay_ns else 0)
+    ready = _ready_times(facts)
     owed = facts.promised & (sends.sentinel == 0) & (ready <= facts.span.load_end)
     parts = {DELIVERY: owed}
     for queue in () if is_grpc else np.unique(facts.send_queue[owed & (facts.send_queue >= 0)]).tolist():

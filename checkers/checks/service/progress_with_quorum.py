@@ -20,6 +20,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
+from checkers.checks.service.excused_silences import grace_excuses, idle_excuses
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
 from checkers.checks.service.owed_progress import Obligation, last_send, obligations, participants, promotions
 from checkers.checks.service.waiting_consumers import Readers, readers_of
@@ -120,6 +121,7 @@ def check_progress(facts: Facts) -> Record:
         findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
     if excused := [text for group in sorted(meta.groups) if (text := _awaited_leader_text(facts, group))]:
         findings.details["not owed"] = excused
+    findings.excuses += idle_excuses(facts)
     _report_shares(facts, all_obligations, all_stalls, findings)
     for doubt in _fault_doubts(facts):
         findings.doubt(doubt)
@@ -220,7 +222,10 @@ def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligatio
     idle = facts.idle
     period = float(np.median(np.diff(idle.load_times(tried)))) if len(tried) > 2 else 0.0
     window = max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * period))
-    group_obligations = [owed for owed in obligations(facts, group) if idle.loaded_ns(owed.begin, owed.end) > window]
+    all_owed = obligations(facts, group)
+    silences = gaps(done, facts.span.load_begin, facts.span.load_end, window)
+    findings.excuses += grace_excuses(facts, all_owed, silences, window)
+    group_obligations = [owed for owed in all_owed if idle.loaded_ns(owed.begin, owed.end) > window]
     stalls: list[Stall] = []
     for obligation in group_obligations:
         for low, high in _gaps_under_load(idle, done, (obligation.begin, obligation.end), window):

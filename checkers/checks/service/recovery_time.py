@@ -323,6 +323,7 @@ def check_recovery_time(facts: Facts) -> Record:
             scope, facts.windows, load, last_send, standstills if scope.name.startswith(DELIVERY) else None
         )
     ]
+    findings.excuses += standstills.excuses
     if _retries_at_any_queue(facts):
         measured = [_while_messages_waited(row, load[1]) for row in measured]
     named = {scope.name: scope for scope in among}

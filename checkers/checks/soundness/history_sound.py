@@ -15,6 +15,7 @@ from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.facts.client_absences import disturbed
 from checkers.facts.client_waits import ClientWaits
+from checkers.facts.command_effects import disturbing_steps
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import wanted_faults
@@ -130,7 +131,7 @@ def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
     healed and the nodes that it ended are ready and in the routes again, or the restart of a node by its
     supervisor."""
     inside = np.zeros(len(begin), dtype=bool)
-    for window in facts.cluster_windows:
+    for window in disturbing_steps(facts):
         inside |= (begin <= window.heal_end) & (end > window.disturbs_from)
     supervised = facts.history.meta.supervised
     starting = [restart for restart in restarts(facts) if restart[0] not in facts.history.meta.clients]
@@ -163,7 +164,7 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     unanswered = outside & (outcome == INFO) & ~was_answered
     # The first sends may wait for connections and routes.
     first_answer = time[history.sends.returned[facts.promised]].min(initial=NEVER)
-    first_fault = min((window.inject_begin for window in facts.cluster_windows), default=int(NEVER))
+    first_fault = min((window.inject_begin for window in disturbing_steps(facts)), default=int(NEVER))
     calm = outside & is_send
     calm &= time[invoked] > first_answer
     parts = [part for part in (calm & (end < first_fault), calm) if (unanswered & part).sum() >= UNANSWERED_LEAST]

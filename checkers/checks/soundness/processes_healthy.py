@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
+from checkers.checks.soundness.crash_excuses import crash_excuse
 from checkers.facts.commands import ONSET_NS
 from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes
 from checkers.facts.crash_texts import excuse_text, vanished_text
@@ -78,6 +79,8 @@ def check_process_health(facts: Facts) -> Record:
     for outcome in outcomes:
         if outcome.finding != FAILED_START:
             findings.found(_vanished(facts, outcome))
+        if outcome.excuse is not None and (outcome.finding != FAILED_START or outcome.index in excuses):
+            findings.excuses.append(crash_excuse(facts, outcome, outcome.excuse))
     for event in facts.history.lab("log-pattern"):
         value = event.value if isinstance(event.value, dict) else {}
         severity = SEVERITIES.get(str(value.get("severity", "")).lower(), Severity.UNDECIDED)

@@ -2,7 +2,9 @@
 
 import json
 
+from checkers.judgement import judge
 from tests.unit.checkers.story import QUEUE
+from tests.unit.checkers.test_check_scripts import Script
 
 
 def command(name="op", may_remove="nothing", verified=True, output="", exit_code=0):
@@ -22,3 +24,10 @@ def extent(at_s, first=None, end=None, count=None, queue=QUEUE):
 def kill(begin_s, end_s, node="broker-a-0"):
     """Return the phrases for the fault with the id kill."""
     return f"at {begin_s} s; inject kill {node}; at {end_s} s; heal kill"
+
+
+def judged(*phrases, only=None):
+    """Return the verdict of the history that these phrases tell, which has no dumps of replicas."""
+    script = Script(None, "")
+    script.do("; ".join(phrases))
+    return judge(script.events(), only=only)

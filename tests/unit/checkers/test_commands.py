@@ -1,7 +1,5 @@
 """What an operator's command excuses, and which losses are tied to it."""
 
-import json
-
 import pytest
 
 from checkers.explanation.message_causes import causes_of_lost
@@ -9,14 +7,8 @@ from checkers.facts.fault_risks import fault_risks
 from checkers.judgement import judge
 from checkers.risk import RiskGap
 from checkers.verdict import Severity, Validity
+from tests.unit.checkers.command_phrases import command
 from tests.unit.checkers.test_check_scripts import Script
-
-
-def command(name="op", may_remove="nothing", verified=True, output=""):
-    record = {"argv": ["cli", "DO"], "output": output, "may_remove": may_remove}
-    evidence = json.dumps({"command": record, "reason": "ended with exit code 1"}, separators=(",", ":"))
-    outcome = f"verified={json.dumps(verified)} evidence={evidence}"
-    return f'inject command id={name} asked="" effects=["runs-command"] permanent=true {outcome}'
 
 
 @pytest.fixture

@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from checkers.checks.soundness.processes_healthy import check_process_health
 from checkers.claims import Claims, Limit, Repair
 from checkers.facts.crash_outcomes import Excuse, crash_outcomes
 from checkers.facts.facts import gather
@@ -12,7 +13,7 @@ from checkers.node_logs.traces import AFTER_CRASH, Recognized
 from checkers.report.terminal import render_text
 from checkers.summary import LeftFile
 from checkers.verdict import Severity
-from tests.unit.checkers.story import NODES, Story
+from tests.unit.checkers.story import NODES, QUEUE, Story
 
 NODE, OTHER = NODES
 DURABLE = {"written": True, "synced": True}
@@ -137,7 +138,7 @@ def test_a_bound_and_a_run_of_an_earlier_release_take_no_excuse(meta, is_recorde
         (DURABLE | {"idle_limit": Limit("expires", age_s=1)}, ["kill"], "vanished-topic", Excuse.NOT_DURABLE),
         (DURABLE | {"groups_expire": True}, ["kill"], "vanished-group", Excuse.NOT_DURABLE),
         (DURABLE | {"groups_expire": True}, ["kill"], "vanished-topic", None),
-        (DURABLE, ["kill", "command"], "vanished-group", Excuse.PLAN),
+        (DURABLE, ["kill", "command"], "vanished-group", Excuse.COMMAND),
         (DURABLE, ["command", "kill"], "vanished-topic", None),
         (DURABLE, ["kill", "corrupt"], "vanished-topic", Excuse.PLAN),
     ],
@@ -149,6 +150,23 @@ def test_what_has_vanished_is_a_violation_unless_it_has_an_excuse(claims, kinds,
     vanish(story, missing)
     assert excuses(story) == [excuse]
     assert findings(story) == {missing: Severity.NOTE if excuse else Severity.VIOLATION}
+
+
+@pytest.mark.parametrize(
+    ("step", "end", "kind", "holds"),
+    [("corrupt", 5, "crash-damage", True), ("command", 5, "command", False), ("command", 0, "command", True)],
+)
+def test_a_command_excuses_a_vanished_group_only_if_it_has_deleted_the_topic(step, end, kind, holds):
+    story = story_with(DURABLE)
+    story.add("lab", "info", "extent", {"queue": QUEUE, "t_asked": story.now, "first": 0, "end": 5})
+    fault(story, step)
+    story.add("lab", "info", "extent", {"queue": QUEUE, "t_asked": story.now, "first": 0, "end": end})
+    story.at(5)
+    fault(story, "kill")
+    vanish(story, "vanished-group")
+    record = check_process_health(gather(story.history()))
+    assert [(excuse.kind, excuse.holds) for excuse in record.excuses] == [(kind, holds)]
+    assert bool(record.valid) is holds
 
 
 def test_the_crash_after_which_a_node_began_to_deny_its_topic_is_blamed():

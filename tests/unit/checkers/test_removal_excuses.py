@@ -3,10 +3,8 @@
 import pytest
 
 from checkers.excuses import ExcuseKind
-from checkers.judgement import judge
 from checkers.verdict import Validity
-from tests.unit.checkers.command_phrases import command, extent, kill
-from tests.unit.checkers.test_check_scripts import Script
+from tests.unit.checkers.command_phrases import command, extent, judged, kill
 
 SYSTEM = (
     'run declared mode="" claims={"by":"mine.py","abilities":{"reads_committed":true},"redelivery_s":2} '
@@ -20,16 +18,6 @@ EMPTIED = extent(20.5, 2, 2)
 UNCHANGED = extent(20.5, 0, 2)
 ONLY_C = "at 50 s; c0 sends c: SEND_OK at 2; c5 handles c@2: ok; drain ends=false top=3: c@2; c5 handles r/9/1@3: ok"
 END = "group g; end"
-
-
-@pytest.fixture
-def judged(tmp_path):
-    def verdict_of(*phrases):
-        script = Script(tmp_path, "")
-        script.do("; ".join(phrases))
-        return judge(script.events(), tmp_path)
-
-    return verdict_of
 
 
 def removals(verdict):
@@ -84,7 +72,7 @@ RIVALS_OF_A_TRIM = {
 
 
 @pytest.mark.parametrize(("steps", "rivals"), RIVALS_OF_A_TRIM.values(), ids=RIVALS_OF_A_TRIM)
-def test_may_remove_holds_unless_another_step_can_have_lost_the_messages(judged, steps, rivals):
+def test_may_remove_holds_unless_another_step_can_have_lost_the_messages(steps, rivals):
     verdict = judged(SYSTEM, A_AND_B, TRIM, *steps, ONLY_C, END)
     assert removals(verdict) == [(("trim",), 2, rivals)]
     assert verdict.record("acknowledged-survive").valid is (Validity.UNKNOWN if rivals else Validity.VALID)
@@ -92,30 +80,36 @@ def test_may_remove_holds_unless_another_step_can_have_lost_the_messages(judged,
     assert verdict.summary.lost == 0
 
 
-def test_a_trim_excuses_only_the_part_that_it_has_removed(judged):
+def test_a_trim_excuses_only_the_part_that_it_has_removed():
     verdict = judged(SYSTEM, A_AND_B, TRIM, extent(20.5, 1, 2), kill(30, 31), ONLY_C, END)
     assert [(excuse.values, excuse.holds) for excuse in verdict.excuses] == [(("r/0/a",), True), (("r/0/b",), False)]
     assert verdict.excuses[1].text in verdict.summary.why
 
 
-def test_a_fault_long_before_the_sends_is_no_rival(judged):
+@pytest.mark.parametrize(("count", "left", "lost"), [(2, "a@0", 1), (2, "b@1", 0), (1, "a@0", 0), (None, "a@0", 0)])
+def test_a_trim_that_has_left_all_messages_does_not_excuse_a_later_hole(count, left, lost):
+    end = ONLY_C.replace("top=3:", f"top=3: {left}")
+    assert judged(SYSTEM, A_AND_B, HANDLED, TRIM, extent(20.5, 0, 2, count), end, END).summary.lost == lost
+
+
+def test_a_fault_long_before_the_sends_is_no_rival():
     verdict = judged(SYSTEM, kill(1, 2), "at 15 s; c0 sends a b: SEND_OK at 0 1", TRIM, ONLY_C, END)
     assert removals(verdict) == [(("trim",), 2, ())]
 
 
 @pytest.mark.parametrize(("node", "rivals"), [("broker-a-0", ("kill",)), ("broker-b-0", ())])
-def test_a_fault_of_another_group_is_no_rival(judged, node, rivals):
+def test_a_fault_of_another_group_is_no_rival(node, rivals):
     groups = 'set groups.broker-b={"nodes":["broker-b-0"]}'
     assert removals(judged(SYSTEM, groups, A_AND_B, TRIM, kill(30, 31, node), ONLY_C, END)) == [(("trim",), 2, rivals)]
 
 
-def test_what_an_extent_lacks_before_the_command_is_lost(judged):
+def test_what_an_extent_lacks_before_the_command_is_lost():
     verdict = judged(SYSTEM, A_AND_B, extent(19.9, 1, 2), TRIM, ONLY_C, END)
     assert verdict.summary.lost == 1
     assert removals(verdict) == [(("trim",), 1, ())]
 
 
-def test_the_command_that_has_removed_the_messages_is_named_with_its_evidence(judged):
+def test_the_command_that_has_removed_the_messages_is_named_with_its_evidence():
     verdict = judged(SYSTEM, A_AND_B, step(10, may_remove="all"), extent(11, 0, 2), BEFORE, TRIM, EMPTIED, ONLY_C, END)
     (excuse,) = verdict.excuses
     assert (excuse.kind, excuse.steps) == (ExcuseKind.MAY_REMOVE, ("trim",))
@@ -134,7 +128,7 @@ def test_the_command_that_has_removed_the_messages_is_named_with_its_evidence(ju
         (1, [HANDLED, kill(21, 30), extent(25, 0, 2)], ("kill",)),
     ],
 )
-def test_a_fault_that_breaks_off_the_removal_of_consumed_messages_is_no_rival(judged, exit_code, steps, rivals):
+def test_a_fault_that_breaks_off_the_removal_of_consumed_messages_is_no_rival(exit_code, steps, rivals):
     trim = step(20, "trim", "all", lasts=2, exit_code=exit_code)
     assert removals(judged(SYSTEM, A_AND_B, trim, *steps, ONLY_C, END)) == [(("trim",), 2, rivals)]
 
@@ -155,7 +149,7 @@ WORK_QUEUE = 'set claims.consuming_removes=true claims.abilities={"has_positions
         (19.5, [kill(5, 6), extent(19.9, count=2)], ()),
     ],
 )
-def test_the_count_of_a_work_queue_allows_for_the_jobs_that_are_handled(judged, handled_s, steps, rivals):
+def test_the_count_of_a_work_queue_allows_for_the_jobs_that_are_handled(handled_s, steps, rivals):
     jobs = f"at 1 s; c0 sends c a b: SEND_OK at 0 1 2; at {handled_s} s; c5 handles c@null: ok"
     verdict = judged(SYSTEM, WORK_QUEUE, jobs, TRIM, *steps, "at 50 s; drain ends=false", END)
     assert removals(verdict) == [(("trim",), 2, rivals)]
@@ -183,14 +177,21 @@ RIVALS_OF_A_LIMIT = {
 
 
 @pytest.mark.parametrize(("steps", "rivals"), RIVALS_OF_A_LIMIT.values(), ids=RIVALS_OF_A_LIMIT)
-def test_a_limit_holds_if_the_queue_was_inspected_after_each_step(judged, steps, rivals):
+def test_a_limit_holds_if_the_queue_was_inspected_after_each_step(steps, rivals):
     verdict = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, *steps, ONLY_C, END)
     assert removals(verdict) == [((), 2, rivals)]
     assert verdict.excuses[0].kind is ExcuseKind.RETENTION
     assert verdict.record("acknowledged-survive").valid is (Validity.UNKNOWN if rivals else Validity.VALID)
 
 
-def test_a_newer_message_does_not_show_that_a_command_has_left_the_older_ones(judged):
+@pytest.mark.parametrize(("count", "undecided"), [(2, 0), (1, 2)])
+def test_a_count_without_positions_need_not_include_what_has_expired(count, undecided):
+    older = 'set claims.abilities={"has_positions":false}; at 1 s; c0 sends z: SEND_OK at 0; c5 handles z@null: ok'
+    newer = "at 10 s; c0 sends a b: SEND_OK at 0 1; c5 handles a@null b@null: ok"
+    assert judged(SYSTEM, AGE_LIMIT, older, newer, extent(35, count=count), ONLY_C, END).summary.undecided == undecided
+
+
+def test_a_newer_message_does_not_show_that_a_command_has_left_the_older_ones():
     verdict = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, step(5), "at 7 s; c1 polls: b@1", ONLY_C, END)
     assert removals(verdict) == [((), 1, ()), ((), 1, ("other",))]
 
@@ -199,17 +200,17 @@ def test_a_newer_message_does_not_show_that_a_command_has_left_the_older_ones(ju
     ("reading", "lost", "undecided"),
     [(extent(6, 2, 2), 2, 0), (extent(6, 1, 2), 1, 0), (extent(6, 0, 1), 1, 0), (extent(6, 0, 2, 1), 0, 2)],
 )
-def test_a_limit_does_not_excuse_what_was_gone_before_it_was_reached(judged, reading, lost, undecided):
+def test_a_limit_does_not_excuse_what_was_gone_before_it_was_reached(reading, lost, undecided):
     summary = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, extent(4, 0, 2), reading, ONLY_C, END).summary
     assert (summary.lost, summary.undecided) == (lost, undecided)
 
 
-def test_a_trim_that_removes_nothing_does_not_hide_an_expiry_before_the_delivery(judged):
+def test_a_trim_that_removes_nothing_does_not_hide_an_expiry_before_the_delivery():
     assert judged(SYSTEM, AGE_LIMIT, A_AND_B, TRIM, UNCHANGED, ONLY_C, END).summary.never_handled == 2
     assert judged(SYSTEM, AGE_LIMIT, A_AND_B, TRIM, EMPTIED, ONLY_C, END).valid is Validity.VALID
 
 
-def test_what_a_limit_has_removed_is_not_counted_as_perhaps_lost(judged):
+def test_what_a_limit_has_removed_is_not_counted_as_perhaps_lost():
     end = "at 50 s; c0 sends c: SEND_OK at 2; drain top=3: c@2"
     verdict = judged(SYSTEM, "set consumer_groups=[]", AGE_LIMIT, A_AND_B, end)
     assert verdict.valid is Validity.UNKNOWN
@@ -235,19 +236,19 @@ NEW_TOPICS = {
 
 
 @pytest.mark.parametrize(("steps", "valid"), NEW_TOPICS.values(), ids=NEW_TOPICS)
-def test_positions_may_start_again_only_after_a_permitted_deletion(judged, steps, valid):
+def test_positions_may_start_again_only_after_a_permitted_deletion(steps, valid):
     verdict = judged(SYSTEM, A_AND_B, HANDLED, *steps, FROM_THE_START, BOTH_HANDLED, NEW_DRAIN, END)
     assert verdict.valid is valid
     assert ("inconsistent-offsets" in verdict.record("read-as-written").counts) is (valid is Validity.INVALID)
 
 
-def test_a_group_that_keeps_its_offset_in_a_new_topic_is_invalid(judged):
+def test_a_group_that_keeps_its_offset_in_a_new_topic_is_invalid():
     verdict = judged(SYSTEM, A_AND_B, HANDLED, TRIM, FROM_THE_START, "at 60 s", NEW_DRAIN, END)
     assert ExcuseKind.NEW_TOPIC in {excuse.kind for excuse in verdict.excuses}
     assert verdict.summary.never_handled == 2
     assert verdict.valid is Validity.INVALID
 
 
-def test_a_position_is_not_free_while_an_older_message_is_there(judged):
+def test_a_position_is_not_free_while_an_older_message_is_there():
     reuse = "at 50 s; c0 sends c: SEND_OK at 1; drain top=2: a@0 c@1"
     assert judged(SYSTEM, A_AND_B, TRIM, reuse).record("read-as-written").valid is Validity.INVALID

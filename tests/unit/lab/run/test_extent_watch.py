@@ -1,0 +1,88 @@
+"""When the lab records the extent of the topic, and what it records if the brokers do not tell."""
+
+import asyncio
+import math
+from types import SimpleNamespace
+
+import pytest
+
+from checkers.claims import Claims, Limit
+from lab.plans.topology import Queue
+from lab.run.extent_watch import COUNTINGS, ExtentWatch, reading_pause_s
+from lab.systems.interface.contract import Abilities, Extent, Holdings, TopicUnreadError
+
+QUEUE = Queue("t", "g", 0)
+WITHOUT = Holdings(has_topic=False)
+
+
+def cluster_with(answer, holdings=(None,), limits=()):
+    """Return a cluster whose queue has this extent, or cannot be read if it is None."""
+
+    async def extents():
+        if answer is None:
+            raise TopicUnreadError
+        return {QUEUE: answer}
+
+    async def holdings_of(broker):
+        return holdings[broker]
+
+    abilities = Abilities(extents=extents, holdings=holdings_of)
+    return SimpleNamespace(
+        system=SimpleNamespace(abilities=abilities, claims=lambda _: Claims(limits=list(limits))),
+        topology=SimpleNamespace(queues=[QUEUE], brokers=range(len(holdings)), groups=()),
+        plan=SimpleNamespace(load=SimpleNamespace(rate=100)),
+        at_close=[],
+    )
+
+
+@pytest.mark.parametrize(
+    ("answer", "holdings", "expected"),
+    [
+        (Extent(first=2, end=5), [None], [(2, 5, None)]),
+        (Extent(count=3), [None], [(None, None, 3)] * COUNTINGS),
+        (None, [WITHOUT, WITHOUT], [(0, 0, 0)]),
+        (None, [WITHOUT, Holdings(has_topic=True)], []),
+        (None, [WITHOUT, None], []),
+    ],
+)
+def test_a_command_records_only_what_the_brokers_tell(answer, holdings, expected):
+    events = []
+
+    async def remove():
+        watch = ExtentWatch(cluster_with(answer, holdings), lambda _, value: events.append(value), lambda: 7)
+        await watch.before_removal()
+        await watch.after_removal()
+        await watch.stop()
+
+    asyncio.run(remove())
+    assert [(event["first"], event["end"], event["count"]) for event in events] == 2 * expected
+
+
+def test_a_limit_starts_readings_whose_error_is_raised_at_the_end():
+    async def watch_until_recording():
+        recorded = asyncio.Event()
+
+        def record(name, value):
+            recorded.set()
+            raise OSError("the disk is full")
+
+        watch = ExtentWatch(cluster_with(Extent(count=1), limits=[Limit("n", messages=1)]), record, lambda: 7)
+        watch.start()
+        await asyncio.wait_for(recorded.wait(), 30)
+        await watch.stop()
+
+    with pytest.raises(OSError, match="full"):
+        asyncio.run(watch_until_recording())
+
+
+@pytest.mark.parametrize(
+    ("limits", "pause_s"),
+    [
+        ([], math.inf),
+        ([Limit("n", messages=10)], 0.25),
+        ([Limit("n", messages=4000), Limit("age", age_s=60)], 2),
+        ([Limit("n", messages=9000), Limit("age", age_s=60)], 3),
+    ],
+)
+def test_the_tightest_limit_sets_the_pause(limits, pause_s):
+    assert reading_pause_s(limits, 100) == pause_s
