@@ -221,7 +221,7 @@ class DrainPhase:
         A group that cannot get a leader is only awaited until its replicas have stopped growing.
         """
         began = self._clock.monotonic()
-        ready_since: float | None = None
+        ready_from: dict[str, float] = {}  # since when each group is Ready without a break
         smallest_lag: dict[str, int] = {}
         last_progress = 0.0  # when a group's lag was last smaller than ever before
         amounts: dict[str, list[int]] = {}
@@ -249,10 +249,8 @@ class DrainPhase:
                 lag = replication_lag(self._cluster.members(group), views[group.name])
                 if lag is not None and lag < smallest_lag.get(group.name, lag + 1):
                     smallest_lag[group.name], last_progress = lag, now
-            if any(reasons_by_group.values()):
-                ready_since = None
-            else:
-                ready_since = now if ready_since is None else ready_since
+            ready_from = {name: ready_from.get(name, now) for name in reasons_by_group if name not in unready}
+            ready_since = None if unready else max(ready_from.values())
             if ready_since is not None and now - ready_since >= self._bounds.ready_for.s and not is_copying:
                 break
             stalled = now - last_progress >= STALLED * limit_s
@@ -267,13 +265,14 @@ class DrainPhase:
             else:
                 self._waits.end()
             await asyncio.sleep(self._poll_s)
-        stayed_ready = ready_since is not None and self._clock.monotonic() - ready_since >= self._bounds.ready_for.s
-        return self._report_readiness(reasons_by_group, amounts, stayed_ready=stayed_ready)
+        steady = {name for name, since in ready_from.items() if now - since >= self._bounds.ready_for.s}
+        return self._report_readiness(reasons_by_group, amounts, steady.difference(amounts) if is_copying else steady)
 
     def _report_readiness(
-        self, reasons_by_group: Mapping[str, Sequence[str]], amounts: Mapping[str, list[int]], *, stayed_ready: bool
+        self, reasons_by_group: Mapping[str, Sequence[str]], amounts: Mapping[str, list[int]], steady: set[str]
     ) -> dict[str, bool]:
-        """Record rule D4 from the last poll, and return for each group whether it is Ready."""
+        """Record rule D4 from the last poll, and return for each group whether it is Ready. The `steady` groups have
+        been so for long enough, and keep the rule even if another group has not recovered."""
         ready = {}
         for group in self._topology.groups:
             if group.name in self._without_leader:
@@ -281,17 +280,15 @@ class DrainPhase:
                 detail = self._cluster.report_lost_leader(group)
                 self._record.step(DrainRule.READY, group.name, False, detail, self._cluster.excluded())
                 continue
-            ready[group.name] = stayed_ready or not reasons_by_group[group.name]
-            reasons = reasons_by_group[group.name] if not stayed_ready else ()
+            reasons = reasons_by_group[group.name]
+            ready[group.name] = not reasons
             problem = "; ".join(reasons) or (
-                "" if stayed_ready else f"was not ready for {self._bounds.ready_for} without a break"
+                "" if group.name in steady else f"was not ready for {self._bounds.ready_for} without a break"
             )
             detail = problem or f"ready for {self._bounds.ready_for}"
             if not problem and group.name in amounts:
                 detail += f"; its replicas report the ends {amounts[group.name]}, which alone proves nothing"
-            self._record.step(
-                DrainRule.READY, group.name, stayed_ready or not problem, detail, self._cluster.excluded()
-            )
+            self._record.step(DrainRule.READY, group.name, not problem, detail, self._cluster.excluded())
         return ready
 
     def _waits_in_vain(self, reasons_by_group: Mapping[str, Sequence[str]]) -> bool:

@@ -96,6 +96,9 @@ class DrainedGroups:
     def failed(self):
         return self.failed_nodes
 
+    def cannot_get_leader(self, group):
+        return False
+
     def excluded(self):
         return self.destroyed
 

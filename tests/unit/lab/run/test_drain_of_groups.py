@@ -58,6 +58,7 @@ def test_one_wrong_replica_breaks_the_rule_for_its_group(node):
     assert (trimmed.broken(), trimmed.details("D10")) == ({"D10 *"}, ["one; two"])
     unready = groups({node: silent}).run()
     assert unready.outcome.ready == {A: True, B: True} | {group: False}
+    assert unready.broken() == {f"D4 {group}", f"D7 {group}"}, "the other group has recovered"
     assert (unready.seconds["D7"], unready.allowed_s["mark"]) == (40, [40, 5])
 
 
@@ -71,6 +72,12 @@ def test_a_failed_step_breaks_its_rule_and_crashes_are_judged_only_in_a_whole_cl
     )
     assert drained.broken() == {f"{rule} *"}
     assert vanished.await_args_list == ([] if call in ("heal", "revive") else [mock.call(BEGIN_S + 40)])
+
+
+@pytest.mark.parametrize(("last_break", "is_ready"), [(37, True), (38, False)])
+def test_beside_a_group_that_never_recovers_another_must_still_be_ready_without_a_break(last_break, is_ready):
+    drained = groups({"broker-a-0": silent, FOLLOWER: lambda second: {"serves": second != last_break}}).run()
+    assert (f"D4 {B}" not in drained.broken()) is is_ready
 
 
 def test_a_group_without_members_is_neither_read_nor_restarted():
