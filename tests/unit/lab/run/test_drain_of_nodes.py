@@ -76,7 +76,7 @@ def test_helpers_and_removed_nodes_stay_down(cluster):
     cluster.supervisor.states |= dict.fromkeys(SERVERS[-2:], NodeState.DEAD)
     cluster.topology.helpers = (SERVERS[-2],)
     cluster.roles = mock.Mock(left=(LAST,), excluded=lambda: (LAST,))
-    assert revived(cluster) == (True, f"excluded, because the plan destroyed or removed them: {LAST}")
+    assert revived(cluster) == (True, f"{LAST} was removed, so it is not restarted")
 
 
 @pytest.mark.parametrize("start", [LeverError("no space"), "started, and ended at once"])
