@@ -45,7 +45,7 @@ def check_not_shadowed() -> None:
 def hidden_modules(project: Path) -> Iterator[str]:
     """Yield an explanation for each module, in the folder ``project`` or on the import path, in whose place this
     process has imported a package of brokerlab."""
-    folders = dict.fromkeys(Path(folder).resolve() for folder in (project, *sys.path))
+    folders = dict.fromkeys(Path(folder).resolve() for folder in (str(project), *sys.path))
     for name in filter(own_module, PACKAGES):
         for folder in folders:
             for path in (folder / f"{name}.py", folder / name):

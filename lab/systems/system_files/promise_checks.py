@@ -54,7 +54,7 @@ def _type_mistakes(promise: Promise) -> Iterator[str]:
     for name in FLAGS:
         if type(getattr(promise, name)) is not bool:
             yield f"says {name}={short(getattr(promise, name))}; True or False is expected"
-    if promise.resends is not None and type(promise.resends) is not bool:
+    if type(promise.resends) not in (bool, type(None)):
         yield f"says resends={short(promise.resends)}; True, False or None is expected"
     if not _is_list_of(promise.limits, _is_limit):
         expected = "a list of Limit is expected, each with one of messages, size and age_s, which is not negative"
