@@ -58,6 +58,11 @@ class Index:
         """Store the entries of one queue; the first one has the queue offset ``begin``."""
         self._entries[topic, queue_id] = (begin, data)
 
+    def begins_after(self, topic: str, queue_id: int, offset_queue: int) -> bool:
+        """Return whether a queue begins after this offset, as it does after the deletion of its topic."""
+        begin, _ = self._entries.get((topic, queue_id), (0, b""))
+        return offset_queue < begin
+
     def points_to(self, topic: str, queue_id: int, offset_queue: int) -> tuple[int, int] | None:
         """Return (log offset, size) of an entry; None if there is no such entry."""
         begin, data = self._entries.get((topic, queue_id), (0, b""))
@@ -186,15 +191,18 @@ def lines_of(
         if internal and sound and fields.queue_id == Lane.CONTROL:
             dump.terms += _begun_terms(data[record_start:end], location[0])
         dump.records += 1
+        # The messages of a deleted topic stay in the log. That never excuses a missing entry for one of the load.
+        is_deleted = index is not None and index.begins_after(message.topic, fields.queue_id, fields.queue_offset)
+        needs_no_entry = internal or (is_deleted and sound and value is None)
         yield {
             "o": offset,
             "s": size,
             "d": digest,
             "t": term,
-            "q": None if internal else f"{message.topic}/{group}/{fields.queue_id}",
-            "k": -1 if internal else fields.queue_offset,
+            "q": None if needs_no_entry else f"{message.topic}/{group}/{fields.queue_id}",
+            "k": -1 if needs_no_entry else fields.queue_offset,
             "v": value,
-            "x": internal
+            "x": needs_no_entry
             or (
                 None
                 if index is None
@@ -217,8 +225,10 @@ async def _read_index(system: RecordCalls, status: NodeStatus) -> Index | None:
             if answer is None:
                 return None
             piece, low, high = answer
-            if not data:
-                begin = offset = max(offset, low)
+            if not data and offset < low:
+                begin = offset = low
+                if not piece and low < high:  # the node has answered only where the queue begins
+                    continue
             data += piece
             offset += len(piece) // INDEX_ENTRY.size
             if not piece or offset >= high:
