@@ -74,6 +74,7 @@ _NEW_PATHS: Final = {
     "lab.background.handling": "lab.programs.handling",
     "lab.background.hosted_programs": "lab.programs.hosted_programs",
     "lab.background.loss_explanation": "lab.programs.loss_explanation",
+    "lab.background.masters": "lab.run.masters",
     "lab.background.message_keys": "lab.programs.message_keys",
     "lab.background.messages": "lab.programs.messages",
     "lab.background.own_nodes": "lab.programs.connected_broker",

@@ -7,7 +7,9 @@ and elects through another.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
 from itertools import permutations
+from random import Random
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
@@ -17,7 +19,7 @@ from nemesis.option_values import CatalogueError
 from nemesis.request import FaultSpec, Request
 from nemesis.targets import resolve
 from nemesis.waiting import poll, roles_for
-from nemesis.world import Pair, PortFilter, World
+from nemesis.world import Pair, PortFilter, RoleReport, World
 
 
 class Block:
@@ -33,14 +35,19 @@ class Block:
         self._fault_id = ""
         self._pairs: frozenset[Pair] = frozenset()
 
-    async def inject(self, world: World, fault_id: str) -> Done:
-        """Block the port. Raises FaultError for fewer than two targets, and if none of them listens at it."""
-        ports, roles = _filter(world), await roles_for(self._word, world)
-        hosts = tuple(dict.fromkeys(roles[node].host for node in resolve(self._word, roles, world.rng)))
+    def hosts_among(self, world: World, roles: Mapping[str, RoleReport], rng: Random) -> tuple[str, ...]:
+        """Return the targets' hosts. Raises FaultError for fewer than two, and if none of them listens at the port."""
+        hosts = tuple(dict.fromkeys(roles[node].host for node in resolve(self._word, roles, rng)))
         if len(hosts) < 2:
             raise FaultError(f"{self._word} is one node, and a port is blocked between several")
-        if not any(ports.listens(host, self._port) for host in hosts):
+        if not any(_filter(world).listens(host, self._port) for host in hosts):
             raise FaultError(f"none of {', '.join(hosts)} listens at port {self._port}")
+        return hosts
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """Block the port. Raises FaultError."""
+        ports, roles = _filter(world), await roles_for(self._word, world)
+        hosts = self.hosts_among(world, roles, world.rng)
         self._fault_id, self._pairs = fault_id, frozenset(permutations(hosts, 2))
         begun_ns = world.now_ns()
         lever = await ports.block(fault_id, self._pairs, self._port)

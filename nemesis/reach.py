@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -10,11 +11,12 @@ from nemesis.degraded_link import DegradedLink
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault, FaultError
 from nemesis.hold import Hold
+from nemesis.log_pattern import without_pattern
 from nemesis.moments import AtMoment
 from nemesis.partition import Partition
 from nemesis.power import Power
 from nemesis.process import Destroy, Kill, Pause, ProcessFault, Terminate
-from nemesis.targets import BROKER_ROLES, in_each_group, resolve
+from nemesis.targets import BROKER_ROLES, MOMENT_WORDS, THAT_NODE, in_each_group, resolve
 from nemesis.vocabulary import effects_of
 from nemesis.world import Role, RoleReport
 
@@ -34,6 +36,12 @@ WITHOUT_TARGET: Final = (
 """The effects of the faults that name no node."""
 _VERBS: Final[Mapping[type, str]] = {Terminate: "send SIGTERM to", Destroy: "destroy"}
 _NO_PROCESS: Final = "the lab cannot {} clients; it can kill them with SIGKILL, pause them, or break their network"
+_MOMENT_TARGET: Final = re.compile(rf"(?<!when=)(?<!by=)\b({'|'.join((*MOMENT_WORDS, THAT_NODE))})\b")
+
+
+def has_moment_target(asked: str) -> bool:
+    """Return whether a fault's target is chosen by a later event, as in kill:elected."""
+    return _MOMENT_TARGET.search(without_pattern(asked)) is not None
 
 
 def check_reach(

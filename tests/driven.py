@@ -3,15 +3,22 @@
 import asyncio
 import contextlib
 
+from msgspec.structs import replace
+
 from lab.cluster_server.driven_load import drain_cluster
 from lab.cluster_server.server import Server
+from lab.cluster_server.startup import with_spare_hosts
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan, write_plan
 from lab.recording.rundir import UP, RunDir
 from lab.run.judging_phase import judge_recording
+from lab.run.observers import name_server_addresses
 from lab.run.testcluster import TestCluster
 from lab.show import Silent
 from lab.simulation.infrastructure import SimulatedInfrastructure
+from nodes.client.client import Client
+from nodes.client.config import ClientConfig
+from nodes.client.producer import Producer
 from tests.control_stand_ins import server_answer, typed_ask
 
 
@@ -19,12 +26,12 @@ class DrivenCluster:
     """Takes the commands of the control socket as calls. Virtual time passes only during them."""
 
     def __init__(self, tables, out):
-        checked = check_plan(build_plan({**tables, "simulated": True}, "the test's plan"))
+        checked = check_plan(replace(with_spare_hosts(build_plan(tables, "the test's plan")), simulated=True))
         self.folder = RunDir.create(out, UP)
         self.folder.write_plan(write_plan(checked.plan))
         self._simulation = SimulatedInfrastructure(checked.plan, checked.topology, self.folder, checked.seed)
         self._nodes = TestCluster(checked, self.folder, infrastructure=self._simulation)
-        self._server = Server(self._nodes, self.folder, pool=self._simulation.workers)
+        self._server = Server(self._nodes, self.folder, pool=self._simulation.workers, typed="lab up")
         self._server.prepare_workers()
         self._result_of(self._server._open())
         self.do("record")
@@ -34,6 +41,20 @@ class DrivenCluster:
 
     def wait(self, seconds):
         self._result_of(asyncio.sleep(seconds))
+
+    def send(self, topic, body):
+        """Send a message as a test's own producer does."""
+
+        async def sent():
+            sockets = self._nodes.hosts.socket_factory("client-1")
+            client = Client(ClientConfig(name_servers=name_server_addresses(self._nodes)), socket_factory=sockets)
+            await client.start()
+            try:
+                await Producer(client, "test").send(topic, body)
+            finally:
+                await client.close()
+
+        self._result_of(sent())
 
     def judge(self, unplanned=()):
         return judge_recording(self.folder, drain_cluster(typed_ask(self._ask), Silent(), unplanned), (), Silent())

@@ -81,6 +81,8 @@ FEATURES: Final = (
     # Users' programs are judged by observations, and a fault may hit a program without the lab's clients beside it.
     Feature(name="program-observations", events=_PROGRAM_OBSERVATIONS),
     Feature(name="program-observations", events=(FAULT,), when=has_key("evidence", "programs")),
+    # A test has proven a loss with lost(), which the sends and the drain of the lab's own load do not show.
+    Feature(name="missing-keys", events=("program-missing-keys",)),
     # A command needs no target and no healing. It may remove messages, and shut a node down.
     Feature(name="commands", events=(FAULT,), when=has_effect("runs-command")),
     # A step that stops the load is no fault, and its time is no downtime.

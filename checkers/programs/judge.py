@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from msgspec.structs import replace
+
 from checkers.programs.faults import FaultTimes
 from checkers.programs.flow import FlowJudgement
 from checkers.programs.handling import stall_finding, unhandled_finding, unhandled_keys
@@ -13,6 +15,7 @@ from checkers.programs.observations import (
     Flow,
     Habits,
     LastKey,
+    MissingKeys,
     Obstacle,
     Pending,
     TopicReading,
@@ -72,8 +75,22 @@ def judge_programs(recording: Recording, faults_with_risk: float = 1) -> Program
     figures += (FlowFigures(topic=flow.topic) for flow in unread)
     return ProgramsResult(
         findings=tuple(sorted(dict.fromkeys(findings), key=lambda finding: list(Severity).index(finding.severity))),
-        flows=tuple(figures),
+        flows=_with_missing_keys(figures, recording.all(MissingKeys)),
     )
+
+
+def _with_missing_keys(figures: Sequence[FlowFigures], losses: Sequence[MissingKeys]) -> tuple[FlowFigures, ...]:
+    """Return the figures of each topic with the losses that a test has proven itself. Each lost key counts once.
+
+    The keys that the test has found may be those of a program, so the count of acknowledged keys is a lower bound.
+    """
+    by_topic = {flow.topic: flow for flow in figures}
+    for loss in losses:
+        flow = by_topic.get(loss.topic, FlowFigures(topic=loss.topic))
+        lost = tuple(dict.fromkeys([*flow.lost, *loss.keys]))
+        found = max((flow.acknowledged or 0) - len(flow.lost), loss.checked - len(loss.keys))
+        by_topic[loss.topic] = replace(flow, acknowledged=found + len(lost), lost=lost)
+    return tuple(by_topic.values())
 
 
 def fault_findings(recording: Recording) -> list[ProgramFinding]:

@@ -149,6 +149,14 @@ class TopicReading(Observation, frozen=True, kw_only=True):
     counts_copies: bool = False  # it was made for that, so it had to be complete even if no key was missing
 
 
+class MissingKeys(Observation, frozen=True, kw_only=True):
+    """A test has looked for ``checked`` acknowledged keys, and a read that is proven complete has lacked ``keys``."""
+
+    topic: str
+    keys: tuple[str, ...]
+    checked: int
+
+
 class PendingSpan(msgspec.Struct, frozen=True):
     """Consecutive positions of a partition. ``end`` is one more than the last, or None for all later ones."""
 
@@ -209,6 +217,7 @@ EVENTS: Final[dict[type[Observation], str]] = {
     Flow: "program-flow",
     LastKey: "program-last-key",
     TopicReading: "program-reading",
+    MissingKeys: "program-missing-keys",
     Pending: "program-pending",
     KillAtWork: "program-kill",
     Habits: "program-habits",

@@ -140,7 +140,7 @@ def _needed_limit(plan: Plan) -> Duration:
     end_ns = max(begin + _lasting_ns(step) for step, begin in zip(plan.fault, _begins(plan), strict=True))
     is_quick = product_of(plan).elects_quickly or plan.is_open_ended  # the latter's load waits by itself
     whole_s = -(-(end_ns + (QUIET if is_quick else ELECTION).ns) // NS_PER_S)
-    return max(MIN_TIME_LIMIT, Duration.seconds(whole_s))
+    return max(min(MIN_TIME_LIMIT, plan.time_limit), Duration.seconds(whole_s))
 
 
 def _ended(plan: Plan, steps: Sequence[FaultStep]) -> Plan:

@@ -26,7 +26,8 @@ class BackgroundProcess:
         self.is_stopped = False
         with start_cluster(checked, out, Owner.this_process()) as self.folder:
             self.location = self.ask(LocateHost("client-1"))
-            if more_topics := [topic for topic in topics if topic != checked.plan.load.topic]:
+            planned = (checked.plan.load.topic, *checked.plan.cluster.topics)
+            if more_topics := [topic for topic in topics if topic not in planned]:
                 self.ask(CreateTopics(more_topics))
             with contextlib.suppress(PlanError):  # the next test then gets new nodes
                 self.ask(RememberStart())

@@ -14,8 +14,8 @@ from nodes.client.push_consumer import PushConsumer
 from nodes.client.results import SendResult
 
 RECEIVE_S: Final = 30.0
-Acknowledge = Callable[[Sequence[str]], None]
-"""Takes the texts by which a test may know a message that was acknowledged just now."""
+Acknowledge = Callable[[str, Sequence[str]], None]
+"""Takes the topic of a message that was acknowledged just now, and the texts by which a test may know it."""
 
 
 def keys_of(key: str, keys: str | Sequence[str]) -> list[str]:
@@ -31,7 +31,7 @@ def closed_error(topic: str) -> PlanError:
 class BlockingProducer:
     """Sends messages from a client host of the cluster, and waits for the answer to each."""
 
-    def __init__(self, wires: ClientThread, group: str, acknowledge: Acknowledge = lambda texts: None) -> None:
+    def __init__(self, wires: ClientThread, group: str, acknowledge: Acknowledge = lambda topic, texts: None) -> None:
         self._wires = wires
         self._acknowledge = acknowledge
         self._producer = wires.call(self._make(group))
@@ -52,7 +52,7 @@ class BlockingProducer:
         if (timeout := options.pop("timeout", None)) is not None:
             options["timeout_s"] = timeout
         result: SendResult = self._wires.call(self._producer.send(topic, data, keys=all_keys, **options))
-        self._acknowledge([*all_keys, data.decode(errors="replace").strip(), result.message_id])
+        self._acknowledge(topic, [*all_keys, data.decode(errors="replace").strip(), result.message_id])
         return result
 
 

@@ -22,9 +22,11 @@ class ClientsOfTest:
         self._are_in_background = location.sends
         self._thread = ClientThread(process.folder, location.clients[0], location.name_servers)
         self._consumers: dict[str, BlockingConsumer | SystemConsumer] = {}  # by group
+        self.are_in_use = False  # whether the present test has asked for one
 
     def producer(self, group: str) -> BlockingProducer | SystemProducer:
         """Return a new producer."""
+        self.are_in_use = True
         if self._are_in_background:
             return SystemProducer(self._ask, self._acknowledge)
         return BlockingProducer(self._thread, group, self._acknowledge)
@@ -33,6 +35,7 @@ class ClientsOfTest:
         """Return the open consumer of a group, or a new one. Raises PlanError if it consumes something else."""
         if self._are_in_background and expression != SystemConsumer.expression:
             raise PlanError("consumer() takes no expression on this system: spawn() a program with its library")
+        self.are_in_use = True
         consumer = self._consumers.get(group)
         if consumer is None or consumer.closed:
             if self._are_in_background:
@@ -52,6 +55,7 @@ class ClientsOfTest:
             with contextlib.suppress(LabError, CommandFailed, TimeoutError):
                 consumer.close()
         self._consumers.clear()
+        self.are_in_use = False
 
     def close(self) -> None:
         """End the clients' thread."""

@@ -16,7 +16,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from checkers.programs.handling import handled_counts
-from checkers.programs.observations import Observation
+from checkers.programs.observations import MissingKeys, Observation
 from checkers.programs.result import ProgramFinding
 from checkers.programs.standstill import RESUME_MIN_S
 from lab.cluster_server.background_process import BackgroundProcess
@@ -89,7 +89,7 @@ class Cluster:
     def __init__(self, plan: Plan | CheckedPlan, topics: Sequence[str], out: Path) -> None:
         self._checked = plan if isinstance(plan, CheckedPlan) else check_plan(with_spare_hosts(plan))
         self.plan = self._checked.plan
-        self.topics = tuple(dict.fromkeys([*topics, *self.plan.cluster.topic_types]))
+        self.topics = tuple(dict.fromkeys([*topics, *self.plan.cluster.topics, *self.plan.cluster.topic_types]))
         self.failed = False
         """Whether messages were lost or the test failed. The folder with the nodes' logs is then kept."""
         self.keeps_folder = False  # even if nothing has failed
@@ -102,6 +102,7 @@ class Cluster:
 
     def _open(self) -> None:
         self._process = BackgroundProcess(self._checked, self.topics, self._out)
+        self._has_had_messages = False  # whether earlier tests may have sent any to these nodes
         location = self._process.location
         self.namesrv = ";".join(location.name_servers)
         self.brokers = ",".join(location.brokers)
@@ -195,6 +196,8 @@ class Cluster:
 
         ``rate`` is the number of sends a second. Raises PlanError, and SetupError if the cluster refuses all sends.
         """
+        if self._has_had_messages and product_of(self.plan).reuses_queue_offsets:
+            self._replace_reused_nodes()
         return self._experiment.load(rate, idle=idle)
 
     def judge(self, *, key: str | None = None, resume_within: float | None = None) -> "Verdict":
@@ -242,8 +245,8 @@ class Cluster:
         With ``programs`` the fault hits them: "kill", "kill,signal=TERM", "pause", or "partition", which cuts their
         hosts off. The healing of a kill starts them again. kill:client-1 and pause:client-1 hit all programs there.
 
-        Raises PlanError if the notation is wrong, UnprovenError if the cluster's state does not prove that the fault
-        took effect.
+        Raises PlanError if the fault cannot work; the run then has no trace of it. Raises UnprovenError if it was
+        attempted, and the cluster's state does not prove that it took effect.
         """
         return self._faults.inject(spec, programs)
 
@@ -266,7 +269,16 @@ class Cluster:
         record = self.recording.readings.append
         self._key_patterns[topic] = key or self._key_patterns.get(topic)
         return Messages(
-            topic, key, None, self._ask, self._explain, record, self._handled_keys, self._standstill, self.habits
+            topic,
+            key,
+            None,
+            self._ask,
+            self._explain,
+            record,
+            self._handled_keys,
+            self._standstill,
+            self.habits,
+            self._sent_texts,
         )
 
     def unhandled(
@@ -356,6 +368,7 @@ class Cluster:
         The nodes are restarted only if a fault cannot be healed, or if the running cluster cannot be emptied.
         They are also restarted after a warning about a difference from Apache's nodes, since they give each only once.
         """
+        self._has_had_messages |= bool(self.recording.programs or self.recording.sent_ns)
         self.end_programs()
         self._own_clients.close_consumers()
         self._experiment.close()
@@ -414,6 +427,18 @@ class Cluster:
 
     # --- internal
 
+    def _replace_reused_nodes(self) -> None:
+        """Start new nodes in place of those of an earlier test. Raises PlanError if this test has used them already."""
+        experiment = self._experiment
+        has_steps = self.recording.programs or self.recording.faults or experiment.has_used_up_cluster
+        if has_steps or self._followed or experiment.reads_logs or self._own_clients.are_in_use:
+            raise PlanError(
+                "the load cannot be judged on these brokers, whose logs still have the messages of an earlier test: "
+                "call load(idle=True) before anything else, or ask for cluster(…, fresh=True)"
+            )
+        self.close()
+        self._open()
+
     def _restore(self) -> bool:
         """Heal and empty the running cluster; return whether that succeeded. A message left over from this test could
         otherwise be taken for a message of the next test that has the same key."""
@@ -431,19 +456,22 @@ class Cluster:
     def _handled_keys(self) -> Collection[str]:
         return handled_counts([program for program in self.recording.programs if program.is_consumer])
 
+    def _sent_texts(self, topic: str) -> Collection[str]:
+        return self.recording.sent_by_topic.get(topic, ())
+
     def _standstill(self, name: str) -> str:
         return standstill_text(self.recording, name, self.resume_s)
 
-    def _note_sent(self, texts: Sequence[str]) -> None:
+    def _note_sent(self, topic: str, texts: Sequence[str]) -> None:
         self._experiment.note_unplanned("its own code sent messages")
-        for text in texts:
-            self.recording.sent_ns.setdefault(text, time.monotonic_ns())
+        self.recording.note_sent(topic, texts)
 
     def _ask(self, request: Request[AnswerT]) -> AnswerT:
         """Send a request to the present background process, which `reset` may replace."""
         return self._process.ask(request)
 
     def _explain(self, topic: str, lost: Sequence[str], checked: Sequence[str]) -> Lost:
+        self.note(MissingKeys(t_ns=time.monotonic_ns(), topic=topic, keys=tuple(lost), checked=len(checked)))
         return self._record_loss(lost, self.reporter.explain_loss(topic, lost, len(checked)))
 
     def _record_loss(self, lost: Sequence[str], explanation: str) -> Lost:

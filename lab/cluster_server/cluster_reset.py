@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Collection
 from typing import Final
 
-from lab.cluster_server.masters import Masters
+from lab.run.masters import Masters
 from lab.run.testcluster import TestCluster
 from nemesis.world import LeverError, NodeState
 
@@ -31,6 +31,8 @@ class ClusterReset:
         cluster, emptying = self._cluster, self._cluster.system.abilities.emptying
         if emptying is None or not self._is_remembered:
             raise LeverError("the system cannot delete its topics")
+        if cluster.roles.unused_groups:
+            raise LeverError("a group of brokers must stay without the topic")
         for node in cluster.topology.nodes:
             if cluster.supervisor.state(node) not in (NodeState.RUNNING, NodeState.ABSENT):  # a spare is absent
                 raise LeverError(f"{node} does not run")

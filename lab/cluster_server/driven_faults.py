@@ -9,6 +9,7 @@ from msgspec.structs import asdict, replace
 
 from checkers.text.passwords import masked_text
 from lab.cluster_server.fault_reach import FaultReach, proof_text
+from lab.cluster_server.fault_refusals import FaultRefusals
 from lab.control.fault_requests import FaultEvent, Healing, Injection
 from lab.errors import PlanError, SetupError
 from lab.generator.driven_schedule import DrivenSchedule
@@ -23,6 +24,7 @@ from lab.run.fault_scheduler import FaultRecorder, FaultScheduler, make_fault
 from lab.run.load_phase import LoadPhase
 from lab.run.store_evidence import STORE_EFFECTS
 from lab.run.testcluster import TestCluster
+from lab.workers.messages import ExpectFault
 from nemesis.catalogue import kind_of, parse
 from nemesis.command_lever import Command, CommandResult
 from nemesis.effects import Effect
@@ -52,11 +54,14 @@ class _GivenCommands:
 class DrivenFaults:
     """The faults of a cluster that has started. ``look`` is awaited before each injection and each healing."""
 
-    def __init__(self, cluster: TestCluster, journal: Journal, look: Callable[[], Awaitable[None]]) -> None:
+    def __init__(
+        self, cluster: TestCluster, journal: Journal, look: Callable[[], Awaitable[None]], refusals: FaultRefusals
+    ) -> None:
         """Set up a scheduler without planned faults, to which the commands hand their faults one by one."""
         self._cluster = cluster
         self._journal = journal
         self._look = look
+        self._refusals = refusals
         self.reach = FaultReach(cluster)
         self.schedule = DrivenSchedule()
         self.has_hit_stores = False
@@ -109,6 +114,8 @@ class DrivenFaults:
         """
         now_ns = self._journal.now()
         self._count_attempts_anew()
+        for step in self.schedule.steps():
+            self._announce(step.kind)
         if self.schedule.steps():
             self.schedule.note_healing(BEFORE_LOAD, now_ns, now_ns)
         self.schedule.note_zero(now_ns)
@@ -237,7 +244,16 @@ class DrivenFaults:
             if self._load is not None:
                 refuse_weakening_rolls(cluster.plan, [*self.schedule.steps(), FaultStep(kind=spec, at=Duration(0))])
         await self._look()
+        cluster.roles.unplanned_faults.add(spec)
+        if not parsed.effects.has(Effect.RUNS_COMMAND):
+            await self._refusals.refuse_impossible(parsed, self.schedule.steps(), self._world)
+        self._announce(spec)
         return FaultPlan(self._next_id(), spec, 0, None)
+
+    def _announce(self, spec: str) -> None:
+        """Tell the lab's clients of a fault. In a run of a plan they know all faults from the start."""
+        if self._load is not None:
+            self._load.pool.send(ExpectFault(spec))
 
     def _attach_commands(self, world: World) -> World:
         """Return a copy of `world` (all that faults act on) in which the step `command` runs the functions that

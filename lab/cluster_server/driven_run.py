@@ -3,7 +3,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Iterator
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -11,6 +11,8 @@ from msgspec.structs import replace
 from checkers.history.meta import Gates
 from checkers.safe_files import replace_file
 from lab.cluster_server.driven_faults import DrivenFaults
+from lab.cluster_server.fault_refusals import FaultRefusals
+from lab.cluster_server.known_topics import KnownTopics
 from lab.control.load_requests import Drain, DrainProgress, LoadStarted, Recovery, SendCount, StartLoad
 from lab.errors import LabError, PlanError, SetupError
 from lab.finished_runs.unplanned import write_unplanned
@@ -36,6 +38,7 @@ from lab.run.testcluster import TestCluster
 from lab.show import Collected
 from lab.workers.pool import WorkerPool
 from lab.workloads.clients import ClientsFactory
+from lab.workloads.values import value_in
 
 LONGEST_LOAD_S: Final = 3600
 """After so long the run is drained unasked, so that a forgotten load does not fill the disk."""
@@ -44,12 +47,13 @@ NOT_DRAINED: Final = "its faults were not written as a plan, since it has had no
 
 
 class DrivenRun:
-    """The run of one background cluster. ``look`` is awaited before each injection and each healing."""
+    """The run of one background cluster."""
 
-    def __init__(self, cluster: TestCluster, pool: WorkerPool, look: Callable[[], Awaitable[None]]) -> None:
+    def __init__(self, cluster: TestCluster, pool: WorkerPool, topics: KnownTopics, refusals: FaultRefusals) -> None:
         self._cluster = cluster
         self._pool = pool
-        self._look = look
+        self._topics = topics
+        self._refusals = refusals
         self.recording = RunRecording(cluster, awaits_meta=False)
         self._show = Collected()
         self._faults: DrivenFaults | None = None
@@ -71,7 +75,7 @@ class DrivenRun:
     async def start(self) -> None:
         """Start the nodes, and return when the cluster serves. Raises SetupError."""
         await start_nodes(self._cluster, self.recording)
-        self._faults = DrivenFaults(self._cluster, self.recording.journal, self._look)
+        self._faults = DrivenFaults(self._cluster, self.recording.journal, self._topics.look, self._refusals)
 
     @property
     def faults(self) -> DrivenFaults:
@@ -94,6 +98,10 @@ class DrivenRun:
     def progress(self) -> str:
         """The status line of the load; empty without one."""
         return self._show.state
+
+    def has_sent(self, body: bytes) -> bool:
+        """Return whether a message with this body is one of the load."""
+        return (value_in(body) or "").startswith(f"{self.recording.run_id}/")
 
     def begin_recording(self) -> dict[str, Any]:
         """Forget all events, and return the value of a meta event that describes the cluster as it is now."""
@@ -317,13 +325,15 @@ class DrivenRun:
         folder = self._cluster.folder
         unplanned = [*self._unplanned, *self.faults.unplanned]
         plan = self.faults.schedule.repeating_plan(self._cluster.plan, self._first_leader, drain_begin_ns)
+        further_topics = sorted(self._topics.created - {plan.load.topic})
+        plan = replace(plan, cluster=replace(plan.cluster, topics=tuple(further_topics)))
         if not unplanned:
             try:
                 check_plan(plan)
             except LabError as error:
                 unplanned = [f"a plan with its faults is refused: {error}"]
         if unplanned:
-            plan = replace(plan, fault=(), nemesis=Nemesis(), time_limit=self._cluster.plan.time_limit)
+            plan = replace(self._cluster.plan, text="", fault=(), nemesis=Nemesis(), judge=plan.judge)
         folder.write_plan(write_plan(with_copied_system_file(plan, folder)))
         write_unplanned(folder, unplanned)
 

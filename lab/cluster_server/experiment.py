@@ -53,6 +53,7 @@ class Experiment:
         self.has_load = False
         self.armed: list[ArmedFault] = []  # they may still be waiting for their moments
         self._has_commands = False
+        self.reads_logs = False  # whether the test may hold an object for the log of a node
         self.verdict: Verdict | None = None
 
     @property
@@ -78,6 +79,7 @@ class Experiment:
 
     def node(self, word: str) -> Node:
         """Return the node that a name or a word such as "leader" means now; see `Cluster.node`."""
+        self.reads_logs = True
         status = self._ask(FindNode(str(word)))
         role = status.role if status.is_running else status.state
         return Node(name=status.node, role=role, address=status.address, log=self._logs[status.node])
@@ -87,6 +89,7 @@ class Experiment:
     ) -> contextlib.AbstractContextManager[ExpectedLine]:
         """Return a context manager that waits, at the end of its block, for a matching line in these nodes' logs, or in
         any; see `Cluster.expect_log`."""
+        self.reads_logs = True
         names = [self.node(str(node)).name for node in nodes] or self._logs
         return expected_line(text, {name: self._logs[name] for name in names}, timeout, self._nodes_from_logs.add)
 
@@ -147,7 +150,8 @@ class Experiment:
         PlanError if there is nothing to judge.
         """
         recording = cluster.recording
-        if not (self.has_load or any(program.is_producer for program in recording.programs)):
+        has_producer = any(program.is_producer for program in recording.programs)
+        if not (self.has_load or has_producer or recording.proven_losses()):
             raise PlanError("nothing was sent that could be judged: call load(), or spawn() with acknowledged=PATTERN")
         if resume_s is not None and not resume_s > 0:
             raise PlanError(f"resume_within={resume_s!r}: write a number of seconds above 0")

@@ -10,9 +10,9 @@ from lab.run.testcluster import TestCluster
 class KnownTopics:
     """The topics that have existed, why some cannot be read completely, and by which one the faults go."""
 
-    def __init__(self, cluster: TestCluster) -> None:
+    def __init__(self, cluster: TestCluster, created: Collection[str] = ()) -> None:
         self._cluster = cluster
-        self.created: set[str] = set()  # by the lab, beside the plan's own
+        self.created = set(created)  # by the lab, beside that of the load
         self._seen: set[str] = set()  # programs have created these, so their absence is a loss, too
         self._incomplete: dict[str, str] = {}  # each with the reason
         self._awaited = ""  # faults go by this topic as soon as it exists

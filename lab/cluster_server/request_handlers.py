@@ -11,8 +11,8 @@ from lab.cluster_server.cluster_queries import describe_host, describe_nodes, fi
 from lab.cluster_server.cluster_reset import ClusterReset
 from lab.cluster_server.driven_commands import DrivenCommands
 from lab.cluster_server.driven_run import DrivenRun
+from lab.cluster_server.fault_refusals import FaultRefusals
 from lab.cluster_server.known_topics import KnownTopics
-from lab.cluster_server.masters import Masters
 from lab.cluster_server.stored_topics import is_unknown, other_topics, send_message, store_doubts
 from lab.control.cluster_requests import ClusterStatus, FindNode, GetStatus, LocateHost, StopCluster, Stopping
 from lab.control.fault_requests import (
@@ -61,9 +61,12 @@ from lab.programs.hosted_programs import HostedPrograms
 from lab.programs.pending_messages import pending_answer
 from lab.programs.played_faults import PlayedFaults
 from lab.run.fault_scheduler import FaultScheduler
+from lab.run.masters import Masters
 from lab.run.testcluster import TestCluster
 from lab.systems.interface.programs import ProgramGuide
 from lab.workers.pool import WorkerPool
+from nemesis.effects import Effect
+from nemesis.vocabulary import effects_of
 
 Handlers = Mapping[type[Request[Any]], Callable[[Any], Awaitable[object]]]
 """By the type of a request, the function that takes it and returns its answer, or None for `Done`."""
@@ -71,13 +74,13 @@ Handlers = Mapping[type[Request[Any]], Callable[[Any], Awaitable[object]]]
 
 class RequestHandlers:
     """Carries out requests that change the cluster one after the other, and queries at once. ``stop`` ends the
-    background process."""
+    background process, and ``typed`` is as for `FaultRefusals`."""
 
-    def __init__(self, cluster: TestCluster, pool: WorkerPool, stop: Callable[[], None]) -> None:
+    def __init__(self, cluster: TestCluster, pool: WorkerPool, stop: Callable[[], None], typed: str) -> None:
         self._cluster = cluster
         self._stop = stop
-        self._topics = KnownTopics(cluster)
-        self.run = run = DrivenRun(cluster, pool, self._topics.look)
+        self._topics = KnownTopics(cluster, cluster.plan.cluster.topics)
+        self.run = run = DrivenRun(cluster, pool, self._topics, FaultRefusals(cluster, typed))
         self._programs = HostedPrograms(cluster)
         self._commands = DrivenCommands(cluster, lambda: run.faults, self._programs)
         self._masters = Masters(cluster)
@@ -188,7 +191,11 @@ class RequestHandlers:
         return FollowedTopic(exists=await self._topics.follow(request.topic))
 
     async def _read(self, request: ReadTopic) -> TopicRead:
-        return await self._topics.read(request.topic, self._scheduler.open_specs, whole=request.whole)
+        open_faults = [spec for spec in self._scheduler.open_specs if not effects_of(spec).has(Effect.STOPS_LOAD)]
+        read = await self._topics.read(request.topic, open_faults, whole=request.whole)
+        if request.without_load:
+            read.messages = [message for message in read.messages if not self.run.has_sent(message.body)]
+        return read
 
     async def _other_topics(self, request: ListOtherTopics) -> TopicNames:
         known = {*self._topics.created, *self._topics.incomplete()}

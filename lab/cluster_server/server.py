@@ -37,19 +37,21 @@ from nodes.pidfd import open_pidfd
 STOPPING: Final = Failure("the cluster is stopping: it was taken down meanwhile")
 
 
-def serve_folder(path: Path, owner: str | None = None, may: Collection[str] = (), plan: Path | None = None) -> None:
+def serve_folder(
+    path: Path, owner: str | None = None, may: Collection[str] = (), plan: Path | None = None, typed: str = ""
+) -> None:
     """Run the cluster of this folder until the command to stop, or until its owner has ended. ``owner`` is the owner's
     process id and start time, as in ``pid-start``.
 
     ``may`` names abilities of the machine that faults may need although the plan does not mention them. Without a
-    ``plan``, the one in the folder is read.
+    ``plan``, the one in the folder is read. ``typed`` is the command `lab up` that has started the cluster, if any.
     """
     folder = RunDir(path)
     tables = read_plan(plan or folder.plan)
     checked = check_tables(tables, Source(str(folder.plan)))  # the file may have been edited
     if not product_of(checked.plan).can_shift_clocks(checked.plan):
         may = set(may) - {PRELOAD}
-    server = Server(TestCluster(checked, folder, may=may), folder, owner)
+    server = Server(TestCluster(checked, folder, may=may), folder, owner, typed=typed)
     server.prepare_workers()
     try:
         asyncio.run(server.run())
@@ -61,13 +63,18 @@ class Server:
     """Starts a cluster, passes the requests from its control socket to `RequestHandlers`, and stops it."""
 
     def __init__(
-        self, cluster: TestCluster, folder: RunDir, owner: str | None = None, pool: WorkerPool | None = None
+        self,
+        cluster: TestCluster,
+        folder: RunDir,
+        owner: str | None = None,
+        pool: WorkerPool | None = None,
+        typed: str = "",
     ) -> None:
         self._cluster = cluster
         self._folder = folder
         self._owner = owner
         self._end = asyncio.Event()
-        self._handlers = RequestHandlers(cluster, pool or WorkerPool(cluster.clock), self._end.set)
+        self._handlers = RequestHandlers(cluster, pool or WorkerPool(cluster.clock), self._end.set, typed)
         self._run = self._handlers.run
         self._running_commands: set[asyncio.Future[Any]] = set()
 

@@ -8,7 +8,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
+from checkers.text.passwords import masked_command
 from lab.cluster.cleanup.manifest import Owner, clean
+from lab.cluster.privileges.sudo_user import lab_command, typed_command
 from lab.control.control_socket import STOP_S
 from lab.errors import SetupError
 from lab.interpreter import python_command
@@ -73,8 +75,9 @@ def reap() -> None:
 
 def server_command(folder: RunDir, owner: Owner | None = None) -> list[str]:
     """Return the command of the background process. It reads its plan from its standard input, which must be a file."""
-    with_whom = [] if owner is None else ["--owner", f"{owner.pid}-{owner.start_ticks}"]
-    return python_command("lab", "serve", "--plan", "/dev/stdin", *with_whom, str(folder.path.resolve()))
+    typed = masked_command(typed_command() or lab_command("up"))
+    starter = ["--typed", typed] if owner is None else ["--owner", f"{owner.pid}-{owner.start_ticks}"]
+    return python_command("lab", "serve", "--plan", "/dev/stdin", *starter, str(folder.path.resolve()))
 
 
 @contextlib.contextmanager

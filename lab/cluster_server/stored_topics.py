@@ -12,8 +12,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from lab.cluster_server.masters import routed_leaders
 from lab.control.topic_requests import ReadMessage, SendMessage, SendOutcome, TopicNames, TopicRead
+from lab.run.masters import routed_leaders
 from lab.run.store_evidence import SHORTEST_TEXT, evidence_of_bodies
 from lab.run.testcluster import TestCluster
 from lab.systems.interface.contract import (

@@ -57,7 +57,7 @@ class SystemProducer:
             outcome, group = Outcome(answer.outcome), answer.group
             attempts.append(Attempt("", group or topic, 0, outcome, 0, answer.why, began, time.monotonic()))
             if outcome is Outcome.OK:
-                self._acknowledge([*all_keys, data.decode(errors="replace").strip()])
+                self._acknowledge(topic, [*all_keys, data.decode(errors="replace").strip()])
                 return SendResult(SendStatus.SEND_OK, "", "", group, 0, answer.position, None, "", tuple(attempts))
             if time.monotonic() >= deadline or sum(one.outcome is Outcome.INFO for one in attempts) >= UNCERTAIN_MAX:
                 raise SendFailed(list({(one.outcome, one.reason): one for one in attempts}.values()))

@@ -34,6 +34,8 @@ CLEAR_SCREEN: Final = "\x1b[H\x1b[J"
 )
 @click.option("--load", "with_load", is_flag=True, help="Start the lab's clients, too; `lab down` then judges the run.")
 @click.option("--rate", type=int, metavar="N", help="Sends a second; implies --load.")
+@click.option("--disk", metavar="ext4|xfs", help="Give each node a disk of its own, for power cuts and disk faults.")
+@click.option("--prepare-for", multiple=True, metavar="FAULT", help="Set up what this fault needs; repeatable.")
 @click.option("--file-moments", is_flag=True, help="Watch the nodes' file operations, for faults with when=file:.")
 @out_option
 def up(plan: Path | None, out: Path, with_load: bool, **options: Any) -> None:
@@ -70,7 +72,11 @@ def status(out: Path, as_json: bool, watch: bool) -> None:
 @click.option("--arm", is_flag=True, help="Return as soon as a fault with when= waits for its moment.")
 @out_option
 def inject(out: Path, fault: str, arm: bool) -> None:
-    """Inject a fault now, for example kill:leader or partition:halves; exit 3 if it could not be proven."""
+    """Inject a fault now, for example kill:leader or partition:halves.
+
+    A fault that cannot work is refused with exit code 2, and leaves no trace in the run. One that was attempted and
+    could not be proven has exit code 3, and makes the run unknown.
+    """
     end(*change_faults(out, Arm(fault) if arm else Inject(fault)))
 
 
@@ -140,14 +146,16 @@ def down(out: Path, no_verdict: bool, verbose: bool, as_json: bool) -> None:
 @click.argument("folder", type=click.Path(path_type=Path))
 @click.option("--owner", metavar="PID-START", help="Stop the cluster when this process ends.")
 @click.option("--plan", type=click.Path(path_type=Path), help="Use this plan instead of the one in the folder.")
-def serve(folder: Path, owner: str | None, plan: Path | None) -> None:
+@click.option("--typed", default="", help="The command that has started the cluster, for advice.")
+def serve(folder: Path, owner: str | None, plan: Path | None, typed: str) -> None:
     """The background process of `lab up`."""
     from lab.cluster.privileges.abilities import missing
     from lab.cluster_server.server import serve_folder
     from lab.run.local_infrastructure import FUSE, LIMITS, MACHINES, PRELOAD
 
     enter_namespace()
-    serve_folder(folder, owner, [name for name in (FUSE, PRELOAD, LIMITS, MACHINES) if missing(name) is None], plan)
+    abilities = [name for name in (FUSE, PRELOAD, LIMITS, MACHINES) if missing(name) is None]
+    serve_folder(folder, owner, abilities, plan, typed)
 
 
 @click.command("admin", context_settings={"ignore_unknown_options": True, "help_option_names": []})

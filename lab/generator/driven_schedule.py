@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from lab.generator.recorded_schedule import rounded_duration
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep, Nemesis
-from lab.plans.plan import MIN_TIME_LIMIT, Plan
+from lab.plans.plan import Plan
 from nemesis.command_lever import DEFAULT_TIMEOUT_S
 from nemesis.effects import Effect
 from nemesis.vocabulary import effects_of
@@ -129,7 +129,8 @@ class DrivenSchedule:
             text="",
             fault=steps,
             nemesis=Nemesis(first_leader=first_leader),
-            time_limit=max(MIN_TIME_LIMIT, Duration.seconds(math.ceil(length_s) + 1)),
+            time_limit=Duration.seconds(math.ceil(length_s) + 1),
+            from_experiment=True,
             judge=replace(plan.judge, expect=""),
         )
 

@@ -8,11 +8,11 @@ from typing import Final
 from lab.generator.threads import client_reports
 from lab.plans.plan import Plan
 from lab.plans.topology import NAMESRV, Topology, controller_parts, disk_of
-from nemesis.catalogue import FaultSpec, effects_of, without_pattern
+from nemesis.catalogue import FaultSpec, effects_of
 from nemesis.effects import Effect
 from nemesis.fault import FaultError
-from nemesis.reach import check_reach
-from nemesis.targets import MOMENT_WORDS, THAT_NODE, UnknownTargetError, VacantTargetError
+from nemesis.reach import check_reach, has_moment_target
+from nemesis.targets import UnknownTargetError, VacantTargetError
 from nemesis.world import Part, Role, RoleReport
 
 DRAWS: Final = 256
@@ -21,7 +21,6 @@ MEMBER_EFFECTS: Final = (Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER, Effect.LOSES
 """The effects after which a group may have other members."""
 RESTART_EFFECTS: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.FAILS_DISK, Effect.CORRUPTS_STORE)
 """The effects after which a node may have been started again."""
-_MOMENT_TARGET: Final = re.compile(rf"(?<!when=)(?<!by=)\b({'|'.join((*MOMENT_WORDS, THAT_NODE))})\b")
 
 
 def why_unreachable(spec: FaultSpec, plan: Plan, topology: Topology) -> str:
@@ -31,7 +30,7 @@ def why_unreachable(spec: FaultSpec, plan: Plan, topology: Topology) -> str:
         return f"add takes a broker group: {', '.join(groups)}"
     if not topology.namesrvs and "namesrv" in spec.asked.split(",")[0]:  # `fault_refusal` reports it
         return ""
-    if _MOMENT_TARGET.search(without_pattern(spec.asked)):  # the moment chooses a node
+    if has_moment_target(spec.asked):  # the moment chooses a node
         return ""
     texts = [*(step.kind for step in plan.fault), *plan.nemesis.faults]
     members_change = sum(effects_of(text).has(*MEMBER_EFFECTS) for text in texts) > spec.effects.has(*MEMBER_EFFECTS)

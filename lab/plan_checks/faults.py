@@ -53,6 +53,9 @@ def impossible_faults(plan: Plan) -> Iterator[Mistake]:
             yield Mistake(mistake, (*place, "at"), (("time_limit",),))
         key = "target" if plan.fault[number].target else "kind"
         yield from _impossible(turns[0].spec, (*place, "kind"), (*place, key), plan, topology)
+    for number, text in enumerate(plan.cluster.prepare_for):
+        place = ("cluster", "prepare_for", number)
+        yield from _impossible(text, place, place, plan, topology)
     drawn_specs = None if plan.seed is None or drawn is None else {fault.spec for fault in drawn}
     for number, word in enumerate(plan.nemesis.faults):
         place = ("nemesis", "faults", number)
@@ -66,6 +69,11 @@ def impossible_faults(plan: Plan) -> Iterator[Mistake]:
             continue
         if drawn_specs is None or first.spec in drawn_specs:  # a fault that this seed does not draw has no effect
             yield from _impossible(first.spec, place, place, plan, topology)
+
+
+def fault_mistakes(text: str, plan: Plan) -> Iterator[Mistake]:
+    """Yield the mistakes of one of the plan's faults, apart from those of its times."""
+    return _impossible(text, (), (), plan, topology_of(plan))
 
 
 def _drawn(plan: Plan) -> list[FaultPlan] | None:

@@ -51,6 +51,8 @@ class RunOptions:
     monitor_alarm: str | None = None
     simulated: bool = False
     file_moments: bool = False
+    disk: str | None = None
+    prepare_for: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         """Let ``--set cluster.mode=dledger`` mean ``--mode dledger``, and likewise for the system and its version."""
@@ -87,6 +89,8 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
         ("cluster", "proxies", options.proxies),
         ("cluster", "lever", options.lever),
         ("cluster", "file_moments", options.file_moments or None),
+        ("cluster", "disk", options.disk),
+        ("cluster", "prepare_for", list(options.prepare_for) or None),
         ("load", "client", options.client),
         ("load", "client_version", options.client_version),
         ("load", "route_poll", options.route_poll),

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from lab.generator.faults import wanted_and_possible
 from lab.plan_checks.transactions import transaction_mistakes
+from lab.plans.duration import Duration
 from lab.plans.mistakes import SYSTEM, Mistake
 from lab.plans.plan import NOISE, PLAN_NAME, Plan
 from lab.plans.plan_keys import plan_keys
@@ -94,8 +95,9 @@ def wrong_times(plan: Plan) -> Iterator[Mistake]:
         if key.least is None:
             continue
         value = getattr(getattr(plan, key.table) if key.table else plan, key.name)
-        if value is not None and (value < key.least or (key.most is not None and key.most < value)):
-            bounds = f"from {key.least.words} to {key.most.words}" if key.most else f"{key.least.words} or more"
+        least = Duration.seconds(1) if plan.from_experiment and key.path == "time_limit" else key.least
+        if value is not None and (value < least or (key.most is not None and key.most < value)):
+            bounds = f"from {least.words} to {key.most.words}" if key.most else f"{least.words} or more"
             yield Mistake(f"{key.path} = {value}: {bounds}", (*filter(None, (key.table,)), key.name))
     if plan.load.operation_timeout.ns <= 0:
         yield Mistake("load.operation_timeout must be more than 0", ("load", "operation_timeout"))
@@ -156,13 +158,15 @@ def refused_names(plan: Plan) -> Iterator[Mistake]:
     """Yield mistakes about names of topics and consumer groups that brokers and clients would refuse only after the
     cluster has started."""
     punctuation = product_of(plan).topic_punctuation
-    for key, name in (("topic", plan.load.topic), ("group", plan.load.group)):
-        allowed = punctuation if key == "topic" else GROUP_PUNCTUATION
+    names = [("load", "topic", plan.load.topic), ("load", "group", plan.load.group)]
+    names += (("cluster", "topics", topic) for topic in plan.cluster.topics)
+    for table, key, name in names:
+        allowed = GROUP_PUNCTUATION if key == "group" else punctuation
         if not re.fullmatch(rf"[a-zA-Z0-9{re.escape(allowed)}]{{1,127}}", name):
             taker = "RocketMQ" if allowed == GROUP_PUNCTUATION else "the lab"
             characters = f"{' '.join(allowed[:-1])} and {allowed[-1]}"
-            mistake = f"load.{key} = {name!r}: {taker} takes 1 to 127 letters, digits, {characters} only"
-            yield Mistake(mistake, ("load", key))
+            mistake = f"{table}.{key} = {name!r}: {taker} takes 1 to 127 letters, digits, {characters} only"
+            yield Mistake(mistake, (table, key))
 
 
 def wrong_webhook(plan: Plan) -> Iterator[Mistake]:

@@ -187,6 +187,9 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     topic_on_slaves: Annotated[
         bool, key_doc("load waits until slaves have the topic; the lab creates it on Apache's", False)
     ] = True
+    topics: Annotated[
+        tuple[str, ...], key_doc("further topics, for commands and programs; the load does not use them", ["audit"])
+    ] = ()
     more_topics: Annotated[
         int, Meta(ge=0, le=5_000), key_doc("additional topics without messages, which only add metadata", 2000)
     ] = 0
@@ -233,6 +236,10 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             True,
         ),
     ] = False
+    prepare_for: Annotated[
+        tuple[str, ...],
+        key_doc("faults that an experiment may inject; the cluster is set up as if the plan had them", ["power:all"]),
+    ] = ()
     ephemeral: Annotated[
         dict[str, Annotated[int, Meta(ge=0, le=64)]],
         key_doc(
@@ -505,6 +512,14 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         Duration,
         key_doc("how long the load lasts, without start and drain", "60s", least=MIN_TIME_LIMIT, most=MAX_TIME_LIMIT),
     ] = Duration.seconds(30)
+    from_experiment: Annotated[
+        bool,
+        key_doc(
+            "the plan repeats an experiment: its time limit may be below 10s, and its load goes on until sends succeed "
+            "after the last healing",
+            True,
+        ),
+    ] = False
     simulated: Annotated[
         bool, key_doc("run in one process and in virtual time, without namespaces (docs/simulation.md)", True)
     ] = False
@@ -559,7 +574,7 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     @property
     def is_open_ended(self) -> bool:
         """Whether the times of the faults depend on the cluster, so that the load waits for the last one."""
-        are_chained = any(step.after or step.during for step in self.fault)
+        are_chained = self.from_experiment or any(step.after or step.during for step in self.fault)
         return self.nemesis.adaptive or self.awaits_service or self.aging.is_wanted or are_chained
 
     @property

@@ -12,6 +12,7 @@ from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.synonyms import nearest as nearest
 from lab.plans.toml_reader import read_source
 
+_RARE_KEYS: Final = ("services", "masked_settings", "topics", "prepare_for")  # of [cluster]; written only if set
 _ROCKETMQ_KEYS: Final = ("namesrvs", "topic_on_slaves", "promote_as", "promote_by", "returns")
 
 
@@ -59,7 +60,8 @@ def write_plan(plan: Plan) -> str:
     if plan.cluster.has_system_file:
         defaults = plan_tables(Plan())["cluster"]
         tables["cluster"] |= {key: None for key in _ROCKETMQ_KEYS if tables["cluster"][key] == defaults[key]}
-    tables["cluster"] |= {key: tables["cluster"][key] or None for key in ("services", "masked_settings")}
+    tables["cluster"] |= {key: tables["cluster"][key] or None for key in _RARE_KEYS}
+    tables["from_experiment"] = plan.from_experiment or None
     return tables_text(tables if plan.aging != Plan().aging else tables | {"aging": None})
 
 

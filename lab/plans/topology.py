@@ -1,6 +1,7 @@
 """The nodes and hosts of a plan, by name. Each node has a host of its own, with the same name. Pure."""
 
 import contextlib
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from string import ascii_lowercase
@@ -215,10 +216,16 @@ def _numbered(role: str, count: int) -> tuple[str, ...]:
     return tuple(f"{role}-{number + 1}" for number in range(count))
 
 
+def _listed_faults(plan: Plan) -> list[str]:
+    """Return the faults that the cluster is set up for: the plan's steps, and those that an experiment may add."""
+    steps = Counter(map(spec_of, plan.fault))
+    return list((steps | Counter(plan.cluster.prepare_for)).elements())
+
+
 def groups_of_faults(plan: Plan, *effects: Effect) -> tuple[str, ...]:
     """Return the groups of brokers that the plan's own faults with one of these effects name."""
     names: list[str] = []
-    for text in (text for text in map(spec_of, plan.fault) if effects_of(text).has(*effects)):
+    for text in (text for text in _listed_faults(plan) if effects_of(text).has(*effects)):
         with contextlib.suppress(CatalogueError):  # the check of that fault reports it
             names += parse(text).names
     return tuple(dict.fromkeys(names))
@@ -266,7 +273,7 @@ def site_latencies(plan: Plan, topology: Topology) -> dict[tuple[str, str], floa
 
 def _faults(plan: Plan, *members: Effect | Need) -> tuple[int, int]:
     """How many faults with one of these effects or needs the plan lists, and how many it may draw from."""
-    listed = sum(effects_of(spec_of(step)).has(*members) for step in plan.fault)
+    listed = sum(effects_of(text).has(*members) for text in _listed_faults(plan))
     return listed, sum(effects_of(text).has(*members) for text in plan.nemesis.faults)
 
 

@@ -6,13 +6,13 @@ each acknowledged key becomes a send that takes no time, and whose queue is its 
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
 from checkers.drain_rules import DrainRule
 from checkers.history.event import SEND_OK
 from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING, with_declared
-from checkers.programs.observations import EVENTS, Observation
+from checkers.programs.observations import EVENTS, MissingKeys, Observation
 from checkers.programs.recording import event_value
 from checkers.programs.result import ProgramFinding
 from lab.recording.event import LAB, Event, event
@@ -106,6 +106,22 @@ def application_meta(
         "started": dict(started),
     }
     return event(0, LAB, "info", "meta", with_declared(value))
+
+
+def with_proven_losses(readings: Iterable[Reading], losses: Iterable[MissingKeys]) -> list[Reading]:
+    """Return the last reading of each topic, in which the keys of all ``losses`` are missing. That reading may have
+    looked for other keys, or have found a message that was sent again after its loss."""
+    last_readings = {reading.topic: reading for reading in readings}
+    for loss in losses:
+        reading = last_readings.get(loss.topic) or Reading(loss.topic, loss.t_ns, loss.t_ns, {})
+        lost = set(loss.keys)
+        found: dict[str, Mapping[str, Sequence[tuple[str, int]]]] = {}
+        for text, keys in reading.found.items():
+            found[text] = {key: () if key in lost else places for key, places in keys.items()}
+        for key in loss.keys:
+            found.setdefault(key, {key: ()})
+        last_readings[loss.topic] = replace(reading, found=found)
+    return list(last_readings.values())
 
 
 def application_events(

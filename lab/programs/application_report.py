@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.programs.faults import FaultTimes
-from checkers.programs.observations import GroupState, Habits, KillAtWork, Observation, Pending, Start
+from checkers.programs.observations import GroupState, Habits, KillAtWork, MissingKeys, Observation, Pending, Start
 from checkers.programs.recording import Recording, fault_observation
 from checkers.programs.result import ProgramFinding
 from checkers.safe_files import replace_file
@@ -30,6 +30,7 @@ from lab.programs.application_history import (
     handling_event,
     observation_events,
     with_other_client,
+    with_proven_losses,
 )
 from lab.programs.fault_names import AT_KILL, AT_RESTART
 from lab.programs.program import Program
@@ -60,6 +61,7 @@ class ApplicationRecording:
         self.readings: list[Reading] = []
         self.notes: list[Observation | ProgramFinding | Handling] = []
         self.sent_ns: dict[str, int] = {}  # when the messages of the test's own producers were acknowledged
+        self.sent_by_topic: dict[str, set[str]] = {}  # the same texts
         claims = start.meta["claims"]
         self.recovery_s: float = claims.get("recovery_s", 0.0)
         self.redelivery_s: float = (claims.get("consumer_timer") or {}).get("seconds", 0.0)
@@ -73,6 +75,16 @@ class ApplicationRecording:
         if changed := ", ".join(f"{key}={shlex.quote(value)}" for key, value in settings.items()):
             self.caveats = [*self.caveats, f"The servers differ from their vendor's defaults: {changed}."]
         self._cluster_meta: Mapping[str, Any] = {**start.meta, "claims": {**claims, "caveats": self.caveats}}
+
+    def note_sent(self, topic: str, texts: Sequence[str]) -> None:
+        """Record that a message of the test's own producer was acknowledged. ``texts`` are its keys, id and body."""
+        self.sent_by_topic.setdefault(topic, set()).update(texts)
+        for text in texts:
+            self.sent_ns.setdefault(text, time.monotonic_ns())
+
+    def proven_losses(self) -> list[MissingKeys]:
+        """Return what the test's calls of `lost` have found missing."""
+        return [note for note in self.notes if isinstance(note, MissingKeys)]
 
     def so_far(self) -> Recording:
         """Return what has been observed until now, in the form that the checkers judge. Its times are of the monotonic
@@ -161,8 +173,9 @@ class ApplicationRecording:
             cluster_meta = with_other_client(cluster_meta, self.guide, habits)
         name, command = test_and_command()
         meta = application_meta(cluster_meta, name, {**started(self.start_ns), "command": command}, names)
+        readings = with_proven_losses(self.readings, self.proven_losses())
         events = application_events(
-            [*acknowledgements, *sent_by_test], self.readings, names, topic, self.start_ns, time.monotonic_ns()
+            [*acknowledgements, *sent_by_test], readings, names, topic, self.start_ns, time.monotonic_ns()
         )
         self._write_observations(folder)
         _write_journal(folder, SENDS, [meta, *events])

@@ -70,7 +70,8 @@ class Messages:
 
     ``handled`` returns the keys that consumers have handled. ``standstill`` takes the name of a program, and says why
     it is not shown to go on after a fault, or returns an empty string. ``habits`` takes a topic, and returns what the
-    programs' connections show about it.
+    programs' connections show about it. ``sent`` takes a topic, and returns the keys, ids and bodies that the test's
+    own producer has sent there.
     """
 
     def __init__(
@@ -84,11 +85,13 @@ class Messages:
         handled: Callable[[], Collection[str]] = frozenset,
         standstill: Callable[[str], str] = lambda program: "",
         habits: Callable[[str], Mapping[str, Sequence[str]]] = lambda topic: {},
+        sent: Callable[[str], Collection[str]] = lambda topic: (),
     ) -> None:
         self._key = compiled("key", key)
         self._handled = handled
         self._standstill = standstill
         self._habits = habits
+        self._sent = sent
         self._last = MessagesByKey(topic, (), None)
         self.is_never_complete = False
         """Whether the last call of `lost` has found that no read can show all messages that the topic has had."""
@@ -158,7 +161,7 @@ class Messages:
             if final:
                 unseen = f"{len(missing)} of {count} keys ({missing[0]}, …) were not found in {self.topic}"
                 raise UnprovenError(f"{unseen}, and need not be lost: {final}. {WITH_CONSUMERS}")
-            if doubt_text := self._elsewhere(missing, acknowledged) or stored.doubt_text(missing, count):
+            if doubt_text := self._doubt_about_loss(stored, missing, acknowledged, count):
                 raise UnprovenError(doubt_text)
         elif incomplete:
             raise UnprovenError(
@@ -272,7 +275,8 @@ class Messages:
     def _read_once(self, topic: str, *, whole: bool) -> tuple[MessagesByKey, TopicRead]:
         """No caller repeats a read that can never be complete, so that one waits here for a cluster that recovers."""
         deadline = time.monotonic() + READ_S
-        while (answer := self._ask(ReadTopic(topic, whole=whole))).final and answer.is_recovering:
+        request = ReadTopic(topic, whole=whole, without_load=topic != self.topic)
+        while (answer := self._ask(request)).final and answer.is_recovering:
             if time.monotonic() >= deadline:
                 break
             time.sleep(POLL_S)
@@ -291,6 +295,16 @@ class Messages:
         if answer.missing and not answer.doubts:
             return True
         raise UnprovenError(f"the read of {self.topic} is not proven complete: {'; '.join(reasons)}")
+
+    def _doubt_about_loss(
+        self, stored: MessagesByKey, missing: Sequence[str], acknowledged: Collection[str], count: int
+    ) -> str:
+        """Say why the missing keys may be in another topic, or in another part of the messages. Empty if they cannot,
+        as when the test's own producer has sent them to this topic."""
+        sent = self._sent(self.topic)
+        if self._key is None and all(key in sent for key in missing):
+            return ""
+        return self._elsewhere(missing, acknowledged) or stored.doubt_text(missing, count)
 
     def _elsewhere(self, missing: Sequence[str], acknowledged: Collection[str]) -> str:
         """Say that the missing keys are in another topic, or may have been: then they are not lost. Empty otherwise.

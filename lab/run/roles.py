@@ -32,6 +32,7 @@ class Roles:
         self.topic = cluster.plan.load.topic  # the one whose leaders count
         self.progress = ReplicaProgress()
         self.left: list[str] = []  # nodes that were removed from their group and not added again
+        self.unplanned_faults: set[str] = set()  # those that an experiment has asked for
         self.unused_groups = set(groups_of_faults(cluster.plan, Effect.ADDS_GROUP))  # not added yet, or removed
         self.client_state: Callable[[str], NodeState] = lambda host: NodeState.RUNNING
         self.client_received: Callable[[str], int] = lambda host: 0
@@ -201,7 +202,9 @@ class Roles:
         """Return whether a fault may have such a target. A question that none needs would only delay each of them."""
         plan = self._cluster.plan
         faults = [*(f"{step.kind}:{step.target}" for step in plan.fault), *plan.nemesis.faults]
-        return not (faults or plan.nemesis.adaptive) or re.search(pattern, str(faults)) is not None
+        if not (faults or plan.nemesis.adaptive):
+            return True
+        return any(re.search(pattern, fault) for fault in (*faults, *self.unplanned_faults))
 
     def _parts(self, node: str) -> tuple[Part, ...]:
         """Return what a node has last said of each group that it belongs to. Without leaders any broker takes

@@ -4,18 +4,26 @@ from collections.abc import Callable
 from itertools import chain
 
 from checkers.facts.group_changes import LATE_GROUPS
+from lab.errors import SetupError
 from lab.run.lab_journal import LabJournal
+from lab.run.masters import Masters
 from lab.run.run_recording import RunRecording
 from lab.run.testcluster import TestCluster
 from lab.show import Show
+from nemesis.world import LeverError
 
 
 async def start_nodes(
     cluster: TestCluster, recording: RunRecording, on_started: Callable[[], None] = lambda: None
 ) -> None:
-    """Start all nodes, call ``on_started``, and return when the cluster serves its topic. Raises SetupError."""
+    """Start all nodes, call ``on_started``, and return when the cluster serves its topics. Raises SetupError."""
     recording.follow_nodes()
     await cluster.open(on_started)
+    if further_topics := [topic for topic in cluster.plan.cluster.topics if topic != cluster.plan.load.topic]:
+        try:
+            await Masters(cluster).create_topics(further_topics)
+        except LeverError as error:
+            raise SetupError(str(error)) from None
 
 
 def record_missing_kernel_settings(cluster: TestCluster, record: LabJournal, show: Show) -> None:

@@ -301,6 +301,10 @@ class Rolling(PlanMaking, Servers, Protocol):
 class BackgroundClusters(Modes, Protocol):
     """What differs in a cluster for a user's own programs (`lab.cluster_server`)."""
 
+    reuses_queue_offsets: bool = False
+    """Whether a topic that is deleted and created again counts from 0, while the brokers' logs keep its old messages.
+    The replicas of such a topic cannot be judged."""
+
     def background_mode(self, setting_keys: Collection[str]) -> str | None:
         """Return the mode of a test's cluster that names none; None leaves it to the defaults of a plan."""
         return mode_chosen_by(self.modes(), setting_keys) or None

@@ -22,6 +22,14 @@ class Begin:
     guarantees: dict[str, Guarantee]
     is_load_stopped: bool = False  # for a worker that is started again during the drain
     is_idle: bool = False
+    expected_faults: tuple[str, ...] = ()  # see `ExpectFault`; for a worker that is started again
+
+
+@dataclass(frozen=True, slots=True)
+class ExpectFault:
+    """Behave from now on as if the plan had this fault, which an experiment is about to inject."""
+
+    spec: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,6 +195,7 @@ class Crashed:
 Command = (
     JoinGroup
     | Begin
+    | ExpectFault
     | SetIdle
     | Guarantees
     | StopLoad

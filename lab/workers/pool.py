@@ -23,6 +23,7 @@ from lab.workers.messages import (
     Begin,
     Command,
     Crashed,
+    ExpectFault,
     Guarantees,
     Ping,
     Progress,
@@ -129,6 +130,8 @@ class WorkerPool:
             self._begin = replace(self._begin, is_load_stopped=True)
         elif self._begin is not None and isinstance(command, SetIdle):
             self._begin = replace(self._begin, is_idle=command.is_idle)
+        elif self._begin is not None and isinstance(command, ExpectFault):
+            self._begin = replace(self._begin, expected_faults=(*self._begin.expected_faults, command.spec))
         for host in hosts or self._pipes:
             if host in self._killed or host in self._starting:
                 continue

@@ -31,6 +31,7 @@ from lab.workers.messages import (
     Crashed,
     Drained,
     DrainQueues,
+    ExpectFault,
     Guarantees,
     Joined,
     JoinGroup,
@@ -53,6 +54,7 @@ from lab.workloads.client_process import ClientProcess, Tally, WorkerContext
 from lab.workloads.clients import ClientsFactory, Clocks, GroupConsumer, Host
 from lab.workloads.draining import drain_queue, place_sentinel
 from lab.workloads.load_clock import LoadClock
+from nemesis.catalogue import parse
 from nemesis.effects import Effect
 
 PR_SET_PDEATHSIG: Final = 1
@@ -204,11 +206,9 @@ class Worker:
                 self._start_consumers(Clocks(self._load_clock, self._consume_clock, 0))
                 self._spawn(self._await_consumers(command.timeout_s))
             case Begin():
-                self._context.guarantees = dict(command.guarantees)
-                self._begin(command.begin_ns)
-                self._load_clock.is_idle = command.is_idle
-                if command.is_load_stopped:
-                    self._load_clock.stopped.set()
+                self._handle_begin(command)
+            case ExpectFault():
+                self._expect_faults(command.spec)
             case SetIdle():
                 self._load_clock.is_idle = command.is_idle
             case Guarantees():
@@ -247,6 +247,21 @@ class Worker:
             refusal = storage_refusal(error, self._spec.folder.path) if isinstance(error, OSError) else None
             error_text = str(refusal) if refusal is not None else f"{type(error).__name__}: {error}"
             self._send(Crashed(self._spec.host, error_text, machine=refusal is not None))
+
+    def _handle_begin(self, command: Begin) -> None:
+        self._context.guarantees = dict(command.guarantees)
+        self._begin(command.begin_ns)
+        self._load_clock.is_idle = command.is_idle
+        if command.is_load_stopped:
+            self._load_clock.stopped.set()
+        self._expect_faults(*command.expected_faults)
+
+    def _expect_faults(self, *specs: str) -> None:
+        for fault in map(parse, specs):
+            if fault.effects.has(Effect.FREEZES_PROCESS):
+                self._load_clock.when_late = self.receive
+            if fault.effects.has(Effect.ADDS_GROUP, Effect.REMOVES_GROUP):
+                self._clients.follow_routes(fault.names)
 
     def _begin(self, begin_ns: int) -> None:
         self._load_clock = LoadClock(begin_ns, self._spec.clock)

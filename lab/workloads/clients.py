@@ -68,6 +68,9 @@ class Clients(ABC):
     async def close(self) -> None:  # noqa: B027
         """End what `start` has started."""
 
+    def follow_routes(self, groups: tuple[str, ...]) -> None:  # noqa: B027 - most systems have no routes
+        """From now on use the queues of these groups of brokers only while the routes list them."""
+
     @abstractmethod
     def process(self, thread: Thread) -> ClientProcess:
         """Return a new process for a thread."""

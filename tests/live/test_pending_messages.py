@@ -10,11 +10,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from lab.cluster_server.masters import Masters
 from lab.commands.run_and_judge import tables_of
 from lab.plan_checks.checked_plan import check_tables
 from lab.plan_checks.options import RunOptions
 from lab.recording.rundir import RunDir
+from lab.run.masters import Masters
 from lab.run.testcluster import TestCluster
 from lab.systems.interface.contract import TopicUnreadError
 from nodes.client.client import Client

@@ -141,7 +141,8 @@ CHECKER: Final = Checker(
     runs="in runs with your own programs",
     applies=has_programs,
     findings={
-        "lost": "Beside the lab's own load: a topic lacks keys that programs have acknowledged.",
+        "lost": "Beside the lab's own load: a topic lacks keys that programs have acknowledged, or that a test has "
+        "passed to `lost()`.",
         "never-handled": "Consumers went on with later messages, and never handled these.",
         "still-pending": "Undecided: messages were not handled, and the brokers may still deliver them.",
         "standby-consumer": "Note: a consumer has handled nothing since its start, and the others every key.",

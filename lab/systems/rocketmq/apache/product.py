@@ -60,6 +60,7 @@ class ApacheRocketMQ(RocketMQProduct):
 
     usual_routing = AS_JAVA
     has_costly_start = True
+    reuses_queue_offsets = True
     start_note = ARCHIVED_START
     timer_slack = Duration.seconds(0.04)
     """The threads of an idle broker wake up 1,600 times a second, and one of them every millisecond."""

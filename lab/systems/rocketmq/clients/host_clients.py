@@ -56,6 +56,10 @@ class OwnClients(Clients):
         changing = groups_of_faults(host.context.plan, Effect.ADDS_GROUP, Effect.REMOVES_GROUP)
         super().__init__(dataclasses.replace(host, context=RocketMQContext(**shared, changing_groups=changing)))
 
+    def follow_routes(self, groups: tuple[str, ...]) -> None:
+        """See `Clients`."""
+        self.context.changing_groups += groups
+
     def process(self, thread: Thread) -> RocketMQProcess:
         """See `Clients`."""
         if thread.kind is Kind.SEND and self.context.plan.load.routing != PINNED:

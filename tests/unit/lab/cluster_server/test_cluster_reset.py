@@ -1,6 +1,7 @@
 """A cluster is emptied for the next test as soon as all of its groups have a master."""
 
 import asyncio
+import contextlib
 import time
 from types import SimpleNamespace
 from unittest import mock
@@ -10,7 +11,8 @@ import pytest
 from lab.cluster_server import cluster_reset
 from lab.cluster_server.cluster import Cluster
 from lab.cluster_server.cluster_reset import ClusterReset
-from lab.errors import LabError
+from lab.errors import LabError, PlanError
+from lab.plans.planfile import build_plan
 from nemesis.world import LeverError, NodeState
 
 
@@ -21,7 +23,10 @@ def emptied(leaders, state=NodeState.RUNNING):
     system = SimpleNamespace(abilities=SimpleNamespace(emptying=emptying), declaration=SimpleNamespace(poll_s=0))
     supervisor = SimpleNamespace(state=lambda node: state if node == "a" else NodeState.ABSENT)
     topology = SimpleNamespace(nodes=["a", "spare"])
-    reset = ClusterReset(SimpleNamespace(system=system, supervisor=supervisor, topology=topology, clock=time), masters)
+    roles = SimpleNamespace(unused_groups=set())
+    reset = ClusterReset(
+        SimpleNamespace(system=system, roles=roles, supervisor=supervisor, topology=topology, clock=time), masters
+    )
     asyncio.run(reset.remember())
     asyncio.run(reset.empty({"orders"}, ["orders"]))
     return emptying.delete_topics.call_args_list
@@ -46,3 +51,15 @@ def test_a_reset_says_why_the_cluster_gets_new_nodes(capsys):
     cluster = mock.Mock(heal=mock.Mock(side_effect=LabError("a does not run")))
     assert not Cluster._restore(cluster)
     assert "so it gets new nodes: a does not run" in "".join(capsys.readouterr())
+
+
+@pytest.mark.parametrize("has_program", [False, True])
+def test_no_load_runs_on_brokers_whose_logs_have_the_offsets_of_an_earlier_test(has_program):
+    cluster = mock.Mock(plan=build_plan({"cluster": {"system": "rocketmq"}}, "plan"), _followed="")
+    cluster.recording = SimpleNamespace(programs=["shop"] * has_program, faults=[])
+    cluster._experiment = mock.Mock(has_used_up_cluster=False, reads_logs=False)
+    cluster._own_clients.are_in_use = False
+    cluster._replace_reused_nodes = lambda: Cluster._replace_reused_nodes(cluster)
+    with pytest.raises(PlanError, match="fresh=True") if has_program else contextlib.nullcontext():
+        Cluster.load(cluster)
+    assert [name for name, *_ in cluster.mock_calls] == ([] if has_program else ["close", "_open", "_experiment.load"])

@@ -1,8 +1,11 @@
 """A run that a person or a program drives is judged like one of a plan, and leaves a plan that repeats it."""
 
+from unittest import mock
+
 import pytest
 
 from checkers.verdict import Validity
+from lab.cluster_server.stored_topics import read_topic
 from lab.commands.run_and_judge import tables_to_replay
 from lab.errors import PlanError, SetupError
 from lab.finished_runs.settings import stored_plan
@@ -11,6 +14,7 @@ from lab.generator.driven_schedule import ORDER_MARGIN_NS, DrivenSchedule
 from lab.generator.faults import fault_schedule
 from lab.plans.duration import Duration
 from lab.plans.plan import FaultStep, Plan
+from lab.plans.planfile import plan_tables
 from lab.recording.rundir import RunDir
 from lab.run.load_phase import LoadPhase
 from tests.driven import driven_cluster
@@ -160,9 +164,60 @@ def test_a_fault_from_idle_time_meets_enough_sends_of_the_resumed_load(tmp_path)
         assert cluster.do("sends")["acknowledged"] - before >= 20
 
 
-def test_arming_a_fault_that_has_failed_at_once_says_so(tmp_path):
+def test_arming_a_fault_that_has_failed_at_once_says_so(tmp_path, monkeypatch):
+    monkeypatch.setattr("nemesis.process.Kill.inject", mock.AsyncMock(side_effect=OSError("a broken lever")))
     with driven_cluster(SMALL, tmp_path) as cluster:
-        assert cluster.do("arm", fault="idle")["proven"] is False  # there is no load to stop
+        assert cluster.do("arm", fault="kill:leader")["proven"] is False
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("tables", [SMALL, pair("SYNC_MASTER")], ids=["dledger", "pair"])
+def test_an_emptied_cluster_has_the_verdict_of_a_new_one(tmp_path, tables):
+    topic = Plan().load.topic
+    with driven_cluster(tables, tmp_path) as cluster:
+        cluster.do("remember")
+        cluster.do("topics", names=["bills"])
+        cluster.send(topic, b"a book")
+        cluster.send("bills", b"its price")
+        cluster.do("hurt", fault="kill:leader")
+        cluster.do("heal")
+        cluster.do("empty", names=[topic])
+        cluster.do("record")
+        cluster.do("load")
+        cluster.do("hurt", fault="kill:follower")
+        cluster.do("heal")
+        verdict = cluster.judge()
+    assert verdict.valid, verdict.why
+
+
+@pytest.mark.slow
+def test_a_replay_has_all_topics_and_the_length_of_a_short_experiment(tmp_path):
+    with driven_cluster(SMALL, tmp_path) as cluster:
+        cluster.do("topics", names=["audit"])
+        cluster.do("load", rate=100)
+        cluster.do("hurt", fault="pause:follower")
+        cluster.do("heal")
+        cluster.judge()
+    plan = stored_plan(cluster.folder)
+    assert plan.time_limit < Duration.seconds(8)
+    assert simulate(plan, tmp_path).verdict.valid
+    with driven_cluster(plan_tables(plan) | {"simulated": False}, tmp_path) as again:
+        assert "audit" in again.do("other-topics", topic=plan.load.topic)["names"]
+
+
+@pytest.mark.slow
+def test_neither_the_stopped_load_nor_its_messages_disturb_the_search_for_keys(tmp_path, monkeypatch):
+    topic = Plan().load.topic
+    reading = mock.AsyncMock(wraps=read_topic)
+    monkeypatch.setattr("lab.cluster_server.known_topics.read_topic", reading)
+    with driven_cluster(SMALL, tmp_path) as cluster:
+        cluster.do("load")
+        cluster.do("stop-load")
+        cluster.send(topic, b"1")
+        cluster.do("hurt", fault="kill:follower")
+        assert len(cluster.do("read", topic=topic, without_load=True)["messages"]) == 1
+    *_, open_faults = reading.call_args.args
+    assert open_faults == ["kill:follower"]
 
 
 def test_a_load_that_could_not_begin_is_not_taken_for_one_that_runs(tmp_path, monkeypatch):

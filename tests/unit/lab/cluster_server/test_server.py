@@ -6,9 +6,11 @@ import os
 import pwd
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
+from lab.cluster_server.fault_refusals import FaultRefusals
 from lab.cluster_server.server import Server, _private_socket
 from lab.control.cluster_requests import GetStatus
 from lab.control.control_socket import ask, newest_cluster
@@ -35,6 +37,7 @@ class FakeCluster:
             declaration=SimpleNamespace(fault_refusal=lambda fault: "", takes_settings_literally=False),
             abilities=Abilities(),
         )
+        self.roles = SimpleNamespace(unplanned_faults=set())
         self.restarts = SimpleNamespace()
         self.waits = asyncio.Event()
         self.busy = False
@@ -61,11 +64,13 @@ class FakeCluster:
         return self.fake.world
 
 
-def test_a_cluster_is_taken_down_while_somebody_breaks_it(tmp_path):
+def test_a_cluster_is_taken_down_while_somebody_breaks_it(tmp_path, monkeypatch):
     """A command that waits for an election is cancelled and answered. Otherwise it would go on to start nodes of the
     stopped cluster."""
     folder = RunDir(tmp_path)
     folder.journals.mkdir()
+
+    monkeypatch.setattr(FaultRefusals, "refuse_impossible", mock.AsyncMock())  # the stand-in has no real plan
 
     async def ask(**command):
         reader, writer = await asyncio.open_unix_connection(folder.socket)

@@ -39,6 +39,7 @@ CASES = [
     ([fault("kill", programs=["shop"])], {}, ["program-observations"]),
     ([fault("add", **{UNKNOWN_OUTCOME: "a node failed"})], {}, ["unconfirmed-steps"]),
     ([noted(EXTENT)], {}, ["extents"]),
+    ([noted("program-missing-keys")], {}, ["missing-keys"]),
     ([noted(HANG)], {}, ["restart-after-hang"]),
     ([noted(VANISHED)], {}, ["vanished-metadata"]),
     ([noted(GROUP_CREATED), fault("kill")], {}, []),

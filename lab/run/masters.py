@@ -1,7 +1,6 @@
-"""Finds the masters of a background cluster, and creates topics on them."""
+"""Finds the masters of a running cluster, and creates topics on them."""
 
 import asyncio
-import time
 from collections.abc import Iterable, Mapping
 from typing import Final
 
@@ -60,7 +59,7 @@ class Masters:
 
     async def create_topics(self, topics: Iterable[str], queues: int | None = None) -> None:
         """Create topics on every master, and wait until every name server knows them. Raises LeverError."""
-        cluster, deadline = self._cluster, time.monotonic() + TOPIC_S
+        cluster, deadline = self._cluster, self._cluster.clock.monotonic() + TOPIC_S
         routes, groups = cluster.system.abilities.routes, cluster.topology.groups
         queues = queues or cluster.plan.load.queues
         for topic in topics:
@@ -83,6 +82,6 @@ class Masters:
         return views is not None and all(view.lacks_topic for view in views.values())
 
     async def _wait(self, deadline: float, complaint: str) -> None:
-        if time.monotonic() >= deadline:
+        if self._cluster.clock.monotonic() >= deadline:
             raise LeverError(f"{complaint} within {TOPIC_S:g} s")
         await asyncio.sleep(POLL_S)
