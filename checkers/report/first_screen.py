@@ -9,6 +9,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final
 
+from checkers.reasons import SentenceKind
 from checkers.summary import Summary, outage_text
 
 CHARS: Final = 460
@@ -70,7 +71,8 @@ def _figures(summary: Summary, affected: str) -> Iterator[tuple[str, str, bool]]
     """Yield the figures that apply to the run."""
     if summary.acknowledged is not None:
         yield f"{summary.acknowledged:,}", "acknowledged", False
-    if summary.lost is not None:
+    is_counted_elsewhere = any(result.finding for result in summary.sentences_of(SentenceKind.RESULT))
+    if summary.lost is not None and not is_counted_elsewhere:  # the headline then has the larger figure
         yield f"{summary.lost:,}", "of them lost", summary.lost > 0
     if summary.lost_undelivered is not None:
         yield f"{summary.lost_undelivered:,}", "of the lost never reached a consumer", summary.lost_undelivered > 0

@@ -124,9 +124,12 @@ def render_screen(
         reasons = [line for sentence in why for line in screen.wrapped(sentence)]
         return "\n\n".join("\n".join(part) for part in (head, reasons, advice, footer) if part)
     defects = texts_of(summary.sentences_of(SentenceKind.KNOWN_DEFECT))
-    why = [sentence for sentence in why if sentence not in defects]
+    # Among the reasons, the causes of a loss would leave no room to say that the cluster is still down.
+    outage = texts_of(summary.sentences_of(SentenceKind.NOT_RECOVERED))[:1] if summary.lost else ()
+    why = [sentence for sentence in why if sentence not in (*defects, *outage)]
     evidence = [*(screen.wrapped(" ".join(defects)) if defects else ()), *_quoted_lines(summary, screen)]
     evidence += _crash_lines(summary, screen)
+    evidence += screen.wrapped(outage[0]) if outage else []
     free = ROWS - PROMPT - sum(screen.rows(part) + 1 for part in (head, evidence, advice, footer) if part) + 1
     table = min(len(verdict.faults), FAULT_ROWS_RESERVED) + 2 if verdict.faults else 0
     causes = min(len({cause.name for cause in summary.causes}), LOSSES_EXPLAINED)

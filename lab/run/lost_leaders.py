@@ -4,13 +4,14 @@ from checkers.facts.lost_leaders import LostLeader, Obstacle
 from lab.plans.topology import Group
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
+from nemesis.world import NodeState
 
 
 def lost_leader(cluster: RunningCluster, roles: Roles, group: Group) -> LostLeader | None:
     """Return why a group cannot get a leader, by the system's claims and the nodes' newest answers; None if it has one
     or may still get one. A healing that brings a destroyed node back changes the answer."""
     replicas = [node for node in (*roles.replicas(group), *group.spares) if node not in roles.left]
-    destroyed = tuple(node for node in roles.destroyed() if node in replicas)
+    destroyed = tuple(node for node in replicas if cluster.supervisor.state(node) is NodeState.DESTROYED)
     members = roles.members(group)
     if not destroyed or any(_may_lead(cluster, roles, group, node) for node in members):
         return None

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from lab.plans.topology import Group, majority
 from lab.run.guarantees import SendGuarantees
+from lab.run.lost_leaders import lost_leader
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
 from lab.systems.interface.contract import Membership, View
@@ -143,7 +144,7 @@ class Members:
         self, node: str, verb: str, call: Call, is_done: IsDone, *, first: str = "", least_s: float = 0.0
     ) -> str:
         """Have the group's leader make the change. If it is deposed meanwhile, the next leader is asked, until
-        `LEADER_S` and ``least_s`` seconds have passed.
+        `LEADER_S` and ``least_s`` seconds have passed, or the group cannot get a leader any more.
 
         A leader that was deposed meanwhile may have made the change. So after a failure the next leader's status is
         checked first, also if the call has used up the time. ``first`` names a node that is asked before all others,
@@ -180,7 +181,7 @@ class Members:
                 refused = str(error)
                 if leader is not None:
                     failed_calls.append(_FailedCall(leader.node, refused))
-                if self._cluster.clock.monotonic() >= deadline:
+                if self._cluster.clock.monotonic() >= deadline or lost_leader(self._cluster, self._roles, group):
                     last_error = error
             await asyncio.sleep(PAUSE_S)
 
