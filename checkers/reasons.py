@@ -39,6 +39,7 @@ class SentenceKind(StrEnum):
     TOPIC_GONE = "topic-gone"
     KNOWN_DEFECT = "known-defect"  # one that the evidence of a loss matches, with its versions and remedy
     NOT_RECOVERED = "not-recovered"  # a group did not serve again after all healings
+    NO_FAULT = "no-fault"
     NO_RISK = "no-risk"  # faults that put no message at risk
     ODD_SETTING = "odd-setting"  # a node runs with another value than the claims assume
     STANDSTILL = "standstill"  # one of the consumers that began with no fault

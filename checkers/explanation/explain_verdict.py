@@ -131,6 +131,7 @@ def explain(
         *result[1:],
         *differences_of(facts.history),
         *(() if valid is Validity.INVALID else riskless_fault_sentences(facts)),
+        Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
         *way_texts(facts, ways),
         *loss_sentences,
         *unhandled.sentences,
@@ -215,6 +216,13 @@ def about_system(meta: Meta) -> dict[str, Any]:
     claimed_by = meta.claims.by
     about = {"simulated": meta.simulated, "system": meta.system, "words": meta.words}
     return about | {"claimed_by": claimed_by, "is_rocketmq": not claimed_by}
+
+
+def _no_fault_text(facts: Facts, valid: Validity) -> str:
+    """Return the limit of a valid verdict over a run of the lab in which nothing was broken."""
+    if valid is not Validity.VALID or facts.windows or not facts.history.meta.started.command:
+        return ""
+    return "No fault was injected, so this run does not show what the cluster survives."
 
 
 def _nobody_read_text(facts: Facts, valid: Validity) -> str:

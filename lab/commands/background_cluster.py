@@ -22,7 +22,7 @@ from lab.control.control_socket import ask, newest_cluster, running_clusters, st
 from lab.control.fault_requests import BeginExec, EndExec, FindTools, Healing, Injection
 from lab.control.request import Request
 from lab.errors import ExitCode, LabError
-from lab.recording.rundir import META
+from lab.recording.rundir import META, RunDir
 
 FaultAnswer = TypeVar("FaultAnswer", Injection, Healing)
 WATCH_EVERY_S: Final = 1.0
@@ -37,8 +37,17 @@ def change_faults(out: Path, request: Request[FaultAnswer]) -> tuple[ExitCode, s
 
 def newest_status(out: Path, *, as_json: bool = False) -> str:
     """Return the status of the newest running cluster."""
-    status = ask(newest_cluster(out), GetStatus())
-    return _json_text(status) if as_json else status_text(status)
+    return _status_among_others(newest_cluster(out), out, as_json=as_json)
+
+
+def _status_among_others(folder: RunDir, out: Path, *, as_json: bool) -> str:
+    """Return the status of a cluster, with the folders of the other clusters in `out` that still run."""
+    status = ask(folder, GetStatus())
+    others = [str(other.path) for other in running_clusters(out) if other.path != folder.path]
+    if as_json:
+        return json.dumps(msgspec.to_builtins(status) | {"other_clusters": others})
+    notes = [f"also up: {other} (commands reach only the newest cluster)" for other in others]
+    return "\n".join([status_text(status), *notes])
 
 
 def stop_newest(out: Path, *, as_json: bool = False) -> str:
@@ -56,12 +65,11 @@ def watched_statuses(out: Path, *, as_json: bool = False) -> Iterator[str]:
     folder, shown = newest_cluster(out), ""
     while True:
         try:
-            answer = ask(folder, GetStatus())
+            text = _status_among_others(folder, out, as_json=as_json)
         except LabError:
             if folder.path in {running.path for running in running_clusters(out)}:
                 raise
             return
-        text = _json_text(answer) if as_json else status_text(answer)
         if text != shown:
             yield text
         shown = text

@@ -97,6 +97,8 @@ def require_run(name: str, runs: Path) -> RunDir:
     if path.is_dir():
         raise PlanError(f"{path} is not a run: it has neither plan nor history nor verdict")
     names = {run_name for run in run_folders(runs) for run_name in (run.name, run.name.partition("/")[0])}
+    if not names and any(RunDir(cluster).socket.exists() for cluster in _folders(runs / UP)):
+        raise PlanError(f"no run in {runs} has ended yet; after `lab up --load`, `lab down` judges the cluster")
     if not names:
         raise PlanError(f"there are no runs in {runs}; `lab run demo` creates one")
     if name == PREVIOUS:

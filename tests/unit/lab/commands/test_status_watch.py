@@ -1,5 +1,7 @@
 """`lab status --watch` shows each change once, marks isolated nodes, and ends with its cluster."""
 
+import json
+
 import pytest
 
 from lab.commands import background_cluster
@@ -28,3 +30,12 @@ def test_changes_are_shown_until_the_cluster_does_not_answer(tmp_path, monkeypat
     assert ["(cut off)" in next(statuses) for _ in range(2)] == [False, True]
     with pytest.raises(StopIteration if has_ended else SetupError):
         next(statuses)
+
+
+def test_the_status_names_the_other_running_clusters(tmp_path, monkeypatch):
+    older = tmp_path / "older"
+    monkeypatch.setattr(background_cluster, "ask", typed_ask(lambda folder, command: STATUS))
+    monkeypatch.setattr(background_cluster, "newest_cluster", RunDir)
+    monkeypatch.setattr(background_cluster, "running_clusters", lambda out: [RunDir(out), RunDir(older)])
+    assert str(older) in background_cluster.newest_status(tmp_path)
+    assert json.loads(background_cluster.newest_status(tmp_path, as_json=True))["other_clusters"] == [str(older)]
