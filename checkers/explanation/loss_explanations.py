@@ -62,6 +62,7 @@ from checkers.explanation.returned_replicas import explain_by_follower_ahead, ex
 from checkers.explanation.stale_leaders import stale_leader
 from checkers.explanation.transaction_explanations import advice_for_transactions, has_only_delays
 from checkers.explanation.unsynced_followers import disk_and_power, successor_lost_power
+from checkers.explanation.weakened_settings import setting_changed
 from checkers.explanation.window_losses import acknowledged_early
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
@@ -565,6 +566,7 @@ CAUSES: Final[tuple[Callable[[Facts, Loss, GroupMeta], LossExplanation | None], 
     evicted,
     discarded_while_idle,
     past_the_index,
+    setting_changed,
     acknowledged_early,
     died_in_memory,
     power_lost,

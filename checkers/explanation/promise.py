@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 
+from checkers.facts.changed_settings import changed_settings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.weaker_promises import weaker_promises
@@ -15,6 +16,15 @@ from checkers.text.formatting import joined
 def weakest_promise_text(facts: Facts) -> str:
     """Return the weakest promise that was in force. If a step weakened it, the text says since when, how to avoid
     that, and what held before."""
+    promise = _promise_with_fewest_copies(facts)
+    change = next((change for change in changed_settings(facts.history) if change.dropped), None)
+    if change is None:
+        return promise
+    return f"From {change.time / 1e9:.1f} s on (step {change.fault}), {change.clause}. By the plan: {promise}"
+
+
+def _promise_with_fewest_copies(facts: Facts) -> str:
+    """Return the weakest promise with the plan's settings, given the promotions and removals of members."""
     meta = facts.history.meta
     weaker = weaker_promises(facts)
     if not weaker:

@@ -149,7 +149,7 @@ async def _read_with_all_replicas(
         if _leaders(after) != leaders:
             raise TopicUnreadError(f"the {words.leader} changes")
     except TopicIncompleteError as failure:
-        return replace(answer, why=[str(failure)], final=str(failure))
+        return replace(answer, why=[str(failure)], final=str(failure), messages=_read_messages(failure.found))
     except TopicUnreadError as failure:
         return replace(answer, why=[str(failure)])
     doubts += reasons_not_complete(before, after, has_leaders=system.has_leaders)
@@ -199,7 +199,9 @@ async def store_doubts(
     try:
         stored = await system.abilities.read_topic(cluster.roles.topic)
     except TopicUnreadError as failure:
-        return [f"there is no evidence that the messages lay in node.store: {failure}"]
+        stored = list(failure.found) if isinstance(failure, TopicIncompleteError) else []
+        if not stored:
+            return [f"there is no evidence that the messages lay in node.store: {failure}"]
     longest = {one.group: one.body[: 4 * SHORTEST_TEXT] for one in sorted(stored, key=lambda one: len(one.body))}
     cluster.stop_supervising()
     evidence = await evidence_of_bodies(cluster, list(longest.values()))

@@ -13,6 +13,7 @@ from lab.generator.threads import threads_of
 from lab.run.fault_scheduler import FaultScheduler
 from lab.run.holdings_watch import HoldingsWatch
 from lab.run.live_state import live_table
+from lab.run.lost_leaders import lost_leader
 from lab.run.observers import Observers, name_server_addresses
 from lab.run.overtime import Overtime
 from lab.run.progress_line import ProgressLine, leaders_of
@@ -199,6 +200,7 @@ class LoadPhase:
     def note_healing(self, record: Record) -> None:
         """Take note of a healing that has just ended; the acknowledgements that a verdict needs count from it."""
         self._overtime.note_healing(record)
+        self.observers.settings.note_end(record)
 
     async def replace_destroyed(self, record: Record) -> None:
         """After a permanent fault, start an empty slave in place of each destroyed node whose group has a master."""
@@ -226,6 +228,8 @@ class LoadPhase:
 
     async def await_gates(self) -> None:
         """Wait until enough sends were acknowledged after the last healing, or the cluster has had its time for it."""
+        if all(lost_leader(self.cluster, self.cluster.roles, group) for group in self.cluster.topology.groups):
+            return
         await self._overtime.wait(self.clock, self.gates, len(self.cluster.topology.groups), self.waits)
 
     async def run_overtime(

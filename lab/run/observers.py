@@ -4,6 +4,7 @@ from lab.plans.topology import NAMESRV_PORT
 from lab.run.extent_watch import ExtentWatch
 from lab.run.monitoring_process import MonitoringProcess
 from lab.run.run_recording import RunRecording
+from lab.run.settings_watch import SettingsWatch
 from lab.run.status_polling import StatusPoller
 from lab.run.testcluster import TestCluster
 from lab.show import Show
@@ -23,6 +24,7 @@ class Observers:
         self._show = show
         self._poller = StatusPoller(cluster, recording.record, recording.journal.now)
         self.extents = ExtentWatch(cluster, recording.record.note, recording.journal.now)
+        self.settings = SettingsWatch(cluster, recording.record.note)
         self._monitoring: MonitoringProcess | None = None
 
     async def start_monitoring(self) -> None:
@@ -45,6 +47,7 @@ class Observers:
         """End the polling and the monitoring. Raises the error that ended the polling before, for example that of a
         full disk."""
         await self._poller.stop()
+        await self.settings.finish()
         await self.extents.stop()
         if self._monitoring is not None:
             await self._monitoring.stop()

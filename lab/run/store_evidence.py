@@ -27,7 +27,7 @@ from lab.container_spec import Container, MountKind
 from lab.plans.plan import Plan
 from lab.plans.topology import has_effect
 from lab.run.testcluster import TestCluster
-from lab.systems.interface.contract import TopicUnreadError
+from lab.systems.interface.contract import StoredMessage, TopicIncompleteError, TopicUnreadError
 from nemesis.effects import Effect
 from nemesis.vocabulary import kinds_with
 from nemesis.world import LeverError
@@ -219,8 +219,7 @@ async def _is_readable_after_restart(cluster: TestCluster, nodes: Sequence[str],
 
 async def _is_readable(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> bool:
     """Read until a message is found, until the cluster has started without any, or until its time is over."""
-    system, topic = cluster.system, cluster.roles.topic
-    assert system.abilities.read_topic is not None
+    system = cluster.system
     deadline = cluster.clock.monotonic() + system.declaration.start_s
     while cluster.supervisor.running_pids() and cluster.clock.monotonic() < deadline:
         answers, groups = await cluster.roles.ask_all(), cluster.topology.groups
@@ -228,12 +227,24 @@ async def _is_readable(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> b
         if all(view is not None and view.lacks_topic for view in views):
             return False
         with contextlib.suppress(TopicUnreadError):
-            if any(message.body.startswith(beginnings) for message in await system.abilities.read_topic(topic)):
+            if any(message.body.startswith(beginnings) for message in await _readable_messages(cluster)):
                 return True
             if not any(cluster.roles.reasons_not_ready(group, answers[group.name], {}) for group in groups):
                 return False
         await asyncio.sleep(system.declaration.poll_s)
     return False
+
+
+async def _readable_messages(cluster: TestCluster) -> Sequence[StoredMessage]:
+    """Return the messages of the topic, even if others were removed from it. Raises TopicUnreadError."""
+    read_topic = cluster.system.abilities.read_topic
+    assert read_topic is not None
+    try:
+        return await read_topic(cluster.roles.topic)
+    except TopicIncompleteError as failure:
+        if not failure.found:
+            raise
+        return failure.found
 
 
 async def _kill(cluster: TestCluster, nodes: Sequence[str]) -> None:

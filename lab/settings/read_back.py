@@ -1,8 +1,9 @@
 """Compares the resolved settings with what a running server reports."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from checkers.text.passwords import secrets_in
 from lab.settings.assignments import Assignment, property_text
 from lab.settings.resolved import Resolved
 
@@ -36,3 +37,9 @@ def differences(settings: Resolved, reported: Mapping[str, object], role: str = 
         if not is_confirmed:
             found.append(Difference(key, text, expected))
     return found
+
+
+def reported_values(found: Iterable[Difference]) -> dict[str, str]:
+    """Return the values that a server has in place of the resolved ones, without passwords."""
+    values = {one.key: one.reported for one in found if one.reported is not None}
+    return {key: value for key, value in values.items() if not secrets_in({key: value})}

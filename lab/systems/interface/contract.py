@@ -346,7 +346,11 @@ class TopicUnreadError(Exception):
 
 
 class TopicIncompleteError(TopicUnreadError):
-    """The same, when waiting will not help."""
+    """The same, when waiting will not help. ``found`` has the messages that could still be read."""
+
+    def __init__(self, text: str, found: Sequence[StoredMessage] = ()) -> None:
+        super().__init__(text)
+        self.found = found
 
 
 class TopicUnknownError(TopicUnreadError):
@@ -421,6 +425,8 @@ class Abilities:
     emptying: Emptying | None = None
     odd_settings: Callable[[str], Awaitable[list[str]]] | None = None
     """Returns a sentence for each setting that a running node reports differently than the lab has resolved it."""
+    changed_settings: Callable[[str], Awaitable[dict[str, str]]] | None = None
+    """Returns those settings of a broker with their reported values. Raises LeverError if it does not answer."""
     held_back: Callable[[View], Awaitable[list[str]]] | None = None
     """Returns why messages of the load that a leader has stored may still appear in their topic."""
     not_yet_visible: Callable[[View], Awaitable[list[str]]] | None = None

@@ -99,10 +99,11 @@ class Client:
         """Read each partition up to the end of its leader's log. The high watermark is not enough: it may lie below
         messages that were acknowledged."""
         self.options["isolation.level"] = "read_committed"  # an aborted transaction has stored nothing
+        deleted = 0
         for partition, end in enumerate(log_ends(self.nodes, topic)):
-            if position := self.ends(topic, partition)[0]:
-                raise NeverComplete(f"retention or a client has deleted the first {position} messages of a partition")
-            with contextlib.closing(self.fetch(topic, partition, 0, STANDSTILL_S)) as messages:
+            position = self.ends(topic, partition)[0]
+            deleted = max(deleted, position)
+            with contextlib.closing(self.fetch(topic, partition, position, STANDSTILL_S)) as messages:
                 while position < end and (message := next(messages, None)) is not None:
                     position = message.offset() + (not message.error())
                     if not message.error():
@@ -114,6 +115,8 @@ class Client:
                     f"partition {partition} can be read up to offset {position}, and its log ends at {end}: the "
                     "leader waits for a follower, or a transaction is open"
                 )
+        if deleted:
+            raise NeverComplete(f"retention or a client has deleted the first {deleted} messages of a partition")
 
     def fetch(self, topic: str, partition: int, position: int, wait_s: float) -> Generator[Any, None, None]:
         """Yield the messages from an offset on, until nothing comes for so long. One with an error() marks that the

@@ -80,14 +80,15 @@ class Client:
 
     async def stored(self, topic: str) -> list[Stored]:
         """Return the messages of all subjects of a stream. The keys are the subject and the values of the headers."""
-        _, end = await self.ends(topic)
+        begin, end = await self.ends(topic)
         stored = []
-        for first in range(1, end, BATCH):
+        for first in range(begin, end, BATCH):
             for message in await self.messages(topic, range(first, min(first + BATCH, end))):
                 keys = [message.subject, *(message.headers or {}).values()]
                 stored.append(Stored(message.data or b"", keys, position=message.seq))
-            if len(stored) < min(first + BATCH, end) - 1:
-                raise NeverComplete("a consumer, a limit, a client or a repair has removed messages from the stream")
+        if len(stored) < end - 1:
+            reason = "a consumer, a limit, a client or a repair has removed messages from the stream"
+            raise NeverComplete(reason, found=stored)
         return stored
 
     async def messages(self, topic: str, numbers: range) -> list[Any]:

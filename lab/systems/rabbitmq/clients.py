@@ -118,9 +118,10 @@ class Client:
             messages += await self.take(topic, min(PREFETCH_MAX, end - len(messages)))
         queue = self.system.about_queue(self.node, topic, read_back.QUORUM_QUEUE, read_back.CLASSIC_QUEUE)
         limits = read_back.running_limits(queue) | self.system.ask(self.node, DROPPED)
+        stored = [Stored(message.body, keys_of(message), position=number) for number, message in enumerate(messages)]
         if limit := reached_limit(limits, [message.body for message in messages]):
-            raise NeverComplete(f"{limit} may have removed messages from the queue")
-        return [Stored(message.body, keys_of(message), position=number) for number, message in enumerate(messages)]
+            raise NeverComplete(f"{limit} may have removed messages from the queue", found=stored)
+        return stored
 
     async def take(self, topic: str, count: int) -> list[Any]:
         """Return the next messages through a new consumer, whose prefetch limit then keeps it from getting more."""

@@ -107,6 +107,7 @@ class RocketMQ:
             guide=self._guide,
             emptying=topics,
             odd_settings=nodes.unlike,
+            changed_settings=getattr(nodes, "changed_settings", None),
             held_back=(lambda master: nodes.held_back(master.detail)) if plan.load.pops else None,
             not_yet_visible=self._not_yet_visible,
             leading_controller=getattr(nodes, "leading_controller", None),

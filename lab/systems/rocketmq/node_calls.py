@@ -431,6 +431,12 @@ class RocketMQNodes(ABC):
             return found + await self._replica_count_differences(group)
         return found
 
+    async def changed_settings(self, node: str) -> dict[str, str]:
+        """See `Abilities`."""
+        settings = read_back.with_file(resolved(self.plan_of(node)), self._settings(node))
+        reported = await self.reported_settings(node)
+        return read_back.changed_values(settings, self.role_of(node), reported, self._compared_keys(node))
+
     @abstractmethod
     def _compared_keys(self, node: str) -> set[str]:
         """Return the settings that a running node has to confirm."""

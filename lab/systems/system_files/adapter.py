@@ -38,7 +38,7 @@ from lab.systems.interface.contract import (
     Views,
 )
 from lab.systems.interface.dump_files import write_messages
-from lab.systems.system_files.api import Node, NoSuchTopic, NotStored, Status, Stored
+from lab.systems.system_files.api import NeverComplete, Node, NoSuchTopic, NotStored, Status, Stored
 from lab.systems.system_files.application_topics import FileEmptying, FilePrograms, FileSending
 from lab.systems.system_files.changes import FileChanges
 from lab.systems.system_files.claims import claims_of, stall_s
@@ -128,6 +128,7 @@ class SystemOfFile:
             sending=FileSending(self.connection, self._group_name),
             # A power cut could undo a deletion that is not synced, and bring back the messages of an earlier test.
             emptying=FileEmptying(self._call) if file.has("delete_topics") and disk_of(plan) == "folder" else None,
+            changed_settings=changes.changed_settings if file.has("read_settings") else None,
             odd_settings=changes.odd_settings if file.has("read_settings") else None,
         )
         self._library_log = LibraryLog(folder.path / LIBRARY_LOG, file.masked)
@@ -357,23 +358,25 @@ class SystemOfFile:
                         for partition in range(await self._partition_count(topic))
                         for position, body in await connection.read_all(topic, partition)
                     ]
+            except NeverComplete as error:
+                raise TopicIncompleteError(str(error), self._with_groups(error.found)) from None
             except CallFailedError as failure:
                 if failure.is_final:
                     raise TopicIncompleteError(str(failure)) from None
                 reasons.append(str(failure))
             else:
-                return [
-                    StoredMessage(
-                        self._group_name(one.partition),
-                        with_plain_numbers(one.position),
-                        one.body,
-                        tuple(map(str, one.keys)),
-                    )
-                    for one in messages
-                ]
+                return self._with_groups(messages)
             finally:
                 await connection.close()
         raise TopicUnreadError("; ".join(dict.fromkeys(reasons)))
+
+    def _with_groups(self, messages: Sequence[Stored]) -> list[StoredMessage]:
+        return [
+            StoredMessage(
+                self._group_name(one.partition), with_plain_numbers(one.position), one.body, tuple(map(str, one.keys))
+            )
+            for one in messages
+        ]
 
     async def _partition_count(self, topic: str) -> int:
         """Ask all brokers how many partitions a topic has. Raises CallFailedError if none has ever told."""

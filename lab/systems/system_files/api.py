@@ -310,7 +310,12 @@ class NotStored(Exception):
 
 
 class NeverComplete(Exception):
-    """Raised by a client's ``stored``: it cannot return all messages that were written, and waiting will not help."""
+    """Raised by a client's ``stored``: it cannot return all messages that were written, and waiting will not help.
+    The messages that it has yielded before, and those in ``NeverComplete(reason, found=[…])``, count as present."""
+
+    def __init__(self, *reason: object, found: "Sequence[Stored]" = ()) -> None:
+        super().__init__(*reason)
+        self.found = found
 
 
 class NoSuchTopic(Exception):

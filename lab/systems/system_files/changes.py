@@ -88,6 +88,12 @@ class FileChanges:
             raise SetupError(f"{node} has no setting {', '.join(map(repr, unknown))}")
         return [difference_sentence(settings, node, difference) for difference in found]
 
+    async def changed_settings(self, node: str) -> dict[str, str]:
+        """See `Abilities`."""
+        reported = await self._mapping(node, "read_settings", self._calls.plan_of(node).load.topic)
+        found = read_back.differences(self._settings_of(node), reported, self._topology.role_of(node))
+        return read_back.reported_values(found)
+
     def _settings_of(self, node: str) -> Resolved:
         number = list(self._calls.node(node).peers).index(node)
         return self._file.resolved(self._calls.plan_of(node)).of_node(number)

@@ -1,7 +1,7 @@
 """One client of a system file, with time limits for its calls and checks of their results."""
 
 import contextlib
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import astuple
 from functools import partial
 from inspect import isawaitable
@@ -144,13 +144,21 @@ class Connection:
         return checked_entries(self._file, client.read, result, position)
 
     async def stored(self, topic: str) -> list[Stored] | None:
-        """Return the messages of a topic that any application may have written; None if the client cannot tell."""
+        """Return the messages of a topic that any application may have written; None if the client cannot tell.
+        Raises NeverComplete with the messages that are left, if some may have been removed."""
         client: Any = await self.open()
         if not self._file.has("stored", client):
             return None
-        messages = await self._call(client.stored, lambda: as_list(client.stored(topic)), STORED_S)
+        try:
+            messages = await self._call(client.stored, lambda: _collected(client.stored(topic)), STORED_S)
+        except NeverComplete as error:
+            reason = visible_line(self._file.masked(str(error))) or str(self._file.failure(error, client.stored))
+            raise NeverComplete(reason, found=self._checked_stored(client.stored, list(error.found))) from None
+        return self._checked_stored(client.stored, messages)
+
+    def _checked_stored(self, method: Callable[..., Any], messages: object) -> list[Stored]:
         if not isinstance(messages, list) or not all(map(_is_stored, messages)):
-            raise self._file.wrong_result(client.stored, messages, "a list of Stored, with bytes as bodies")
+            raise self._file.wrong_result(method, messages, "a list of Stored, with bytes as bodies")
         return messages
 
     async def pending(self, topic: str) -> object:
@@ -195,11 +203,27 @@ class Connection:
             sends = [getattr(self._client, name, None) for name in ("send", "publish")]
             if isinstance(error, NotStored) and method in sends:
                 raise
+            if isinstance(error, NeverComplete) and method == getattr(self._client, "stored", None):
+                raise
             failure = self._file.failure(error, method)
             if isinstance(error, NeverComplete) and error.args:  # its text is for the user, and shows no mistake
                 failure = CallFailedError(visible_line(self._file.masked(str(error))), is_mistake=False)
             failure.is_final = isinstance(error, NeverComplete)
             raise failure from None
+
+
+def _collected(result: Any) -> Any:
+    """Return the result of stored() as `as_list` does. If a generator raises NeverComplete, that error gets the
+    messages that came before it."""
+    if not isinstance(result, Iterator):
+        return as_list(result)
+    messages = []
+    try:
+        for message in result:
+            messages.append(message)  # noqa: PERF402 - list() would drop them at the error
+    except NeverComplete as error:
+        raise NeverComplete(*error.args, found=[*messages, *error.found]) from None
+    return messages
 
 
 def _is_stored(message: object) -> bool:

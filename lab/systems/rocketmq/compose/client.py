@@ -86,6 +86,7 @@ class Client:
         admin, messages = NodeAdmin(self._library.call_ok), list[Stored]()
         await self._library.queries.refresh(topic)
         masters = await admin.cluster_info_at(self._library.names.current)
+        deletion = ""
         for group in self._groups:
             if (master := masters.brokers.get(group, {}).get(MASTER_ID)) is None:
                 raise RuntimeError(f"the name server knows no master of {group}")
@@ -94,9 +95,9 @@ class Client:
                 continue
             for row in await admin.topic_stats_at(master, topic):
                 if row.min_offset:
-                    raise NeverComplete(f"{row.queue} begins at offset {row.min_offset}: older messages were deleted")
-                results = await self._reader.read_all(row.queue, 0, row.max_offset, max_num=READ_BATCH)
-                if row.max_offset and results[-1].next_offset < row.max_offset:
+                    deletion = f"{row.queue} begins at offset {row.min_offset}: older messages were deleted"
+                results = await self._reader.read_all(row.queue, row.min_offset, row.max_offset, max_num=READ_BATCH)
+                if row.max_offset > row.min_offset and results[-1].next_offset < row.max_offset:
                     raise RuntimeError(f"{row.queue} could not be read up to its end {row.max_offset}")
                 partition = self._partition(group, row.queue.queue_id)
                 messages += [
@@ -104,6 +105,8 @@ class Client:
                     for result in results
                     for one in result.messages
                 ]
+        if deletion:
+            raise NeverComplete(deletion, found=messages)
         return messages
 
     async def pending(self, topic: str) -> list[Pending]:

@@ -320,3 +320,15 @@ def test_nobody_waits_for_the_recovery_of_a_topic_that_is_never_complete(tmp_pat
 
     final, passing = answer_after("NeverComplete"), answer_after("OSError")
     assert (final.final, bool(passing.final), passing.patience_s > 0) == ("consumed", False, True)
+
+
+@pytest.mark.parametrize(
+    "body", ["yield Stored(b'left'); raise NeverComplete('gap')", "raise NeverComplete('gap', found=[Stored(b'left')])"]
+)
+def test_a_topic_with_a_gap_still_shows_what_is_left(tmp_path, body):
+    async def story(cluster):
+        return await read_topic(cluster, (), cluster.plan.load.topic)
+
+    stored = f"    def stored(self, topic):\n        {body}\n    def close(self):"
+    answer = with_cluster(tmp_path, story, {"    def close(self):": stored})
+    assert (answer.final, len(answer.messages)) == ("gap", 1)

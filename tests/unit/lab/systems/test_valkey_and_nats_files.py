@@ -246,8 +246,9 @@ def nats_client(numbers, *ends):
 def test_nats_reads_a_stream_with_its_headers_unless_messages_were_removed():
     stored = asyncio.run(nats_client(range(1, 300), 300).stored("orders"))
     assert (len(stored), stored[-1].body, stored[-1].keys) == (299, b"299", ["orders.new", "id-299"])
-    with pytest.raises(NeverComplete, match="has removed messages"):
-        asyncio.run(nats_client([2, 3], 4).stored("orders"))
+    with pytest.raises(NeverComplete, match="has removed messages") as raised:
+        asyncio.run(nats_client([2, 299], 300).stored("orders"))
+    assert [message.position for message in raised.value.found] == [2, 299]
 
 
 def test_nats_skips_a_gap_only_below_an_end_that_is_confirmed():

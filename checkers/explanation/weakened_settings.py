@@ -1,0 +1,58 @@
+"""Explains a loss that became possible when an operator's command changed a node's settings."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from checkers.explanation.loss_evidence import Loss, destroys_disk, fatal_fault, reported_successor, successor
+from checkers.explanation.loss_sentences import sent_text, struck_text
+from checkers.explanation.loss_story import LossExplanation
+from checkers.facts.changed_settings import ChangedSettings, Safeguard, changed_settings
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window, windows
+from checkers.history.meta import GroupMeta
+from checkers.text.formatting import at
+
+SETTING_CHANGED: Final = "setting-changed"
+
+
+def setting_changed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """The node acknowledged the messages without a safeguard of the plan's settings, and then met a fault against which
+    that protects."""
+    changes = [change for change in changed_settings(facts.history) if change.node == loss.holder]
+    if not changes:
+        return None
+    # The node's own report is the evidence, so it also counts when a check is repeated without the commands.
+    steps = {window.id: window for window in windows(facts.history, facts.span)}
+    earlier = [one for one in changes if one.fault in steps and _begin(steps[one.fault]) <= loss.first_ack]
+    if not earlier:
+        return None
+    change = earlier[-1]
+    fault = _unprotected_fault(facts, loss, change)
+    if fault is None:
+        return None
+    step = steps[change.fault]
+    story = (
+        f"{sent_text(loss)}, and {loss.holder} {struck_text(fault)} at {at(fault.inject_end)}.",
+        f"After {step.title} at {at(step.inject_end)}, {change.clause}.",
+    )
+    return LossExplanation(SETTING_CHANGED, story, faults=(step, fault), unpromised=change.clause)
+
+
+def _begin(step: Window) -> int:
+    """Return from when on a step may have changed settings: a command while it runs, and a fault by its restart."""
+    return step.heal_begin if step.heal_seen and not step.is_command else step.inject_begin
+
+
+def _unprotected_fault(facts: Facts, loss: Loss, change: ChangedSettings) -> Window | None:
+    """Return the fault of the node that can have taken the messages only because of the change."""
+    for safeguard, effect in ((Safeguard.WRITE, Effect.ENDS_PROCESS), (Safeguard.SYNC, Effect.LOSES_UNSYNCED)):
+        fault = fatal_fault(facts, loss, [effect])
+        if safeguard in change.dropped and fault is not None and not destroys_disk(fault):
+            return fault
+    if Safeguard.COPIES not in change.dropped:
+        return None
+    fault = fatal_fault(facts, loss)
+    next_leader = reported_successor(facts, loss) if loss.is_anonymous else successor(facts, loss)
+    return fault if next_leader is not None or destroys_disk(fault) else None

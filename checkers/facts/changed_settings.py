@@ -1,0 +1,51 @@
+"""Reads since when a node has run with settings that promise less than the plan's, after an operator's command."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from checkers.facts.restarts import recorded_values
+from checkers.text.formatting import joined
+
+if TYPE_CHECKING:
+    from checkers.history.columns import History
+
+CHANGED_SETTINGS: Final = "changed-settings"
+
+
+class Safeguard(StrEnum):
+    """Something that an acknowledgement may wait for."""
+
+    COPIES = "copies"
+    WRITE = "write"
+    SYNC = "sync"
+
+
+_NAMES: Final = {Safeguard.COPIES: "as many copies", Safeguard.WRITE: "the write to a file", Safeguard.SYNC: "the disk"}
+
+
+class ChangedSettings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The value of an event ``changed-settings``. It holds until the next one about the same node."""
+
+    node: str
+    fault: str  # the id of the step after which the node was asked
+    settings: Mapping[str, str] = {}
+    dropped: tuple[Safeguard, ...] = ()  # empty if the node keeps the plan's promise again
+    index: int = 0
+    time: int = 0
+
+    @property
+    def clause(self) -> str:
+        """What the node ran with, and what that means for its acknowledgements."""
+        settings = joined([f"{key}={value}" for key, value in self.settings.items()])
+        dropped = " or ".join(_NAMES[safeguard] for safeguard in self.dropped)
+        return f"{self.node} ran with {settings}, so it no longer waited for {dropped}"
+
+
+def changed_settings(history: History) -> list[ChangedSettings]:
+    """Return the recorded changes in the order of time."""
+    return recorded_values(history, CHANGED_SETTINGS, ChangedSettings)

@@ -1,0 +1,75 @@
+"""Reads the brokers' settings again after an operator's command, which may have weakened what they promise."""
+
+import asyncio
+from collections.abc import Callable, Mapping
+
+import msgspec
+
+from checkers.claims import Claims
+from checkers.facts.changed_settings import CHANGED_SETTINGS, ChangedSettings, Safeguard
+from lab.errors import LabError
+from lab.plans.plan import Plan
+from lab.run.testcluster import TestCluster
+from lab.systems import product_of
+from nemesis.catalogue import effects_of
+from nemesis.effects import Effect
+from nemesis.fault import Record
+from nemesis.restarting import Change
+from nemesis.world import LeverError, NodeState
+
+
+class SettingsWatch:
+    """Records an event ``changed-settings`` whenever a broker's promise changes. ``record`` writes an event."""
+
+    def __init__(self, cluster: TestCluster, record: Callable[[str, object], object]) -> None:
+        self._cluster = cluster
+        self._record = record
+        self._dropped: dict[str, tuple[Safeguard, ...]] = {}  # by node, as it was last recorded
+        self._questions: list[asyncio.Task[None]] = []
+
+    def note_end(self, step: Record) -> None:
+        """Ask the brokers in the background, so that no later step is delayed: all of them after a command, and after
+        any other step those with changed settings, which a restart may have reset."""
+        cluster = self._cluster
+        is_command = effects_of(f"{step.kind}:{step.asked}").has(Effect.RUNS_COMMAND)
+        for node in (*cluster.topology.brokers, *cluster.topology.spares):
+            if (is_command or self._dropped.get(node)) and cluster.supervisor.state(node) is NodeState.RUNNING:
+                self._questions.append(asyncio.create_task(self._ask(node, step.id)))
+
+    async def finish(self) -> None:
+        """Wait for the answers that are still missing."""
+        await asyncio.gather(*self._questions)
+
+    async def _ask(self, node: str, step_id: str) -> None:
+        ask = self._cluster.system.abilities.changed_settings
+        if ask is None:
+            return
+        try:
+            settings = await ask(node)
+            dropped = dropped_safeguards(self._cluster.restarts.newest_plan, settings)
+        except (LeverError, LabError, ValueError):  # without evidence of a change, the plan's promise stands
+            return
+        if dropped != self._dropped.get(node, ()):
+            self._dropped[node] = dropped
+            change = ChangedSettings(node=node, fault=step_id, settings=settings, dropped=dropped)
+            self._record(CHANGED_SETTINGS, msgspec.to_builtins(change))
+
+
+def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safeguard, ...]:
+    """Return what an acknowledgement waits for by the plan, and no longer does with these settings. Raises ValueError
+    and PlanError for settings that no plan may have."""
+    if not settings:
+        return ()
+    before = _claims(plan)
+    after = _claims(product_of(plan).changed(plan, Change(settings=settings)))
+    is_dropped = {
+        Safeguard.COPIES: after.needed_replicas < before.needed_replicas or after.all_in_sync < before.all_in_sync,
+        Safeguard.WRITE: before.written and not after.written,
+        Safeguard.SYNC: before.leader_synced and not after.leader_synced,
+    }
+    return tuple(safeguard for safeguard in Safeguard if is_dropped[safeguard])
+
+
+def _claims(plan: Plan) -> Claims:
+    product = product_of(plan)
+    return product.stated_claims(plan, product.resolved_settings(plan))
