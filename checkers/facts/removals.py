@@ -81,9 +81,14 @@ class QueueRemovals:
             missed = np.minimum(missed, queue.skipped_by_consumers())
             is_missing &= queue.consumed == NEVER
         is_in_time = (self._command >= 0) & (missed >= self.allowed_from - OVERTAKING_NS)
-        is_ruled_out = self._has_outlasted_command() & (expired | self._is_counted_behind_survivor())
+        is_ruled_out = self._has_outlasted_command() & expired
+        is_ruled_out |= (self._has_outlasted_command() | self.uncounted_before()) & self._is_counted_behind_survivor()
         explained: Mask = is_missing & is_in_time & ~is_ruled_out
         return explained
+
+    def uncounted_before(self) -> Mask:
+        """Mark the messages among which a count has missed some before any command was allowed to remove one."""
+        return self._sightings.uncounted_by < min(command.inject_begin for command in self._commands)
 
     def rivals(self) -> Iterator[tuple[Window, Mask]]:
         """Yield each step with the messages that it may have lost in place of their command."""

@@ -50,7 +50,8 @@ class Retention:
     `perhaps_too_late` those that no consumer received and for which the history allows both.
 
     A command that may remove a message counts like a limit; `by_commands` has its part alone. The
-    `contested` messages are doubtful because another step may have lost them; `rivals` has their values by its id.
+    `contested` messages are doubtful because something else may have lost them. `rivals` has their values by the
+    id of each such step.
     """
 
     due: Int
@@ -131,6 +132,7 @@ def _judge_commands(result: Retention, queue: StoredMessages, sightings: Sightin
     result.removed[values] = True
     result.doubtful[values] = False
     _contest(result, queue, is_explained, removals.rivals())
+    _withdraw_excuse(result, queue.values[is_explained & removals.uncounted_before()])
     removals.fill(result.by_commands, is_explained, result.contested[queue.values])
 
 
@@ -140,9 +142,13 @@ def _contest(result: Retention, queue: StoredMessages, covered: Mask, rivals: It
         values = queue.values[covered & at_stake]
         if len(values):
             result.rivals[step.id] = np.union1d(result.rivals.get(step.id, values), values)
-            result.contested[values] = True
-            result.doubtful[values] = True
-            result.removed[values] = False
+            _withdraw_excuse(result, values)
+
+
+def _withdraw_excuse(result: Retention, values: Int) -> None:
+    result.contested[values] = True
+    result.doubtful[values] = True
+    result.removed[values] = False
 
 
 class _Queue(StoredMessages):

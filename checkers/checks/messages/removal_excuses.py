@@ -41,6 +41,9 @@ def _excuse_for(facts: Facts, covered: Mask, source: str, command: Window | None
     sent = history.events.time[history.sends.invoked[rows]]
     evidence = list(command.ops) if command else history.reads.returned[facts.drain.final].tolist()
     evidence += facts.retention.events_showing(covered)
+    rivals = tuple(step for step, at_stake in facts.retention.rivals.items() if np.isin(at_stake, values).any())
+    if not rivals and facts.retention.contested[values].any():  # a count contradicts the excuse
+        evidence = []
     yield Excuse(
         kind=ExcuseKind.MAY_REMOVE if command else ExcuseKind.RETENTION,
         source=source,
@@ -50,7 +53,7 @@ def _excuse_for(facts: Facts, covered: Mask, source: str, command: Window | None
         messages=len(rows),
         values=tuple(history.values[value] for value in values[:LISTED]),
         span_s=span_s(int(sent.min()), int(sent.max())),
-        rivals=tuple(step for step, at_stake in facts.retention.rivals.items() if np.isin(at_stake, values).any()),
+        rivals=rivals,
     )
 
 

@@ -165,13 +165,14 @@ def _index(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
     """Report records that the queue index does not point to, and records that claim the same position in a queue.
 
     A member of a Raft group indexes only what it knows to be committed: about later records it has promised nothing
-    yet.
+    yet. The records of a topic that a command has deleted stay in the log without an index.
     """
     committed = dump.commit if dump.commit is not None else -1
     indexes_all = not facts.history.meta.abilities.commits_by_majority
     if unreported := int(np.count_nonzero((dump.indexed < 0) & (dump.queue >= 0))):
         findings.doubt(f"{replica}: {unreported} records do not tell whether their queue's index points to them")
-    unindexed = np.flatnonzero((dump.indexed == 0) & (dump.queue >= 0))
+    is_queued = (dump.queue >= 0) & ~np.isin(dump.value, np.flatnonzero(facts.retention.by_commands.command >= 0))
+    unindexed = np.flatnonzero((dump.indexed == 0) & is_queued)
     is_violation = dump.offset[unindexed] < committed
     if indexes_all and _ready(facts, dump.group):
         is_violation[:] = True
@@ -186,7 +187,7 @@ def _index(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
             )
             _report(findings, "index-mismatch", severity, text, replica, (int(dump.offset[row]),), dump)
         findings.more("index-mismatch", severity, len(rows) - KEPT_PER_TYPE)
-    placed = np.flatnonzero((dump.queue >= 0) & (dump.queue_offset >= 0))
+    placed = np.flatnonzero(is_queued & (dump.queue_offset >= 0))
     order = placed[np.lexsort((dump.offset[placed], dump.queue_offset[placed], dump.queue[placed]))]
     same = (dump.queue[order][1:] == dump.queue[order][:-1]) & (
         dump.queue_offset[order][1:] == dump.queue_offset[order][:-1]

@@ -92,6 +92,18 @@ def test_a_trim_that_has_left_all_messages_does_not_excuse_a_later_hole(count, l
     assert judged(SYSTEM, A_AND_B, HANDLED, TRIM, extent(20.5, 0, 2, count), end, END).summary.lost == lost
 
 
+@pytest.mark.parametrize(("counted_s", "holds"), [(19.9, False), (20.5, True)])
+def test_a_purge_does_not_hide_a_hole_from_before_it(counted_s, holds):
+    verdict = judged(SYSTEM, A_AND_B, extent(counted_s, 0, 2, 1), TRIM, ONLY_C, END)
+    assert [excuse.holds for excuse in verdict.excuses] == [holds]
+
+
+def test_a_hole_from_before_a_trim_is_lost_if_an_older_message_has_stayed():
+    sends = "at 1 s; c0 sends a b c: SEND_OK at 0 1 2"
+    verdict = judged(SYSTEM, sends, extent(19.9, 0, 3, 2), TRIM, "drain top=3: b@1")
+    assert (verdict.summary.lost, verdict.summary.undecided) == (1, 1)
+
+
 def test_a_fault_long_before_the_sends_is_no_rival():
     verdict = judged(SYSTEM, kill(1, 2), "at 15 s; c0 sends a b: SEND_OK at 0 1", TRIM, ONLY_C, END)
     assert removals(verdict) == [(("trim",), 2, ())]
