@@ -131,7 +131,7 @@ def lost_leader_sentences(facts: Facts) -> Iterator[Sentence]:
         remedy = ""
         if lost.obstacle is Obstacle.NOT_PROMOTED:
             step = f"promote:{_promotion_target(facts, lost.group)}"
-            remedy = f" Next time, add the step {step} (by hand: `lab inject {step}`)."
+            remedy = f" It needs the step {step} (`lab inject {step}`)."
         yield Sentence(SentenceKind.NOT_RECOVERED, state + remedy, standalone=state)
 
 

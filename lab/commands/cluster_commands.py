@@ -13,7 +13,7 @@ from lab.commands.background_cluster import change_faults, exec_in, newest_statu
 from lab.commands.console import RUNS, end, enter_namespace, out_option, verbose_option
 from lab.control.control_socket import newest_cluster, running_clusters
 from lab.control.fault_requests import Arm, Heal, Inject
-from lab.errors import ExitCode
+from lab.errors import ExitCode, PlanError
 from lab.plans.system_names import names_text
 from lab.recording.rundir import META
 
@@ -67,7 +67,7 @@ def status(out: Path, as_json: bool, watch: bool) -> None:
             click.echo(own_style(CLEAR_SCREEN) + text if is_redrawn else text + separator)
 
 
-@click.command()
+@click.command(context_settings={"allow_extra_args": True})
 @click.argument("fault", metavar="FAULT[:TARGET]")
 @click.option("--arm", is_flag=True, help="Return as soon as a fault with when= waits for its moment.")
 @out_option
@@ -77,6 +77,10 @@ def inject(out: Path, fault: str, arm: bool) -> None:
     A fault that cannot work is refused with exit code 2, and leaves no trace in the run. One that was attempted and
     could not be proven has exit code 3, and makes the run unknown.
     """
+    if extra := click.get_current_context().args:
+        kind, *parts = [word.strip(":,") for word in (*fault.split(":", 1), *extra)]
+        meant = f"{kind}:{','.join(filter(None, parts))}"
+        raise PlanError(f"a fault is one word, with a colon before its target: lab inject {shlex.quote(meant)}")
     end(*change_faults(out, Arm(fault) if arm else Inject(fault)))
 
 

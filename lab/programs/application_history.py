@@ -50,12 +50,14 @@ class Reading:
 
     ``found`` has for each text that a program printed the keys that it names (one, or those of a batch), and for each
     of these keys the queue and the offset of every message that has it. A key without a message is missing.
+    ``doubt`` says why the missing keys need not be lost.
     """
 
     topic: str
     begun_ns: int
     ended_ns: int
     found: Mapping[str, Mapping[str, Sequence[tuple[str, int]]]]
+    doubt: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,10 +110,12 @@ def application_meta(
     return event(0, LAB, "info", "meta", with_declared(value))
 
 
-def with_proven_losses(readings: Iterable[Reading], losses: Iterable[MissingKeys]) -> list[Reading]:
+def with_proven_losses(readings: Iterable[Reading], losses: Sequence[MissingKeys]) -> list[Reading]:
     """Return the last reading of each topic, in which the keys of all ``losses`` are missing. That reading may have
-    looked for other keys, or have found a message that was sent again after its loss."""
-    last_readings = {reading.topic: reading for reading in readings}
+    looked for other keys, or have found a message that was sent again after its loss. One with a doubt does not
+    replace the proof of a loss."""
+    with_loss = {loss.topic for loss in losses}
+    last_readings = {one.topic: one for one in readings if not (one.doubt and one.topic in with_loss)}
     for loss in losses:
         reading = last_readings.get(loss.topic) or Reading(loss.topic, loss.t_ns, loss.t_ns, {})
         lost = set(loss.keys)
@@ -207,8 +211,8 @@ def _read(reading: Reading, process: int, names: Mapping[str, str]) -> list[tupl
     step = {
         "rule": DrainRule.READ_BACK,
         "scope": reading.topic,
-        "ok": True,
-        "detail": f"read to its end; {missing} keys are missing",
+        "ok": not reading.doubt,
+        "detail": reading.doubt or f"read to its end; {missing} keys are missing",
     }
     return [
         (reading.begun_ns, event(0, process, "invoke", "drain", None, queue=reading.topic, round=1)),

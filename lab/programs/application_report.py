@@ -136,7 +136,8 @@ class ApplicationRecording:
 
     def programs_with_lost_keys(self) -> list[Program]:
         """Return the producers that printed a message as acknowledged which the lab then did not find in the topic."""
-        lost = {text for reading in self.readings for text, keys in reading.found.items() if not all(keys.values())}
+        proofs = [reading for reading in self.readings if not reading.doubt]
+        lost = {text for reading in proofs for text, keys in reading.found.items() if not all(keys.values())}
         return [program for program in self.programs if not lost.isdisjoint(dict(program.times))]
 
     def write_beside_load(self, folder: RunDir) -> None:

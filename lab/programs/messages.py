@@ -155,11 +155,15 @@ class Messages:
         removed = _removed(stored, acknowledged, taken) if taken else set()
         acknowledged = Counter({key: times for key, times in acknowledged.items() if key not in removed})
         missing = stored.missing(acknowledged)
+        places = stored.places_by_text(acknowledged)
+        places |= {key: {key: [(f"{self.topic}/handled/0", at)]} for at, key in enumerate(removed)}
         if missing:
             if bypass and (place_text := self._elsewhere(missing, acknowledged)):
                 raise UnprovenError(place_text)
             if final:
-                unseen = f"{len(missing)} of {count} keys ({missing[0]}, …) were not found in {self.topic}"
+                named = ", ".join(missing if len(missing) <= 3 else [missing[0], "…", missing[-1]])
+                unseen = f"{len(missing)} of {count} keys ({named}) were not found in {self.topic}"
+                self._record(Reading(self.topic, begun_ns, time.monotonic_ns(), places, doubt=final))
                 raise UnprovenError(f"{unseen}, and need not be lost: {final}. {WITH_CONSUMERS}")
             if doubt_text := self._doubt_about_loss(stored, missing, acknowledged, count):
                 raise UnprovenError(doubt_text)
@@ -182,8 +186,6 @@ class Messages:
                 "that acknowledged= matches, and were not checked: for a batch use a pattern that matches "
                 "each of its keys separately, or all of them with commas between them"
             )
-        places = stored.places_by_text(acknowledged)
-        places |= {key: {key: [(f"{self.topic}/handled/0", at)]} for at, key in enumerate(removed)}
         self._record(Reading(self.topic, begun_ns, time.monotonic_ns(), places))
         return missing, list(single_keys(acknowledged, {*stored}))
 

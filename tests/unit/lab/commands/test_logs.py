@@ -1,4 +1,4 @@
-"""`lab logs`, and the notice of `lab open` and `lab show` about newer work."""
+"""`lab logs`, and the hints of `lab inject`, `lab open` and `lab show` in an experiment by hand."""
 
 import os
 import shutil
@@ -89,3 +89,9 @@ def test_only_a_later_search_is_named(run, searched_s, is_named):
     results.touch()
     os.utime(results, (searched_s, searched_s))
     assert (str(results.parent) in lab("open").stderr) == is_named
+
+
+@pytest.mark.parametrize("typed", ["kill leader signal=TERM", "kill: leader, signal=TERM", "kill:leader signal=TERM"])
+def test_a_fault_in_several_words_is_refused_with_its_spelling(run, typed):
+    result = lab("inject", *typed.split())
+    assert (result.exit_code, result.stderr.split()[-1]) == (2, "kill:leader,signal=TERM")

@@ -8,7 +8,9 @@ import pytest
 from checkers import judgement
 from checkers.history.builder import build_history
 from checkers.history.event import Event
+from checkers.programs.observations import MissingKeys
 from checkers.programs.result import ProgramFinding
+from checkers.reasons import SentenceKind
 from checkers.verdict import Severity
 from lab.control.program_requests import BeginRecording
 from lab.control.request import decoded_answer
@@ -21,6 +23,7 @@ from lab.programs.application_history import (
     finding_event,
     handling_event,
     with_other_client,
+    with_proven_losses,
 )
 from lab.programs.application_report import ApplicationRecording
 from lab.recording.event import NEMESIS
@@ -40,8 +43,8 @@ GUIDE = ProgramGuide(waits_for="acks=all", client_settings=["acks"])
 WEAK = "A program sent with acks=1."
 
 
-def judged(*, is_lost=False, kind="kill", habits=(), findings=(), handlings=()):
-    reading = Reading("orders", 9 * S, 10 * S, {"1": {"1": [] if is_lost else [("orders/p/0", 0)]}})
+def judged(*, is_lost=False, kind="kill", habits=(), findings=(), handlings=(), doubt=""):
+    reading = Reading("orders", 9 * S, 10 * S, {"1": {"1": [] if is_lost else [("orders/p/0", 0)]}}, doubt)
     events = list(application_events([Acknowledgement("1", "a", S)], [reading], ["a"], "orders", 0, 11 * S))
     events += [finding_event(finding, 11 * S) for finding in findings]
     events += [handling_event(handling, 11 * S) for handling in handlings]
@@ -95,3 +98,16 @@ def test_every_result_names_the_settings_that_the_lab_has_changed():
     assert ApplicationRecording(start, None, has_topics=False).caveats == [
         "The servers differ from their vendor's defaults: appendonly=yes, save=''."
     ]
+
+
+def test_a_key_that_a_topic_with_gaps_lacks_is_undecided_and_hides_no_proven_loss():
+    summary = judged(is_lost=True, doubt="it has gaps").summary
+    assert (summary.verdict, summary.lost, summary.undecided) == ("unknown", 0, 1)
+    doubtful = Reading("orders", S, S, {"1": {"1": []}, "2": {"2": []}}, "it has gaps")
+    (reading,) = with_proven_losses([doubtful], [MissingKeys(t_ns=0, topic="orders", keys=("1",), checked=1)])
+    assert (reading.doubt, list(reading.found)) == ("", ["1"])
+
+
+def test_a_run_without_a_fault_says_so():
+    assert judged().summary.sentences_of(SentenceKind.NO_FAULT)
+    assert not judged(is_lost=True).summary.sentences_of(SentenceKind.NO_FAULT)
