@@ -183,3 +183,18 @@ def test_a_change_of_the_leader_is_tied_only_to_a_recent_command(told, command_s
     ((name, faults),) = causes(script)
     assert faults == blamed
     assert (name == "after-command") is bool(blamed)
+
+
+@pytest.mark.parametrize(
+    ("may_remove", "records", "is_wrong"),
+    [
+        ("all", "t1:a! t1:b! t1:c", False),
+        ("all", 't1:a! t1:b! t1:c b={"k":2}', False),
+        ("all", "t1:a! t1:b! t1:c!", True),
+        ("nothing", "t1:a! t1:b! t1:c", True),
+    ],
+)
+def test_only_the_records_that_a_command_has_removed_need_no_index(told, may_remove, records, is_wrong):
+    end = f"drain ends=false top=3: c@2; dump all: {records} t1:r/9/1; end"
+    script = told(A_AND_B, command(may_remove=may_remove), THEN_C, end)
+    assert ("index-mismatch" in findings(script, "replicas-agree")) is is_wrong
