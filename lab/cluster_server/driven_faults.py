@@ -19,6 +19,8 @@ from lab.plan_checks.rolls import checked_change
 from lab.plans.command_keys import command_keys
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep
+from lab.plans.plan import Plan
+from lab.plans.topology import has_effect
 from lab.recording.journal import Journal
 from lab.run.fault_scheduler import FaultRecorder, FaultScheduler, make_fault
 from lab.run.load_phase import LoadPhase
@@ -27,7 +29,7 @@ from lab.run.testcluster import TestCluster
 from lab.workers.messages import ExpectFault
 from nemesis.catalogue import kind_of, parse
 from nemesis.command_lever import Command, CommandResult
-from nemesis.effects import Effect
+from nemesis.effects import Effect, Need
 from nemesis.fault import Fault, Record, Verified
 from nemesis.world import World
 
@@ -278,10 +280,11 @@ class DrivenFaults:
     async def _inject(self, fault: FaultPlan) -> Injection:
         """Inject a fault, and return the answer for the user.
 
-        Without load, a promotion is followed at once by the replacement of destroyed nodes.
+        Without load, a promotion is followed at once by the replacement of destroyed nodes, if the user has asked for
+        spare nodes. Under load, they are replaced after the plan's ``replace_after``.
         """
         record = await self._record_injection(fault)
-        if record.kind == "promote" and self._load is None:  # under load, that follows the plan's replace_after
+        if record.kind == "promote" and self._load is None and _asks_for_spares(self._cluster.plan):
             await self._cluster.operator.replace_destroyed(self.scheduler.open)
         answer = self._injection_answer(masked_text(fault.spec), record)
         reach = self.reach.of_injection(fault.spec, record)
@@ -359,6 +362,12 @@ class DrivenFaults:
             lasts=record.permanent,
             t_ns=self._journal.start_ns + record.t_done_ns,
         )
+
+
+def _asks_for_spares(plan: Plan) -> bool:
+    """Return whether a plan has spare nodes beyond those that a background cluster keeps ready for a load."""
+    unprepared = replace(plan, cluster=replace(plan.cluster, prepare_for=()))
+    return plan.cluster.spares > 0 or has_effect(unprepared, Need.SPARE_NODE)
 
 
 def _refuse_command_step(spec: str) -> str:

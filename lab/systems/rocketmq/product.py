@@ -7,10 +7,12 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec.structs import replace
 
 from lab.plans.plan import CONTROLLER, DLEDGER, GRPC, JAVA_CLIENT, LIBRARY, MASTER_SLAVE, ROCKETMQ, names_folder
+from lab.plans.topology import has_effect
 from lab.systems.interface.modes import Mode, mode_chosen_by
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 from lab.systems.rocketmq.modes import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR
 from lab.systems.rocketmq.modes import MASTER_SLAVE_KEYS as MASTER_SLAVE_KEYS
+from nemesis.effects import Need
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
@@ -126,9 +128,15 @@ class RocketMQProduct(Product):
 
     def for_programs(self, plan: Plan) -> Plan:
         """Topics are created at their first use, as brokers do by default; only a run of the lab, which reads all
-        topics at its end, has to switch that off. DLedger groups get hosts for nodes that users can add by hand."""
+        topics at its end, has to switch that off. DLedger groups get hosts for nodes that users can add by hand, and
+        masters with slaves get those on which a run of a plan replaces destroyed nodes."""
         plan = replace(plan, broker={"autoCreateTopicEnable": "true"} | dict(plan.broker))
-        if plan.cluster.mode != DLEDGER or plan.cluster.spares:
+        cluster = plan.cluster
+        has_slaves = cluster.mode == MASTER_SLAVE and max(cluster.nodes, default=0) > 1
+        if has_slaves and not (cluster.spares or has_effect(plan, Need.SPARE_NODE)):
+            prepare_for = (*cluster.prepare_for, *["destroy:master"] * SPARES)
+            return replace(plan, cluster=replace(cluster, prepare_for=prepare_for))
+        if cluster.mode != DLEDGER or cluster.spares:
             return plan
         return replace(plan, cluster=replace(plan.cluster, spares=SPARES))
 

@@ -301,11 +301,12 @@ def test_a_run_without_a_plan_elects_unless_it_asks_for_masters(
 
 
 def test_a_cluster_by_hand_has_room_to_grow() -> None:
-    """A DLedger group has hosts for two more nodes, unless the plan sets a number. Masters and slaves have none."""
+    """A group has hosts for two more nodes, unless the plan sets a number. A master without slaves has none."""
     for tables, spares in (
         ({"mode": "dledger"}, ("broker-a-3", "broker-a-4")),
         ({"mode": "dledger", "spares": 1}, ("broker-a-3",)),
-        ({}, ()),
+        ({}, ("broker-a-2", "broker-a-3")),
+        ({"replicas": 1}, ()),
     ):
         assert topology_of(with_spare_hosts(plan(cluster=tables))).groups[0].spares == spares
 
