@@ -95,9 +95,16 @@ def check_received(facts: Facts) -> Record:
     findings.counts["failed acks"] = consumption.failures.total()
     findings.counts["received"] = len(consumption.deliveries)
     findings.counts["acknowledged"] = len(consumption.acknowledged_ns)
+    if None in _election_times(facts):
+        findings.doubt("an election has no time, so it is not known which redeliveries it explains")
     if not consumption.acknowledged_ns:
         findings.doubt("no consumer acknowledged a message")
     return findings.record()
+
+
+def _election_times(facts: Facts) -> list[int | None]:
+    """Return when each leader was elected; None if its log has no clock that fits the history."""
+    return [ballot.time for ballot in facts.observed.ballots if ballot.event == "elected"]
 
 
 def _calm_test(facts: Facts) -> Callable[[int, int], bool]:
@@ -107,8 +114,11 @@ def _calm_test(facts: Facts) -> Callable[[int, int], bool]:
     """
     faults = [w for w in facts.windows if not w.only_kills or w in facts.cluster_windows]
     troubles = [(w.inject_begin, w.inject_end if w.permanent else w.heal_end) for w in faults]
-    elected_ns = (event.value["t"] for event in facts.history.lab("election") if event.value["event"] == "elected")
-    troubles += [(t_ns, t_ns) for t_ns in elected_ns if t_ns > facts.span.load_begin]
+    for t_ns in _election_times(facts):
+        if t_ns is None:
+            troubles.append((0, facts.span.end))
+        elif t_ns > facts.span.load_begin:
+            troubles.append((t_ns, t_ns))
     return lambda begin_ns, end_ns: not any(end_ns >= on and begin_ns <= off + AFTERMATH_NS for on, off in troubles)
 
 
