@@ -52,6 +52,7 @@ class Hit(Enum):
 
     BROKERS = auto()  # or their network
     REST_OF_CLUSTER = auto()
+    NO_NODE = auto()  # a step that is not known to disturb one, such as a command or a wrong clock
     CLIENTS = auto()
 
 
@@ -94,11 +95,12 @@ _REMEDIES: Final = {
 def lacks_risk(faults: Sequence[FaultRisk], needed: float = 1) -> bool:
     """Tell whether fewer faults of brokers than `needed` put messages at risk, so that the result is unknown.
 
-    Without a fault of a broker, those of the rest of the cluster count. How much must be sent around a fault is left to
-    the gates of a run.
+    Without a fault of a broker, those of the rest of the cluster count, and without these the steps that disturb no
+    node. How much must be sent around a fault is left to the gates of a run.
     """
     of_cluster = [fault for fault in faults if fault.hit is not Hit.CLIENTS]
-    deciding = [fault for fault in of_cluster if fault.hit is Hit.BROKERS] or of_cluster
+    of_nodes = [fault for fault in of_cluster if fault.hit is not Hit.NO_NODE]
+    deciding = [fault for fault in of_nodes if fault.hit is Hit.BROKERS] or of_nodes or of_cluster
     return sum(fault.gap in (None, RiskGap.NOTHING_SENT) for fault in deciding) < min(needed, len(deciding))
 
 

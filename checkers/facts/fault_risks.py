@@ -12,7 +12,7 @@ from checkers.facts.backlogs import backlogs_at
 from checkers.facts.client_absences import hits_only_clients
 from checkers.facts.deliveries_under_way import hits_consumer
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TAKES_STORE, Effect
+from checkers.facts.fault_effects import TAKES_STORE, TOLERATED, Effect
 from checkers.facts.fault_sends import fault_sends, untested_windows
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import occurrences
@@ -64,8 +64,8 @@ class _Run:
         name = f"{window.title} at {window.inject_begin / 1e9:.1f} s"
         if hits_only_clients(self._history, window):
             return FaultRisk(name, Hit.CLIENTS, RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None)
-        if window.is_command or window.has(Effect.ALTERS_TOPIC):  # these do not make up for faults without a risk
-            return FaultRisk(name, Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))
+        if window.is_command or window.has(*TOLERATED):
+            return FaultRisk(name, Hit.NO_NODE, self._gap_of_cluster(window))
         hits_brokers = (window.loses_packets or window.touches(self._brokers)) and not window.has_only(Effect.PROMOTES)
         return FaultRisk(name, Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))
 

@@ -28,7 +28,7 @@ from checkers.drain_rules import DrainRule
 from checkers.facts.client_absences import disturbed
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, subtract_spans, total_seconds
@@ -266,7 +266,8 @@ def _idle_redelivery_spans(facts: Facts) -> list[Span]:
     if not meta.claims.redelivery_s:
         return []
     wait_ns = round((meta.progress.grace_s + meta.claims.redelivery_s) * 1e9)
-    ends = ((w.inject_begin, w.heal_end if w.heal_seen else w.inject_end) for w in facts.cluster_windows)
+    faults = (fault for fault in facts.cluster_windows if not fault.has_only(*TOLERATED))
+    ends = ((w.inject_begin, w.heal_end if w.heal_seen else w.inject_end) for w in faults)
     return merge_spans(span for begin, end in ends for span in clip_spans(facts.idle.spans, begin, end + wait_ns))
 
 
@@ -326,6 +327,7 @@ def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findin
         else f"nothing was delivered from {stall.group}{receiver} although {stall.count} acknowledged messages waited"
     )
     excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, pauses) or _overload_excuse(facts, stall)
+    excuse = excuse or _rebalance_excuse(facts, stall)
     text = f"{summary} {length}, although a quorum ran and was reachable{roles_text}{excuse}"
     ops = _stalled_sends(facts, stall)
     severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
@@ -360,6 +362,20 @@ def _pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
         return ""
     pause_text = f"stalled for {total_seconds(near_pauses):.1f} s until {seconds_text(near_pauses[-1][1])}"
     return f"; but this machine {pause_text}: the machine may be the reason"
+
+
+def _rebalance_excuse(facts: Facts, stall: Stall) -> str:
+    """Return a text that excuses a stall of consumers because the topic got a partition; empty if that does not explain
+    it. A rebalance may take a grace period, but no event shows that there was one."""
+    settings = facts.history.meta.progress
+    grace = round(settings.grace_s * 1e9)
+    steps = [step for step in facts.windows if step.has(Effect.ADDS_PARTITIONS)]
+    if not steps or not stall.consumer_group:
+        return ""
+    rebalances = merge_spans((step.inject_begin, step.inject_end + grace) for step in steps)
+    if any(end - begin > settings.window_s * 1e9 for begin, end in subtract_spans(rebalances, stall.begin, stall.end)):
+        return ""
+    return "; but the consumers may have rebalanced after alter:partitions: a run without that step decides"
 
 
 def _overload_excuse(facts: Facts, stall: Stall) -> str:
