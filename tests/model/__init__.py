@@ -7,11 +7,14 @@
 | `record` | what happened to each message, when and why; the model and its record import nothing from `checkers` |
 | `system` | the model behind the contract of system files |
 | `transactions`, `transaction_*` | what seeds with transactions add to the model, its file and the comparison |
+| `operations` | commands, changes of the topic, and the last step of an upgrade |
 | `infrastructure`, `virtual_run` | the lab's own load, faults and drain against the model, in virtual time |
 | `answer`, `truth` | what the lab says about such a run, and what the record allows it to say |
 | `comparison`, `downtime` | the statements of that answer which the record contradicts |
 | `assessment`, `assessment_truth` | `lab assess` for the model, and its wrong rows, advice and summary |
 | `application`, `virtual_try`, `application_truth` | a user's programs, `lab try` with them, and its wrong statements |
+| `baselines`, `additions`, `step_kinds` | a run, and the steps and limits that a seed adds to it |
+| `excuses` | the property that such an addition neither hides harm nor fails a sound run |
 | `trial`, `commands`, `__main__` | one seed from its scenario to its wrong statements, and the command for many |
 
 A new behaviour or defect is a field of `Scenario`, a few lines of the model that write its effect into the `Record`,

@@ -8,14 +8,17 @@ from pathlib import Path
 import click
 
 from tests.model.commands import assessment_of, try_of
+from tests.model.excuses import MOST_UNKNOWN, pair_of
 from tests.model.trial import trial_of
 from tests.model.truth import KEPT
 
 SHOWN_MESSAGES = 40
-COMMANDS = {"assess": assessment_of, "try": try_of, "run": trial_of}
-EVERY = {"assess": 10, "try": 5, "run": 1}
+COMMANDS = {"assess": assessment_of, "try": try_of, "excuses": pair_of, "run": trial_of}
+EVERY = {"assess": 10, "try": 5, "excuses": 3, "run": 1}
 """A seed has the commands by whose numbers it can be divided."""
 VERDICTS = ("valid", "invalid", "unknown")
+ENOUGH_SOUND_RUNS = 300
+"""A share of fewer depends too much on chance, so they may have as many unknown runs as this number may."""
 
 
 @click.command()
@@ -38,9 +41,15 @@ def main(seeds, first, seed, out, command):
             trial = COMMANDS[name](number)
             totals.update(trial.counts())
             for kind, sentence in dict(reversed(trial.wrong)).items():
-                click.echo(f"seed {number}, lab {name}: {kind}: {sentence}")
+                click.echo(f"seed {number}, {name}: {kind}: {sentence}")
     click.echo("\n".join([*lines_of_totals(totals), f"{time.process_time() - began_s:.0f} s of processor time"]))
-    raise SystemExit(bool(totals["with wrong statements"]))
+    raise SystemExit(has_failed(totals))
+
+
+def has_failed(totals):
+    """Tell whether a statement was wrong, or additions have made too many sound runs unknown."""
+    most_unknown = MOST_UNKNOWN * max(totals["sound"], ENOUGH_SOUND_RUNS)
+    return bool(totals["with wrong statements"]) or totals["sound unknown"] > most_unknown
 
 
 def commands_of(seed, chosen):
@@ -50,7 +59,7 @@ def commands_of(seed, chosen):
 def show(command, seed, out):
     """Print the truth of one seed beside the answer of a command; return the wrong statements."""
     trial = COMMANDS[command](seed, out.absolute())
-    lines = [f"lab {command}", *(lines_of_trial(trial) if command == "run" else trial.lines)]
+    lines = list(lines_of_command(command, trial))
     lines.append(f"Wrong statements: {len(trial.wrong)}")
     lines += (f"  {kind}: {sentence}" for kind, sentence in trial.wrong[:SHOWN_MESSAGES])
     lines += [f"`lab report {out / 'latest'}` writes the page of this run."] if command == "run" else []
@@ -58,22 +67,47 @@ def show(command, seed, out):
     return trial.wrong
 
 
+def lines_of_command(command, trial):
+    if command == "excuses":
+        yield "Before the addition"
+        yield from lines_of_trial(trial.baseline)
+        yield "With the addition"
+        yield from lines_of_trial(trial.extended)
+    else:
+        yield f"lab {command}"
+        yield from lines_of_trial(trial) if command == "run" else trial.lines
+
+
+def share(part, whole):
+    return f"{part:,} of {whole:,} ({part / max(whole, 1):.1%})"
+
+
+def verdicts(totals, prefix):
+    return ", ".join(f"{totals[f'{prefix} {word}']:,} {word}" for word in VERDICTS)
+
+
 def lines_of_totals(totals):
-    def share(part, whole):
-        return f"{part:,} of {whole:,} ({part / max(whole, 1):.1%})"
+    if totals["seeds"]:
+        yield from lines_of_runs(totals)
+    for command in ("assess", "try"):
+        if any(totals[f"{command} {word}"] for word in VERDICTS):
+            yield f"lab {command}: {verdicts(totals, command)}"
+    if totals["pairs"]:
+        yield f"{totals['pairs']:,} runs with an added step or limit"
+        yield f"  that must not be valid: {verdicts(totals, 'harmed')}"
+        yield f"    of which {totals['no longer sound']:,} were valid before, and have got no fault"
+        yield f"  sound: {verdicts(totals, 'sound')}"
+        yield f"  made unknown: {share(totals['sound unknown'], totals['sound'])}; the bound is {MOST_UNKNOWN:.0%}"
+    yield f"answers with wrong statements: {totals['with wrong statements']:,}"
 
-    def verdicts(command):
-        return f"lab {command}: " + ", ".join(f"{totals[f'{command} {word}']:,} {word}" for word in VERDICTS)
 
+def lines_of_runs(totals):
     seeds, by_faults, by_defects = totals["seeds"], totals["lost by faults"], totals["lost by defects"]
     unexplained = totals["lost by faults without a cause"]
     all_unexplained = unexplained + totals["lost by defects without a cause"]
     return [
         f"{seeds:,} seeds: {totals['valid']:,} valid, {totals['invalid']:,} invalid, {totals['unknown']:,} unknown",
-        verdicts("assess"),
-        verdicts("try"),
         f"seeds whose advice was followed: {totals['advice followed']:,}",
-        f"answers with wrong statements: {totals['with wrong statements']:,}",
         f"unknown: {share(totals['unknown'], seeds)}, of which {totals['unknown with a defect']:,} had a defect",
         f"losses without a cause: {share(all_unexplained, by_faults + by_defects)}",
         f"  among those that a fault took: {share(unexplained, by_faults)}; the cause of a defect cannot be known",
@@ -84,7 +118,7 @@ def lines_of_trial(trial):
     truth, answer, scenario, record = trial.truth, trial.answer, trial.truth.scenario, trial.truth.record
     yield f"The scenario of seed {scenario.seed}"
     yield from (f"  {part}" for part in (scenario.shape, scenario.behaviour, scenario.settings, *scenario.defects))
-    yield from (f"  {step}" for step in scenario.idle)
+    yield from (f"  {step}" for step in (*scenario.idle, *scenario.steps))
     yield "The truth"
     yield f"  not valid: {'; '.join(reasons)}" if (reasons := truth.why_not_valid()) else "  the run may be valid"
     yield from (f"  {', '.join(answer.fault_ids([hit]))}: {hit}" for hit in record.hits)

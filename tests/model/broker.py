@@ -44,6 +44,8 @@ class Broker:
         self._occasions = Counter()
         self._restarted = set()  # the nodes that were asked to end after the load
         self.holds = {}  # by the fault that lasts: the late requests, each a function that carries it out
+        self.topic_values = {}  # what an operator has set, by topic and change
+        self.feature_level = 1
 
     @property
     def now(self):
@@ -240,6 +242,7 @@ class Broker:
 
     def finish(self):
         """Record what the logs hold in the end, and return the record."""
+        self.record.ended_s = self.now
         for kind, node in list(self.record.damaged):
             if kind in (HIDE_TOPIC, HIDE_GROUP) and not self.is_damaged(kind, node):
                 del self.record.damaged[kind, node]

@@ -2,6 +2,7 @@
 
 import asyncio
 
+from lab.simulation.clocks import SimulatedClocks
 from lab.simulation.disk_faults import SimulatedFailingDisks, SimulatedPower
 from lab.simulation.infrastructure import SimulatedInfrastructure
 from lab.simulation.processes import SimulatedProcesses
@@ -23,6 +24,7 @@ class ModelInfrastructure(SimulatedInfrastructure):
         self.processes = ModelProcesses(self.hosts, checked.plan.simulation, self.broker)
         self.power = ModelPower(self.hosts, self.processes)
         self.failing_disks = ModelSlowDisks(self.hosts, self.processes)
+        self.clocks = SimulatedClocks(self.hosts.clocks.__getitem__, self.processes.runs)
         self.network = ModelNetwork(self.network, self.broker)
         self.workers.processes = _ModelWorkers(self.broker)
         self._stores = {node: folder.node(node) / "store" for node in topology.nodes}

@@ -27,7 +27,7 @@ class Entry:
     stored_s: float
     is_dropped: bool = False
     visible_s: float = 0.0
-    is_expired: bool = False
+    is_removed: bool = False  # by a limit or a command
     is_consumed: bool = False
     lent_until_s: float = 0.0
     erased: dict[str, tuple[str, Hit]] = field(default_factory=dict)  # why and by what each node lost its copy
@@ -79,7 +79,7 @@ class Partition:
         return [
             entry
             for entry in replica.log[: replica.committed]
-            if not (entry.is_dropped or entry.is_expired or (removes and entry.is_consumed)) and entry.visible_s <= now
+            if not (entry.is_dropped or entry.is_removed or (removes and entry.is_consumed)) and entry.visible_s <= now
         ]
 
     def end(self, node):
@@ -115,13 +115,23 @@ class Partition:
             for entry in self.replicas[self.leader].log:
                 if entry is entries[-limit]:
                     break
-                if not entry.is_expired and not (self._scenario.shape.is_work_queue and entry.is_consumed):
-                    entry.is_expired, entry.message.expired_s = True, self.broker.now
+                self._expire(entry)
+
+    def _apply_age_limit(self):
+        if max_age_s := self._scenario.shape.max_age_s:
+            for entry in self.replicas[self.leader].log:
+                if entry.stored_s + max_age_s <= self.broker.now:
+                    self._expire(entry)
+
+    def _expire(self, entry):
+        if not entry.is_removed and not (self._scenario.shape.is_work_queue and entry.is_consumed):
+            entry.is_removed = True
+            entry.message.expired_s = self.broker.now
 
     # --- what time and faults do
 
     def step(self):
-        """Sync, copy and elect whatever is due."""
+        """Sync, elect, copy and remove whatever is due."""
         broker = self.broker
         if broker.now >= self._flush_s:
             self._flush_s = broker.now + self._scenario.behaviour.flush_s
@@ -135,6 +145,7 @@ class Partition:
             self._elect(successor)
         if self.replicas[self.leader].leads:
             self._replicate()
+            self._apply_age_limit()
 
     def sync(self, node):
         if self.broker.can_sync(node):

@@ -39,6 +39,22 @@ class Fate:
         return f"{' and '.join(sorted(self.causes))} at {self.at_s:.2f} s{hits}"
 
 
+@dataclass(frozen=True)
+class Removal:
+    """A command that has removed messages: what the plan allowed it, when it acted, and when it ended."""
+
+    may_remove: str
+    at_s: float
+    ended_s: float
+
+    def is_allowed_for(self, message):
+        is_consumed = message.handled_s is not None and message.handled_s <= self.ended_s
+        return self.may_remove == "all" or (self.may_remove == "consumed" and is_consumed)
+
+    def __str__(self):
+        return f"a command with may_remove={self.may_remove} at {self.at_s:.2f} s"
+
+
 @dataclass(eq=False)
 class Message:
     """One message. It is acknowledged when its producer has the answer, and received when a consumer has it."""
@@ -52,11 +68,12 @@ class Message:
     handled_s: float | None = None
     was_read: bool = False  # by any client
     was_held: bool = False  # unhandled, by a consumer that was killed
-    copies: int = 0  # in the leader's log at the end, with those that the group or the limit has removed
+    copies: int = 0  # in the leader's log at the end, with those that the group, a limit or a command has removed
     is_readable: bool = False  # at the end
     taken: Fate | None = None  # out of the log
     passed: Fate | None = None  # the group counts it as consumed, and no handling has ended
     expired_s: float | None = None
+    removal: Removal | None = None
     overtaken_s: float = inf  # when a client first got a later message of its partition without this one
     alibi: Fate | None = None
     """Of a message that was dropped, that a work queue skipped, or that a lagging leader lacked: a fault that would
@@ -66,7 +83,7 @@ class Message:
         times = {"sent": self.sent_s, "acknowledged": self.acknowledged_s, "received": self.received_s}
         times |= {"handled": self.handled_s, "overtaken": self.overtaken_s, "expired": self.expired_s}
         parts = [f"{what} {at_s:.2f}" for what, at_s in times.items() if at_s not in (None, inf)]
-        fates = {"taken by": self.taken, "passed by": self.passed, "or by": self.alibi}
+        fates = {"taken by": self.taken, "passed by": self.passed, "or by": self.alibi, "removed by": self.removal}
         parts += [f"{what} {fate}" for what, fate in fates.items() if fate]
         return f"{self.value} in partition {self.partition}: {', '.join(parts)}"
 
@@ -97,6 +114,7 @@ class Record:
     defects: dict[str, Period] = field(default_factory=dict)
     damaged: dict[tuple[str, str], Hit] = field(default_factory=dict)  # the crash, by its defect and node
     load: Period = field(default_factory=lambda: Period(inf))
+    ended_s: float = 0.0  # the end of the whole run
     brokers: frozenset[str] = frozenset()
     consumer_hosts: set[str] = field(default_factory=set)
     had_two_leaders: bool = False

@@ -3,6 +3,8 @@
 from dataclasses import dataclass, field, replace
 
 from lab.recording.randomness import random_stream
+from nemesis.effects import Need
+from nemesis.vocabulary import effects_of
 
 SENDS = 100
 """About so many messages has a run. Its processor time grows with them."""
@@ -19,6 +21,9 @@ LATE_SYNC, LATE_COPY, UNREADABLE = "late sync", "late copy", "unreadable"
 NO_START, HIDE_TOPIC, HIDE_GROUP, FORGET_GROUP = "no start", "hide topic", "hide group", "forget group"
 OF_CRASHES = (NO_START, HIDE_TOPIC, HIDE_GROUP, FORGET_GROUP)
 KEEPS_TAIL, TRIM = "keeps tail", "trim"
+SLEEP = "sleep"
+TRIM_TO_LENGTH = "trim-to-length"
+TRIM_CONSUMED = "trim-consumed"
 FAR_LIMIT = 100_000
 TRANSACTIONS_EVERY, TRANSACTIONS_REMAINDER = 12, 7
 IDLE_EVERY, IDLE_REMAINDERS = 11, (4, 9)
@@ -38,6 +43,7 @@ class Shape:
     retention: int | None  # how many messages a partition keeps
     zones: int | None = field(default=None, compare=False)  # the nodes go to so many in turn
     needs_operator: bool = field(default=False, repr=False)  # a follower leads only after its promotion
+    max_age_s: float | None = None  # how long a partition keeps a message
 
     @property
     def in_one_zone(self):
@@ -121,6 +127,28 @@ class Fault:
 
 
 @dataclass(frozen=True)
+class CommandStep:
+    """An operator's command. `sleep` does nothing, `trim-to-length` keeps the newest `length` messages of a partition,
+    and `trim-consumed` those from the first unhandled one on."""
+
+    at_s: float
+    lasting_s: float
+    action: str = SLEEP
+    length: int = 0
+    partition: int | None = None  # None: all
+    may_remove: str = "nothing"
+    kind: str = "command"
+
+    @property
+    def argv(self):
+        """The command line, which differs for any two commands that do different things."""
+        return self.action, str(self.length), str(self.partition), _duration(self.lasting_s), self.may_remove
+
+    def table(self):
+        return {"kind": self.kind, "at": _duration(self.at_s), "run": list(self.argv), "may_remove": self.may_remove}
+
+
+@dataclass(frozen=True)
 class Scenario:
     """`settings` are those that the lab may advise to change. With `adaptive` the lab draws faults of these kinds."""
 
@@ -137,6 +165,7 @@ class Scenario:
     sends: int = SENDS
     may_grow: bool = False  # the system file advises three nodes in place of one
     idle: tuple[Fault, ...] = ()  # the steps that stop the load, in their order; they do not overlap
+    steps: tuple[Fault | CommandStep, ...] = ()  # commands, and added steps of any kind
 
     @property
     def rate(self):
@@ -198,10 +227,12 @@ class Scenario:
             "drain": {"ready_for": "200ms", "budget": "30s" if self.has(HANG) else "3s", "consume_within": "15s"},
             "judge": {"gates": gates, "bounds": bounds},
         }
+        if any(effects_of(step.kind).has(Need.SECOND_LINK) for step in self.steps):
+            tables["cluster"]["lines"] = 2
         if self.adaptive:
             gates["warm_send_ok"] = 10 // shape.partitions  # the first fault waits for twice as many
             return tables | {"nemesis": {"adaptive": True, "faults": list(self.adaptive), "lasting": "400ms"}}
-        return tables | {"fault": [fault.table() for fault in (*self.idle, *self.faults)]}
+        return tables | {"fault": [fault.table() for fault in (*self.idle, *self.faults, *self.steps)]}
 
 
 def _duration(seconds):

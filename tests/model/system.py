@@ -4,6 +4,7 @@ import asyncio
 from contextvars import ContextVar
 from dataclasses import replace
 
+import brokerlab.system
 from brokerlab.system import Delivery, Limit, NoSuchTopic, NotStored, Pending, Program, Promise, Status
 from tests.model.record import Period
 from tests.model.scenario import ELECTION_S, HIDE_GROUP, HIDE_TOPIC, STALL_S, TIMEOUT_S, UNREADABLE
@@ -58,7 +59,7 @@ class ModelSystem:
             to_keep_progress=advice("start", "earliest"),
             consuming_removes=shape.is_work_queue,
             why_no_replica="" if behaviour.has_replica_method else "only the leader can be read",
-            limits=[Limit(f"retention={shape.retention}", messages=shape.retention)] if shape.retention else [],
+            limits=list(_limits(shape)),
         )
 
     def program(self, node):
@@ -105,7 +106,9 @@ class ModelSystem:
         ]
 
     def client(self, nodes):
-        return Client(BROKER.get())
+        broker = BROKER.get()
+        can_count = broker.scenario.behaviour.has_replica_method or not broker.scenario.shape.has_positions
+        return CountingClient(broker) if can_count else Client(broker)
 
     async def consumer(self, nodes, topic, group, name):
         broker = BROKER.get()
@@ -115,6 +118,13 @@ class ModelSystem:
         await _until(lambda: broker.group.reachable(consumer.host), TIMEOUT_S)
         consumer.has_created_group = broker.group.join()
         return consumer
+
+
+def _limits(shape):
+    if shape.retention:
+        yield Limit(f"retention={shape.retention}", messages=shape.retention)
+    if shape.max_age_s:
+        yield Limit(f"max_age={shape.max_age_s}s", age_s=shape.max_age_s)
 
 
 def _status(broker, partition, node):
@@ -217,6 +227,22 @@ class Client(_Connection):
         for _, entry in batch:
             entry.message.was_read = True
         return [(number, entry.body) for number, entry in batch]
+
+
+class CountingClient(Client):
+    """A client with the optional method `extent`. Of other clients the lab learns only the `ends` of a partition."""
+
+    async def extent(self, topic, partition):
+        log = self.broker.partitions[partition]
+        await asyncio.sleep(self.latency_s)
+        if self.broker.acts(UNREADABLE, partition):
+            raise ConnectionResetError
+        node = await _until(lambda: log.server(self.host), TIMEOUT_S)
+        entries = log.readable(node)
+        if not self.broker.scenario.shape.has_positions:
+            return brokerlab.system.Extent(count=len(entries))
+        first = entries[0].position if entries else log.end(node)
+        return brokerlab.system.Extent(first=first, end=log.end(node), count=len(entries))
 
 
 class Consumer(_Connection):

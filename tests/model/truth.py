@@ -61,6 +61,8 @@ class Truth:
     def _outcomes(self, message):
         shape = self.scenario.shape
         is_done = message.handled_s is not None or not shape.consumers
+        if message.copies and message.removal and not message.is_readable:
+            return self._outcomes_of_removed(message)
         if message.is_readable or (shape.is_work_queue and message.received_s is not None):
             has_expired = not is_done and message.expired_s is not None  # while it waited for its redelivery
             return {UNHANDLED, EXPIRED} if has_expired else {KEPT if is_done else UNHANDLED}
@@ -74,9 +76,41 @@ class Truth:
         if shape.is_work_queue and self.faults_on_the_way(message):
             is_known = message.passed and ON_THE_WAY in message.passed.causes and not self._has_broker_faults()
             outcomes = {UNHANDLED} if is_known else {LOST, UNHANDLED}
-        if self._has_reached_limit(message):  # it would be gone by now in any case
-            outcomes.add(KEPT if is_done else EXPIRED)
-        return outcomes
+        return outcomes | self._outcomes_by_limit(message)
+
+    def _outcomes_of_removed(self, message):
+        """Return the right answers about a message that a command has removed."""
+        if self.scenario.shape.is_work_queue and message.handled_s is not None:  # a consumer had it already
+            return {KEPT}
+        if message.removal.is_allowed_for(message):
+            return {KEPT, UNHANDLED} if message.passed else {KEPT}
+        if self.scenario.shape.is_work_queue and message.received_s is not None:
+            return {LOST, UNHANDLED}
+        return {LOST} | self._outcomes_by_limit(message)
+
+    def _outcomes_by_limit(self, message):
+        """Return the further answer about a lost message that a limit would have removed by now in any case. The lab
+        need not count it, but `lost_before_limit` may still rule out a valid run."""
+        if not self._has_reached_limit(message):
+            return set()
+        return {KEPT if message.handled_s is not None or not self.scenario.shape.consumers else EXPIRED}
+
+    def lost_before_limit(self):
+        """Return the lost messages that were gone before their partition could have reached a limit."""
+        lost = (message for message in self.having(LOST) if UNHANDLED not in self.outcomes[message])
+        return [
+            message
+            for message in lost
+            if self._has_reached_limit(message)
+            and (message.taken or message.removal or message.passed).at_s < self._limit_reached_s(message.partition)
+        ]
+
+    def _limit_reached_s(self, partition):
+        """Return when a partition would have reached a limit if it had stored and kept all that was sent to it."""
+        shape = self.scenario.shape
+        sent = sorted(message.sent_s for message in self.record.messages.values() if message.partition == partition)
+        by_length_s = sent[shape.retention] if shape.retention and len(sent) > shape.retention else inf
+        return min(by_length_s, sent[0] + (shape.max_age_s or inf))
 
     def _looks_like_both(self, message):
         """Tell whether no history shows if the limit has removed an unhandled message before or after the group went
@@ -95,6 +129,8 @@ class Truth:
         return any(hit.hosts & self.record.brokers for hit in self.record.hits)
 
     def _has_reached_limit(self, message):
+        if message.sent_s + (self.scenario.shape.max_age_s or inf) <= self.record.ended_s:
+            return True
         limit, others = self.scenario.shape.retention, self.record.messages.values()
         since_s = message.sent_s - TIMEOUT_S
         return limit and sum(m.partition == message.partition and m.sent_s > since_s for m in others) > limit
@@ -152,6 +188,7 @@ class Truth:
         record, scenario = self.record, self.scenario
         reasons = {
             "messages are lost": self.having_only(LOST),
+            "messages were lost before the limit was reached": self.lost_before_limit(),
             "messages were not handled": len(self.having_only(LOST, UNHANDLED, EXPIRED)) > scenario.never_handled_bound,
             "the limit removed messages that nobody has checked": not scenario.shape.consumers
             and any(message.expired_s for message in record.acknowledged),

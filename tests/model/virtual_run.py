@@ -18,9 +18,9 @@ from lab.systems.system_files.api import NoSuchTopic, NotStored
 from lab.workloads.handling import handle
 from nemesis.effects import Need
 from nemesis.vocabulary import kinds_with
+from tests.model import operations, transaction_system
 from tests.model.infrastructure import ModelInfrastructure
 from tests.model.system import BROKER, SCENARIO, system_file_text
-from tests.model.transaction_system import FILE_ENDING
 
 USERS_OF_THREADS = ("node_calls", "connection", "consumers", "transactors")
 SHORTCUTS = {
@@ -39,7 +39,12 @@ the system file, and the counts for the status line."""
 def write_system_file(scenario, folder):
     """Write the system file of a scenario into a folder, and return its path."""
     system_file = folder / "model.py"
-    system_file.write_text(system_file_text(scenario) + (FILE_ENDING if scenario.transactions else ""))
+    text = system_file_text(scenario)
+    if scenario.transactions:
+        text += transaction_system.FILE_ENDING
+    if scenario.steps:
+        text += operations.FILE_ENDING
+    system_file.write_text(text)
     SCENARIO.set(scenario)
     return system_file
 
@@ -89,6 +94,7 @@ def recorded_plan(scenario, checked, out):
         contextlib.closing(Run(checked, folder, Silent(), 0.0, infrastructure, infrastructure.workers)) as run,
     ):
         run.recording.record.phase = _noting_load(run.recording.record.phase, infrastructure.broker)
+        run.cluster.commands = operations.ModelCommands(infrastructure.broker, checked.topology.clients[0])
         run.go()
         return run, infrastructure.broker.finish()
 
