@@ -45,6 +45,8 @@ class RiskGap(StrEnum):
     """A disk without FUSE was full, but its node logged no lack of space, and no send to its group failed or waited."""
     ALL_EXCUSED = "all-excused"
     """All messages at stake are gone, as a command's `may_remove` allows."""
+    ALL_EXPIRED = "all-expired"
+    """A limit of the topic has removed all messages at stake, and none was seen after the fault had struck."""
 
 
 class Hit(Enum):
@@ -80,6 +82,7 @@ _CLAUSES: Final = {
     RiskGap.IDLE_CONSUMER: "put no delivered message at risk: the consumers held none",
     RiskGap.NO_SPACE_NEEDED: "may have put no message at risk: no target logged a lack of space, and no send suffered",
     RiskGap.ALL_EXCUSED: "could show no loss: all messages at stake are gone, as the plan allows with may_remove",
+    RiskGap.ALL_EXPIRED: "could show no loss: all messages at stake had expired before the next read",
 }
 _REMEDIES: Final = {
     RiskGap.NOTHING_SENT: "Let the fault begin later.",
@@ -89,6 +92,7 @@ _REMEDIES: Final = {
     RiskGap.NO_SEND_HELD: "A run whose producers keep their connections decides.",
     RiskGap.NO_SPACE_NEEDED: 'Keep the disk full for longer, with until = "no-space", or send more: --rate.',
     RiskGap.ALL_EXCUSED: "A run with messages that must stay decides.",
+    RiskGap.ALL_EXPIRED: "A run with a higher limit decides.",
 }
 
 

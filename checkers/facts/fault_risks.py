@@ -77,6 +77,8 @@ class _Run:
             return RiskGap.NOTHING_SENT
         if self._is_all_excused(window):
             return RiskGap.ALL_EXCUSED
+        if not window.is_command and self._is_all_expired(window):
+            return RiskGap.ALL_EXPIRED
         if not window.is_command and self._misses_replicas(window):
             return RiskGap.NO_REPLICA
         if (untested := self._untested.get(window.id)) is not None:
@@ -98,6 +100,17 @@ class _Run:
         until = self._facts.span.load_end if window.is_command else window.heal_end
         at_stake = self._facts.promised & (sends.sentinel == 0) & (self._history.events.time[sends.invoked] <= until)
         return bool(at_stake.any() and removals.unverified[sends.value[at_stake]].all())
+
+    def _is_all_expired(self, window: Window) -> bool:
+        """Tell whether limits have removed all that a fault could have cost, before anybody saw what it had left."""
+        facts = self._facts
+        if not len(facts.lost.removed):
+            return False
+        sends = self._history.sends
+        at_stake = np.flatnonzero(facts.promised & (self._history.events.time[sends.invoked] <= window.heal_begin))
+        if not len(at_stake) or not np.isin(at_stake, facts.lost.removed).all():
+            return False
+        return facts.retention.last_sighting(sends.value[at_stake]) < window.inject_end
 
     def _has_disturbed_sends(self, window: Window) -> bool:
         """Tell whether a send that began during a fault was repeated, or failed or had to wait at a group that the

@@ -73,6 +73,11 @@ class Retention:
             events += sightings.events_showing(covered[values])
         return sorted(events)
 
+    def last_sighting(self, wanted: Int) -> int:
+        """Return until when one of these values is known to have been in its queue; -1 if none is."""
+        times = [seen.intact_until[np.isin(values, wanted)].max(initial=-1) for values, seen in self.sightings]
+        return int(max(times, default=-1))
+
     def beyond_limits(self, values: Int) -> Mask:
         """Mark the values of which it is certain that no limit explains their absence from the final read."""
         result: Mask = ~(self.removed | self.doubtful)[values]

@@ -203,6 +203,19 @@ def test_a_count_without_positions_need_not_include_what_has_expired(count, unde
     assert judged(SYSTEM, AGE_LIMIT, older, newer, extent(35, count=count), ONLY_C, END).summary.undecided == undecided
 
 
+@pytest.mark.parametrize(
+    ("steps", "gap"),
+    [
+        ([extent(4, 0, 2), kill(5, 35), extent(36, 2, 2)], "all-expired"),
+        ([kill(5, 6), extent(7, 0, 2)], None),
+        ([kill(5, 50.001)], None),
+        ([step(35)], None),
+    ],
+)
+def test_a_fault_whose_messages_expired_unseen_has_tested_nothing(steps, gap):
+    assert judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, *steps, ONLY_C, END).faults[0].get("no_risk") == gap
+
+
 def test_a_newer_message_does_not_show_that_a_command_has_left_the_older_ones():
     verdict = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, step(5), "at 7 s; c1 polls: b@1", ONLY_C, END)
     assert removals(verdict) == [((), 1, ()), ((), 1, ("other",))]
