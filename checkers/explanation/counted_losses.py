@@ -45,8 +45,7 @@ def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sen
     """Return the first sentence of the verdict, with its check and finding, if that check has found more loss than the
     final read and the `unhandled` messages show; else None."""
     promised = int(np.count_nonzero(facts.promised))
-    proven = len(facts.lost.lost) + len(facts.lost.vanished) + unhandled
-    proven += sum(record.counts.get(LOST_KEYS, 0) for record in records)
+    proven = proven_lost_count(facts, records) + unhandled
     found = _largest_count(records, LOST_MESSAGES)
     if found.violations > proven:
         verb = "is" if found.violations == 1 else "are"
@@ -60,6 +59,11 @@ def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sen
         f"and {found.check} shows that records were dropped."
     )
     return Sentence(SentenceKind.RESULT, text, found.check, found.finding)
+
+
+def proven_lost_count(facts: Facts, records: Sequence[Record]) -> int:
+    """Return how many messages of the load and of users' programs the final reads have proven lost."""
+    return len(facts.lost.lost) + len(facts.lost.vanished) + sum(record.counts.get(LOST_KEYS, 0) for record in records)
 
 
 def _largest_count(records: Sequence[Record], findings: Mapping[str, tuple[str, ...]]) -> _Count:

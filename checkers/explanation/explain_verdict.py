@@ -14,7 +14,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.explanation.command_explanations import excused_text
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
-from checkers.explanation.counted_losses import counted_loss
+from checkers.explanation.counted_losses import counted_loss, proven_lost_count
 from checkers.explanation.crash_state_text import crash_state_text
 from checkers.explanation.idle_text import idle_texts
 from checkers.explanation.limit_explanations import eviction_text, removal_text
@@ -108,9 +108,8 @@ def explain(
     result, about_starts = [_result_text(facts, records, valid, unhandled.count)], failure_texts(facts, failures)
     about_starts[2:2] = excuse_texts(facts, records)
     about_vanished = list(vanished_texts(facts, records))
-    has_missing_messages = len(facts.lost.lost) or len(facts.lost.vanished) or unhandled.count
     counted = counted_loss(facts, records, unhandled.count)
-    has_missing_messages = has_missing_messages or counted or any(one.counts.get(LOST_KEYS) for one in records)
+    has_missing_messages = bool(counted or unhandled.count or proven_lost_count(facts, records))
     if failures and not has_missing_messages:
         result, about_starts = about_starts[:2], [*about_starts[2:], messages_text(facts)]
     elif about_vanished and not has_missing_messages:
