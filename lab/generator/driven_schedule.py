@@ -19,6 +19,8 @@ from nemesis.command_lever import DEFAULT_TIMEOUT_S
 from nemesis.effects import Effect
 from nemesis.vocabulary import effects_of
 
+END_MARGIN_S: Final = 0.5
+"""A replay's load lasts so much longer, so that slower clients still make the sends that a verdict needs."""
 ORDER_MARGIN_NS: Final = 500_000_000
 """A healing has a fixed distance from its own injection. If it followed another step more closely than this, it could
 overtake that step in the next run."""
@@ -129,7 +131,7 @@ class DrivenSchedule:
             text="",
             fault=steps,
             nemesis=Nemesis(first_leader=first_leader),
-            time_limit=Duration.seconds(math.ceil(length_s) + 1),
+            time_limit=rounded_duration(max(1.0, length_s + END_MARGIN_S)),
             from_experiment=True,
             judge=replace(plan.judge, expect=""),
         )

@@ -310,4 +310,4 @@ def test_a_healing_cannot_overtake_the_step_before_it():
     cut, lost = fault_schedule(plan, 0)
     assert (cut.at_ns, lost.during, lost.delay_ns) == (SECOND, "cut", 3 * SECOND)
     assert cut.heal_ns == lost.at_ns + ORDER_MARGIN_NS
-    assert plan.time_limit == Duration.seconds(32)  # the last idle step is the end of the load
+    assert plan.time_limit == Duration.seconds(31)  # the last idle step is the end of the load
