@@ -5,17 +5,34 @@ import os
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
+from random import Random
+
+from nodes.replication.master_slave.epoch_history import EpochHistory, EpochHistoryError
+from nodes.store.disk import RealDisk
 
 
 def copy_store(source: Path, target: Path) -> None:
     """Copy a store into a folder that is missing or empty, and sync the copy. Raises OSError."""
     shutil.copytree(source, target, copy_function=_copy_sparse_file, dirs_exist_ok=True)
+    _renew_store_id(target)
     for folder in (target.parent, target, *(path for path in target.rglob("*") if path.is_dir())):
         descriptor = os.open(folder, os.O_RDONLY)
         try:
             os.fsync(descriptor)
         finally:
             os.close(descriptor)
+
+
+def _renew_store_id(store: Path) -> None:
+    """Our own masters refuse a slave that has the id of their store. Apache's stores have no such id."""
+    path = store / "config" / "epochs.json"
+    if not path.exists():
+        return
+    rng = Random()
+    try:
+        EpochHistory.open(RealDisk(), str(path), log_begin=0, log_end=0, rng=rng).renew_store_id(rng)
+    except EpochHistoryError as error:
+        raise OSError(str(error)) from None
 
 
 def _copy_sparse_file(source: str, target: str) -> None:

@@ -195,6 +195,11 @@ class EpochHistory:
         if (True, superseded_broker_id) != (self.slave, self.superseded_broker_id):
             self._save(self.table, self.highest, self.followed, slave=True, superseded_broker_id=superseded_broker_id)
 
+    def renew_store_id(self, rng: Random) -> None:
+        """Give the copy of a store an identity of its own, durably, so that the original accepts it as a replica."""
+        self.store_id = _draw(rng)
+        self._save(self.table, self.highest, self.followed)
+
     def clear_table(self) -> None:
         """Empty the table, durably, before the log is dropped."""
         if len(self.table):

@@ -2,6 +2,7 @@
 
 import asyncio
 import shutil
+from random import Random
 from types import SimpleNamespace
 
 import pytest
@@ -9,6 +10,8 @@ import pytest
 from lab.plans.plan import COPIED, ClusterTable
 from lab.systems.rocketmq.store_copies import copy_store
 from nemesis.world import LeverError, NodeState
+from nodes.replication.master_slave.epoch_history import EpochHistory
+from nodes.store.disk import RealDisk
 from tests.unit.lab.run.test_returning import operator_of
 
 OLD, NEW = "broker-a-0", "broker-a-1"
@@ -81,6 +84,18 @@ def test_a_master_that_returns_before_the_copy_fails_the_promotion(tmp_path):
     cluster.supervisor.terminate = lambda node, grace_s: cluster.supervisor.start(OLD)
     with pytest.raises(LeverError, match="returned before"):
         asyncio.run(promotion.promote(cluster, NEW, lambda: None))
+
+
+def test_the_copy_of_one_of_our_stores_has_its_epochs_and_another_id(tmp_path):
+    def epochs_of(store):
+        path = tmp_path / store / "config" / "epochs.json"
+        return EpochHistory.open(RealDisk(), str(path), log_begin=0, log_end=100, rng=Random(1))
+
+    (tmp_path / "store" / "config").mkdir(parents=True)
+    original = epochs_of("store")
+    copy_store(tmp_path / "store", tmp_path / "copy")
+    assert epochs_of("copy").table == original.table
+    assert epochs_of("copy").store_id != original.store_id
 
 
 def test_a_copy_has_the_same_bytes_and_keeps_the_holes(tmp_path):
