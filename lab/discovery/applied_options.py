@@ -10,6 +10,7 @@ from lab.discovery.versions import current_release
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import check_tables, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options, default_tables, option_origins, parse_properties
+from lab.plans.key_overrides import place_in_plan
 from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.plan import Plan
 from lab.plans.spellings import as_meant
@@ -26,6 +27,11 @@ from lab.systems.registry import product_named
 
 _PER_EVENT_KEYS: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions")
 """The keys of a plan that an assessment sets for each event."""
+_DEPLOYMENT_KEYS: Final = (
+    "groups", "replicas", "sizes", "namesrvs", "roles", "ephemeral", "node_values",
+    "promote_as", "promote_by", "returns",
+)  # fmt: skip
+"""The keys of [cluster] for which findings and assumptions describe what was read in a user's files."""
 
 
 def containers_configuration(compose: Path, options: RunOptions, topic: str | None) -> Configuration:
@@ -87,6 +93,8 @@ def complete_configuration(
     mistakes."""
     cluster_tables = {key: table for key, table in configuration.tables.items() if key not in _PER_EVENT_KEYS}
     tables = apply_options(cluster_tables, options)
+    if configuration.files and not source.tables:
+        _refuse_deployment_keys(tables, options)
     assumed = [*_fill_in_version(tables, is_plan=bool(source.tables)), *configuration.assumed]
     if topic and isinstance(tables.setdefault("load", {}), dict):
         tables["load"]["topic"] = topic
@@ -108,6 +116,19 @@ def complete_configuration(
     assumed += deviation_sentences(settings)
     completed = replace(configuration, tables=tables, assumed=assumed, origins=origins, value_origins=value_origins)
     return completed.with_settings(settings)
+
+
+def _refuse_deployment_keys(tables: Mapping[str, Any], options: RunOptions) -> None:
+    """Raise PlanError if --set names a key of the plan that follows from a user's files, or from the event."""
+    for name in parse_properties(options.settings):
+        place = place_in_plan(tables, name)
+        if place is None:
+            continue
+        if place[0] in ("sites", *_PER_EVENT_KEYS) or (place[0] == "cluster" and place[1] in _DEPLOYMENT_KEYS):
+            raise PlanError(
+                f"--set {name}: for a cluster from your files, the lab sets this key itself; to change it, write "
+                "a plan with `lab new mine.toml --from FOLDER`"
+            )
 
 
 def _assumed_nodes_sentences(plan: Plan, cluster_table: Mapping[str, Any]) -> list[str]:

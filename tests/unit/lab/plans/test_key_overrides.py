@@ -6,6 +6,7 @@ import pytest
 
 from lab.cluster_server.cluster_arguments import tables_of_arguments
 from lab.commands.run_and_judge import default_plan, plan_of, tables_of
+from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.mistakes import value_at
@@ -72,6 +73,13 @@ def test_a_cluster_in_python_takes_keys_among_its_settings():
     tables, _ = tables_of_arguments(None, "master-slave", (), {"cluster.promote_as": "same", "load.queues": 2}, {})
     assert tables["cluster"]["promote_as"] == "same"
     assert tables["load"]["queues"] == 2
+
+
+def test_a_users_files_take_keys_of_the_load_but_not_of_their_topology():
+    folder = Path(__file__).resolve().parents[4] / "examples/audit/rocketmq"
+    assert read_configuration(folder, settings=("load.route_poll=2s",)).tables["load"]["route_poll"] == "2s"
+    with pytest.raises(PlanError, match="sets this key itself"):
+        read_configuration(folder, settings=("cluster.replicas=3",))
 
 
 def test_apaches_brokers_are_promoted_by_a_restart_unless_the_plan_chooses():
