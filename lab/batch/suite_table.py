@@ -75,8 +75,10 @@ def build_table(
     command: Callable[[Cell, CellRun | None], Sequence[str]],
     *,
     simulated: bool = False,
+    render: Callable[[Outcome], str] | None = None,
 ) -> Table:
-    """Build the table. `runs_of` returns the runs of a cell, `command` the command line that repeats one."""
+    """Build the table. `runs_of` returns the runs of a cell, `command` the command line that repeats one.
+    `render` replaces `render_outcome`."""
     rows: dict[str, tuple[str, dict[str, TableCell]]] = {}
     for cell in cells:
         runs = runs_of(cell)
@@ -85,7 +87,7 @@ def build_table(
         table_cell = TableCell(
             cell,
             state(cell, runs),
-            visible_line(render_cell(cell, runs)),
+            visible_line(render_cell(cell, runs, render or render_outcome)),
             verdict if verdict in (VALID, INVALID) else "unknown",
             shlex.join(command(cell, run)),
             (run.outcome.report if run else None) or "",
@@ -158,7 +160,7 @@ def render_outcome(outcome: Outcome) -> str:
     return outcome.verdict
 
 
-def render_cell(cell: Cell, runs: Sequence[CellRun]) -> str:
+def render_cell(cell: Cell, runs: Sequence[CellRun], render: Callable[[Outcome], str] = render_outcome) -> str:
     """Render the worst outcome of a cell, and how many of its runs have the same verdict."""
     if cell.obstacle:
         return f"not tried: {cell.obstacle}"
@@ -166,7 +168,7 @@ def render_cell(cell: Cell, runs: Sequence[CellRun]) -> str:
         return NOT_YET
     outcome = worst_run(runs).outcome
     equal_verdicts = sum(1 for run in runs if run.outcome.verdict == outcome.verdict)
-    parts = [render_outcome(outcome)]
+    parts = [render(outcome)]
     if len(runs) > 1 and (outcome.verdict == INVALID or equal_verdicts < len(runs)):
         parts.append(f"{equal_verdicts} of {len(runs)}")
     if cell.expected == INVALID and state(cell, runs) is State.OPEN and outcome.verdict == VALID:

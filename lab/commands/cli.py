@@ -23,7 +23,7 @@ MODULES: Final = {
     "search": "search",
     "stored_run_commands": "runs compare open",
     "system_commands": "try-system",
-    "suite_commands": "scenario suite",
+    "suite_commands": "scenario drills suite",
 }
 """The modules of this package that have commands, with the names of their commands."""
 
@@ -74,7 +74,14 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
 }
 """The sections of `lab --help`, in the order in which new users need the commands."""
 
-UNLISTED: Final = {"report": "check", "scenario": "ci", "suite": "ci", "admin": "exec", "try-system": "new"}
+UNLISTED: Final = {
+    "report": "check",
+    "drills": "run",
+    "scenario": "ci",
+    "suite": "ci",
+    "admin": "exec",
+    "try-system": "new",
+}
 """The commands that `lab --help` leaves out, each with the listed one whose help names it."""
 
 
@@ -103,6 +110,7 @@ def main() -> None:
     lab new --example nats conf   # or take your own files
     lab audit conf
     lab assess conf
+    lab drills                    # what if a master or a machine room fails?
 
     `lab COMMAND --help` lists the options of a command.
     """

@@ -19,7 +19,7 @@ def prepared_by(prepare: Command) -> Callable[[Command], Command]:
 
     @contextlib.contextmanager
     def prepared(**arguments: Any) -> Iterator[None]:
-        if not (arguments["dry_run"] or PREPARED in os.environ):
+        if not (arguments.get("dry_run") or PREPARED in os.environ):
             prepare(**arguments)
         os.environ[PREPARED] = "1"
         try:

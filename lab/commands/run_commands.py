@@ -32,7 +32,7 @@ def _fetch(
         fetch_missing(plan_of_tables(*tables_to_run(plan, RunOptions(**options))))
 
 
-@click.command(epilog="Shipped plans run by name, as in `lab run demo`; `lab new --list` lists them.")
+@click.command(epilog="Shipped plans run by name, as in `lab run demo`; `lab new --list` and `lab drills` list them.")
 @click.argument("plan", required=False, type=click.Path(path_type=Path))
 @click.option(
     "--system",
@@ -52,7 +52,7 @@ def _fetch(
     "settings",
     multiple=True,
     metavar="KEY=VALUE",
-    help="A setting of the servers, the topic or the clients.",
+    help="A setting of the servers, the topic or the clients; or a plan's key, such as cluster.promote_as.",
 )
 @click.option("--client", help="Library of the clients: python (ours), java or grpc (RocketMQ's own).")
 @click.option("--client-version", metavar="VERSION|DIR", help="Release of client java (5.3.3 by default).")

@@ -1,4 +1,4 @@
-"""The commands on scenarios, plans with expected verdicts: `scenario list`, `scenario run` and `suite`."""
+"""The commands on plans with expected verdicts: `scenario list`, `scenario run`, `drills` and `suite`."""
 
 from pathlib import Path
 from typing import Any
@@ -7,6 +7,7 @@ import click
 
 from lab.commands.console import NearestGroup, end, enter_namespace, out_option
 from lab.commands.pipeline_commands import simulated_option
+from lab.commands.preparation import downloads_allowed, prepared_by
 from lab.errors import ExitCode
 
 system_option = click.option("--system", help="System under test: python (our nodes) or rocketmq (Apache's).")
@@ -58,15 +59,45 @@ def scenario_run(
 
 
 @click.command()
+@click.argument("names", nargs=-1)
+@click.option("--language", type=click.Choice(["en", "zh"]), default="en", help="English, or zh for 中文.")
+def drills(names: tuple[str, ...], language: str) -> None:
+    """List the usual questions about RocketMQ's availability, each with its command and its measured answer.
+
+    This starts nothing. `lab run drills/NAME` runs one drill, and `lab suite --drills` all of them.
+    """
+    from lab.batch.drills.catalogue import drills_named
+    from lab.batch.drills.figures import PUBLISHED, read_columns
+    from lab.batch.drills.rendering import render_list
+
+    end(ExitCode.VALID, render_list(drills_named(names), read_columns(PUBLISHED), language))
+
+
+def _fetch(of_drills: bool, offline: bool, **asked: Any) -> None:
+    if of_drills and not (offline or asked["simulated"] or asked["scheduler"]):
+        from lab.commands.drills_run import fetch_servers
+        from lab.plan_checks.options import RunOptions
+
+        with downloads_allowed():
+            fetch_servers(asked["only"], RunOptions(system=asked["system"], version=asked["version"]))
+
+
+@click.command()
+@click.option("--drills", "of_drills", is_flag=True, help="Run the drills of `lab drills` instead of the scenarios.")
 @click.option(
-    "--only", multiple=True, metavar="NAME,…", help="Only these scenarios and configurations (S7, async); repeatable."
+    "--only",
+    multiple=True,
+    metavar="NAME,…",
+    help="Only these scenarios and configurations (S7, async), or drills; repeatable.",
 )
-@click.option("--jobs", type=click.IntRange(1), default=1, metavar="N", help="Number of parallel runs.")
+@click.option(
+    "--jobs", type=click.IntRange(1), metavar="N", help="Parallel runs; by default 1, or as many drills as fit."
+)
 @click.option(
     "--repeat",
     type=click.IntRange(1),
     metavar="K",
-    help="Runs of each cell; by default 1, or 3 where a loss is expected.",
+    help="Runs of each cell; by default 1, or 3 where a scenario expects a loss.",
 )
 @system_option
 @version_option
@@ -75,16 +106,18 @@ def scenario_run(
 @click.option("--fresh", is_flag=True, help="Start over instead of continuing an interrupted call.")
 @click.option("--markdown", "as_markdown", is_flag=True, help="Print the table as Markdown.")
 @out_option
-def suite(out: Path, **asked: Any) -> None:
-    """Run every scenario in every configuration; the result is a table and an HTML page.
+@prepared_by(_fetch)
+def suite(out: Path, of_drills: bool, jobs: int | None, **asked: Any) -> None:
+    """Run every scenario in every configuration, or every drill; the result is a table and an HTML page.
 
     Continues an interrupted call with the same options. Exits with 0 if every cell is as expected.
     """
     from lab.batch.termination import sigterm_as_interrupt
+    from lab.commands.drills_run import run_drills
     from lab.commands.suite_run import run_suite
 
     if not asked["simulated"]:
         enter_namespace()
     with sigterm_as_interrupt():
-        code, text = run_suite(out, **asked)
+        code, text = run_drills(out, jobs=jobs, **asked) if of_drills else run_suite(out, jobs=jobs or 1, **asked)
     end(code, text)

@@ -37,9 +37,8 @@ def run_suite(
     execution.refuse_shared_cores()
     scenarios, options = read_scenarios(plans_folder()), RunOptions(system=system, version=version, simulated=simulated)
     cells = select_cells(scenarios, only, options)
-    option_arguments = (*(("--system", system) if system else ()), *(("--version", version) if version else ()))
+    option_arguments = option_words(options)
     if simulated:
-        option_arguments += ("--simulated",)
         repeat = repeat or 1  # a cell in which an expected loss does not happen is run again all the same
     suite = Suite(cells=tuple(cell.key for cell in cells), repeat=repeat, options=option_arguments, nodes=digest())
     show = show_for()
@@ -67,12 +66,24 @@ def run_suite(
         page = write_page(table, out)
     except OSError as error:
         raise SetupError(f"cannot write the table's page: {error.strerror}") from None
-    return _exit_code(table, refused=refused), _render_result(table, page, as_markdown=as_markdown)
+    text = render_document(table) if as_markdown else render_result(table, page)
+    return table_exit_code(table, refused=refused), text
 
 
-def _render_result(table: Table, page: Path, *, as_markdown: bool) -> str:
-    if as_markdown:
-        return render_document(table)
+def option_words(options: RunOptions) -> tuple[str, ...]:
+    """Return the words of a command line that choose the system of a suite."""
+    words: list[str] = []
+    if options.system:
+        words += ["--system", options.system]
+    if options.version:
+        words += ["--version", options.version]
+    if options.simulated:
+        words.append("--simulated")
+    return tuple(words)
+
+
+def render_result(table: Table, page: Path) -> str:
+    """Return the table for a terminal, with the commands that repeat its unexpected results."""
     begun = [cell for cell in table.cells if cell.text != NOT_YET]
     unexpected = [cell for cell in begun if cell.state is not State.EXPECTED]
     summary = f"{len(begun) - len(unexpected)} of {len(table.cells)} cells are as expected"
@@ -91,7 +102,8 @@ def _render_result(table: Table, page: Path, *, as_markdown: bool) -> str:
     )
 
 
-def _exit_code(table: Table, *, refused: bool) -> ExitCode:
+def table_exit_code(table: Table, *, refused: bool) -> ExitCode:
+    """Return 0 if every cell is as expected. `refused` says that the machine could not start some run."""
     states = {cell.state for cell in table.cells}
     if State.OTHERWISE in states:
         return ExitCode.INVALID

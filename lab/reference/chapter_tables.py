@@ -1,4 +1,4 @@
-"""The tables in the manual's chapters that follow from the code: the modes, and each broker's losses by design."""
+"""The tables in the manual's chapters that follow from the code: the modes, the drills, and losses by design."""
 
 import re
 from collections.abc import Sequence
@@ -6,6 +6,9 @@ from pathlib import Path
 from typing import Final
 
 from checkers.text.tables import render_markdown
+from lab.batch.drills.catalogue import CHINESE, ENGLISH
+from lab.batch.drills.figures import PUBLISHED, read_columns
+from lab.batch.drills.rendering import render_table
 from lab.plans.system_names import ENTRIES
 from lab.reference.pages import FOLDER
 from lab.systems.interface.known_loss_texts import remedies_text, versions_text
@@ -18,6 +21,8 @@ _HEAD: Final = ("what is lost", "versions", "`lab run …`", "avoided by", "sour
 def updated_chapters() -> dict[Path, str]:
     """Return the text of each such chapter with an up-to-date table. Raises ValueError if one has no place for it."""
     tables = {FOLDER.parent / "settings.md": _modes_table()}
+    for page, language in (("drills.md", ENGLISH), ("drills.zh-CN.md", CHINESE)):
+        tables[FOLDER.parent / page] = render_table(read_columns(PUBLISHED), language)
     for name in ENTRIES:
         if losses := [loss for loss in product_named(name).known_losses() if not loss.is_defect]:
             tables[FOLDER.parent / f"{name}.md"] = _losses_table(losses)

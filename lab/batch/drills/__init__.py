@@ -1,0 +1,1 @@
+"""Drills: shipped plans that each answer one question about the availability of RocketMQ (docs/drills.md)."""

@@ -1,0 +1,94 @@
+"""Reads the list of drills with their texts in English and Chinese."""
+
+import functools
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from lab.errors import PlanError
+from lab.plans.shipped_plans import SHIPPED, SUFFIX
+from lab.plans.synonyms import nearest
+
+PREFIX: Final = "drills/"
+FOLDER: Final = SHIPPED / PREFIX
+ENGLISH: Final = "en"
+CHINESE: Final = "zh"
+
+
+class Texts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What is said about a drill in one language."""
+
+    question: str
+    answer: str
+    advice: str
+
+
+class Drill(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A drill, with its `texts` by language."""
+
+    name: str
+    texts: dict[str, Texts]
+    needs_root: bool = False
+
+    @property
+    def plan(self) -> Path:
+        """The file of its plan."""
+        return FOLDER / f"{self.name}{SUFFIX}"
+
+    def command(self, *, simulated: bool = False) -> str:
+        """Return the command that runs it, without the options that choose a system. A simulation needs no root."""
+        command = f"lab run {PREFIX}{self.name}"
+        return f"{command} --sudo" if self.needs_root and not simulated else command
+
+
+class Phrases(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The headings, and the templates for measured figures, in one language."""
+
+    introduction: str
+    question: str
+    advice: str
+    own_nodes: str
+    simulated: str
+    separator: str
+    not_run: str
+    no_outage: str
+    topic_down: str
+    groups_down: str
+    some_sends_fail: str
+    unacknowledged: str
+    all_acknowledged: str
+    new_client_sends: str
+    new_client_fails: str
+    noticed: str
+    noticed_within: str
+    lost: str
+    nothing_lost: str
+    duplicates: str
+
+
+class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """All drills in the order of their page, and the `phrases` by language."""
+
+    drills: tuple[Drill, ...]
+    phrases: dict[str, Phrases]
+
+
+@functools.cache
+def catalogue() -> Catalogue:
+    """Return the shipped catalogue."""
+    return msgspec.toml.decode((FOLDER / "catalogue.toml").read_bytes(), type=Catalogue)
+
+
+def drills_named(arguments: Sequence[str]) -> list[Drill]:
+    """Return the drills with these names, or all without any. An argument may have several names, separated by commas.
+    Raises PlanError for an unknown name."""
+    by_name = {drill.name: drill for drill in catalogue().drills}
+    if not arguments:
+        return list(by_name.values())
+    names = [name.strip().removeprefix(PREFIX) for name in ",".join(arguments).split(",")]
+    for name in names:
+        if name not in by_name:
+            raise PlanError(f"unknown drill {name!r}{nearest(name, by_name)}")
+    return [drill for name, drill in by_name.items() if name in names]

@@ -1,0 +1,90 @@
+"""The figures of a drill's run, taken from its verdict, and the file that keeps them for each system."""
+
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from checkers.check_names import CheckCode
+from checkers.facts.downtime import Downtime, longest_downtime
+from checkers.facts.group_outages import GroupOutage, avoided_group_outages
+from checkers.safe_files import read_regular, replace_file
+from checkers.summary import Interval
+from lab.batch.drills.catalogue import FOLDER
+from lab.finished_runs.outcome import SURVIVAL, Outcome
+
+FILE: Final = "drills.json"
+PUBLISHED: Final = FOLDER / FILE
+"""The figures that `lab drills` and the manual show."""
+
+
+class Figures(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What one run has measured."""
+
+    verdict: str
+    sends: int = 0
+    acknowledged: int = 0
+    lost: int = 0
+    duplicates: int = 0
+    outage_s: Interval | None = None  # the longest one that producers have noticed
+    downtime: Downtime | None = None  # what was down in it
+    avoided_outage: GroupOutage | None = None  # the longest one of a group, during which producers used others
+    new_clients_sent: tuple[bool, ...] = ()
+    noticed_after_s: tuple[float | None, ...] = ()  # for each fault under monitoring; None if no alert came
+    known_defects: tuple[str, ...] = ()
+
+
+class Column(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The figures of one system, by the name of the drill. `version` is Apache's, and empty for our own nodes."""
+
+    version: str = ""
+    simulated: bool = False
+    figures: dict[str, Figures]
+
+
+def figures_of(outcome: Outcome) -> Figures:
+    """Return the figures of a run."""
+    avoided = []
+    for fault in outcome.faults:
+        avoided += avoided_group_outages(fault.rto or {})
+    return Figures(
+        verdict=outcome.verdict,
+        sends=outcome.check(SURVIVAL).counts.get("attempted", 0),
+        acknowledged=outcome.acknowledged or 0,
+        lost=outcome.lost or 0,
+        duplicates=outcome.second_copies or 0,
+        outage_s=outcome.rto_s,
+        downtime=longest_downtime({"rto": fault.rto} for fault in outcome.faults),
+        avoided_outage=max(avoided, key=lambda outage: outage.seconds, default=None),
+        new_clients_sent=tuple(client.has_sent for client in outcome.new_clients),
+        noticed_after_s=_detection_times(outcome),
+        known_defects=outcome.known_losses,
+    )
+
+
+def _detection_times(outcome: Outcome) -> tuple[float | None, ...]:
+    check = outcome.check(CheckCode.MONITORING_NOTICES)
+    if not check.counts:
+        return ()
+    intervals = [check.metrics.get(f"noticed {fault.id} after s") for fault in outcome.faults]
+    return tuple(interval[1] if interval else None for interval in intervals)
+
+
+def read_columns(path: Path) -> list[Column]:
+    """Return the columns in a file; none if it is missing or damaged."""
+    try:
+        return msgspec.json.decode(read_regular(path, path.parent), type=list[Column])
+    except (OSError, ValueError, msgspec.DecodeError):
+        return []
+
+
+def store_column(path: Path, new: Column) -> list[Column]:
+    """Add figures to a file, in place of earlier ones of the same drills on the same system. Return all its columns,
+    with our own nodes first. Raises OSError."""
+    by_system = {(column.version, column.simulated): column for column in read_columns(path)}
+    system = (new.version, new.simulated)
+    earlier = by_system.get(system, new)
+    by_system[system] = msgspec.structs.replace(new, figures=earlier.figures | new.figures)
+    columns = [by_system[key] for key in sorted(by_system)]
+    replace_file(path, msgspec.json.format(msgspec.json.encode(columns), indent=1) + b"\n")
+    return columns

@@ -1,0 +1,119 @@
+"""Renders the drills with their figures: as the table of the manual, and as a list for a terminal."""
+
+import textwrap
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from checkers.facts.downtime import Affected
+from checkers.summary import outage_text
+from checkers.text.escaping import markdown_cell
+from checkers.text.tables import render_markdown
+from lab.batch.drills.catalogue import ENGLISH, Drill, Phrases, catalogue
+from lab.batch.drills.figures import Column, Figures
+from lab.batch.suite_cells import VALID
+
+WIDTH: Final = 80
+INDENT: Final = "  "
+
+
+def render_figures(figures: Figures | None, language: str = ENGLISH) -> str:
+    """Return the measured answer of a drill in one line. Any verdict but valid comes first."""
+    phrases = catalogue().phrases[language]
+    if figures is None:
+        return phrases.not_run
+    parts = [] if figures.verdict == VALID else [figures.verdict]
+    if figures.noticed_after_s:
+        parts += _monitoring_parts(figures.noticed_after_s, phrases)
+    elif figures.sends:
+        parts += _outage_parts(figures, phrases)
+        parts += _send_parts(figures, phrases)
+    if figures.lost:
+        parts.append(phrases.lost.format(count=figures.lost, total=figures.acknowledged))
+    elif figures.verdict == VALID:
+        parts.append(phrases.nothing_lost)
+    if figures.duplicates:
+        parts.append(phrases.duplicates.format(count=figures.duplicates))
+    return phrases.separator.join([*parts, *figures.known_defects])
+
+
+def _outage_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
+    if avoided := figures.avoided_outage:
+        yield phrases.groups_down.format(groups=avoided.group, time=f"{avoided.seconds:.1f} s")
+    if figures.outage_s is None:
+        return
+    at_least_s, at_most_s = figures.outage_s
+    if not at_least_s and at_most_s is not None:
+        if not avoided:
+            yield phrases.no_outage
+        return
+    time = outage_text(figures.outage_s, digits=1)
+    if figures.downtime is None:  # too short to tell what was down
+        yield phrases.some_sends_fail.format(time=time)
+        return
+    templates = {
+        Affected.TOPIC: phrases.topic_down,
+        Affected.GROUPS: phrases.groups_down,
+        Affected.SOME_SENDS: phrases.some_sends_fail,
+    }
+    yield templates[figures.downtime.affected].format(groups=", ".join(figures.downtime.groups), time=time)
+
+
+def _send_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
+    if unacknowledged := figures.sends - figures.acknowledged:
+        yield phrases.unacknowledged.format(count=unacknowledged, total=figures.sends)
+    else:
+        yield phrases.all_acknowledged
+    if figures.new_clients_sent:
+        yield phrases.new_client_sends if all(figures.new_clients_sent) else phrases.new_client_fails
+
+
+def _monitoring_parts(noticed_after_s: Sequence[float | None], phrases: Phrases) -> Iterator[str]:
+    times = [seconds for seconds in noticed_after_s if seconds is not None]
+    yield phrases.noticed.format(count=len(times), total=len(noticed_after_s))
+    if times:
+        yield phrases.noticed_within.format(time=f"{max(times):.1f} s")
+
+
+def column_title(column: Column, language: str = ENGLISH) -> str:
+    """Return the name of the system on which a column was measured."""
+    phrases = catalogue().phrases[language]
+    if column.version:
+        return f"Apache {column.version}"
+    return phrases.simulated if column.simulated else phrases.own_nodes
+
+
+def render_table(columns: Sequence[Column], language: str = ENGLISH) -> str:
+    """Return the Markdown table of all drills that have figures in one of the columns."""
+    phrases = catalogue().phrases[language]
+    rows = []
+    for drill in catalogue().drills:
+        figures = [column.figures.get(drill.name) for column in columns]
+        if any(figures):
+            texts = drill.texts[language]
+            cells = [markdown_cell(render_figures(each, language)) for each in figures]
+            question = f"**{texts.question}**<br>`{drill.command()}`"
+            rows.append((question, f"{texts.answer}<br>{texts.advice}", *cells))
+    titles = [markdown_cell(column_title(column, language)) for column in columns]
+    return render_markdown((phrases.question, phrases.advice, *titles), rows)
+
+
+def render_list(drills: Sequence[Drill], columns: Sequence[Column], language: str) -> str:
+    """Return a paragraph for each drill, and then one about all of them."""
+    lines = []
+    for drill in drills:
+        texts = drill.texts[language]
+        lines += _wrapped(texts.question, language, "")
+        lines.append(f"{INDENT}$ {drill.command()}")
+        lines += _wrapped(f"{texts.answer} {texts.advice}", language, INDENT)
+        for column in columns:
+            measured = render_figures(column.figures.get(drill.name), language)
+            lines += _wrapped(f"{column_title(column, language)}: {measured}", language, f"{INDENT}- ")
+        lines.append("")
+    return "\n".join(lines + _wrapped(catalogue().phrases[language].introduction, language, ""))
+
+
+def _wrapped(text: str, language: str, prefix: str) -> list[str]:
+    if language != ENGLISH:  # Chinese may break anywhere, so the terminal does it
+        return [f"{prefix}{text}"]
+    indent = " " * len(prefix)
+    return textwrap.wrap(text, WIDTH, initial_indent=prefix, subsequent_indent=indent, break_on_hyphens=False)

@@ -1,0 +1,63 @@
+"""The key ``based_on``, by which a plan takes its values from shipped plans and states only what differs."""
+
+import tomllib
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from lab.plans.mistakes import Mistake, Source, refusal
+from lab.plans.shipped_plans import SHIPPED, SUFFIX, is_shipped, shipped_plans, shipped_text
+from lab.plans.spellings import as_meant
+from lab.plans.synonyms import did_you_mean, meant_word
+
+BASED_ON: Final = "based_on"
+PARTIAL_PLANS: Final = ("drills/common",)
+"""Shipped files that are no plans of their own, and serve only as a base."""
+_NOT_INHERITED: Final = ("name", "text")
+
+
+def with_base_plans(source: Source) -> Source:
+    """Return the source of a plan with its tables laid over those of the plans that it is based on.
+
+    Only shipped plans can be a base, so a plan never makes the lab read another file. Raises PlanError for other names.
+    """
+    if BASED_ON not in source.tables:
+        return source
+    for name in _base_names(source.tables):
+        if name not in PARTIAL_PLANS and not (isinstance(name, str) and is_shipped(name)):
+            meant = meant_word(str(name), shipped_plans())
+            hint = did_you_mean(meant) if meant else "; `lab new --list` names them"
+            mistake = Mistake(f"{BASED_ON}: {name!r} is not a shipped plan{hint}", (BASED_ON,))
+            raise refusal([*source.mistakes, mistake], source)
+    return replace(source, tables=_complete_tables(source.tables))
+
+
+def _base_names(tables: Mapping[str, Any]) -> list[Any]:
+    names = tables.get(BASED_ON, [])
+    return names if isinstance(names, list) else [names]
+
+
+def _complete_tables(tables: Mapping[str, Any]) -> dict[str, Any]:
+    merged: dict[str, Any] = {}
+    for name in dict.fromkeys(_base_names(tables)):
+        text = (SHIPPED / f"{name}{SUFFIX}").read_text("utf-8") if name in PARTIAL_PLANS else shipped_text(name)
+        merged = _overlaid(merged, _complete_tables(as_meant(tomllib.loads(text))))
+    for key in _NOT_INHERITED:
+        merged.pop(key, None)
+    merged = _overlaid(merged, tables)
+    merged.pop(BASED_ON, None)
+    return merged
+
+
+def _overlaid(base: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the tables of `base` with each key of `own` in place of the same key there. Lists are replaced whole."""
+    merged = dict(base)
+    if isinstance(of_all_brokers := own.get("broker"), Mapping):
+        for role in {"master", "slave"} & base.keys():  # a role's value would overrule the new one
+            merged[role] = {key: value for key, value in base[role].items() if key not in of_all_brokers}
+    for name, value in own.items():
+        if isinstance(value, Mapping) and isinstance(base.get(name), Mapping):
+            merged[name] = {**merged[name], **value}
+        else:
+            merged[name] = value
+    return merged
