@@ -7,6 +7,7 @@ none, and only some are the mixed scenarios of `scenario_of`.
 from dataclasses import replace
 
 from lab.recording.randomness import random_stream
+from tests.model.downtime import BUSY
 from tests.model.scenario import (
     DROP,
     SKIP,
@@ -51,6 +52,8 @@ def _mixed(safe, rng):
 def _with_stall(safe, rng):
     kind = rng.choice([STALL, STANDSTILL]) if safe.shape.consumers else STALL
     defect = Defect(kind, rng.uniform(5, 7), rng.uniform(7, 9), partition=_one_or_all(safe, rng))
+    if kind == STANDSTILL and safe.behaviour.busy_share > BUSY:  # busy consumers may serve other partitions first
+        defect = replace(defect, partition=None)
     faults = rng.choice([(), (), (Fault("kill:leader", 1.0, 0.5),)])
     return replace(safe, time_limit_s=20, faults=faults, defects=(defect,))
 

@@ -7,8 +7,10 @@ An addition can shift the timing of a run, so each of the two runs is compared w
 import tempfile
 from collections import Counter
 from dataclasses import dataclass
+from math import inf
 from pathlib import Path
 
+from nemesis.vocabulary import kind_of
 from tests.model.additions import with_additions
 from tests.model.answer import Answer, answer_about
 from tests.model.baselines import baseline_of
@@ -19,6 +21,8 @@ from tests.model.trial import MEMORY
 from tests.model.truth import EXPIRED, LOST, UNHANDLED, Truth
 from tests.model.virtual_run import recorded_run
 
+WAITING_S = 0.09
+"""By the manual, a message of a work queue is at risk once it has waited for 0.1 s."""
 MOST_UNKNOWN = 0.02
 """The share of sound runs that a harmless addition may make unknown."""
 
@@ -42,10 +46,30 @@ class JudgedRun:
     def _has_broken_transactions(self):
         return self.truth.scenario.transactions and self.truth.why_invalid()
 
+    def why_not_valid(self):
+        """Return the reasons of the truth, and one for a run whose only steps on the cluster have tested nothing."""
+        reasons = self.truth.why_not_valid()
+        if self._steps_met_only_empty_queues():
+            reasons.append("no broker had a fault, and every step met an empty queue")
+        return reasons
+
+    def _steps_met_only_empty_queues(self):
+        """The model does not notice every step, so their times are those of the lab's table of faults."""
+        truth = self.truth
+        if not truth.scenario.shape.is_work_queue or truth.has_broker_faults():
+            return False
+        kinds = {kind_of(step.kind) for step in truth.scenario.steps if not disturbs(step.kind)}
+        instants = [row["from"][0] for row in self.answer.faults if row["kind"] in kinds]
+        return bool(instants) and all(map(self._was_emptied_at, instants))
+
+    def _was_emptied_at(self, at_s):
+        earlier = [message for message in self.truth.record.acknowledged if message.acknowledged_s + WAITING_S <= at_s]
+        return bool(earlier) and all((message.received_s or inf) < at_s for message in earlier)
+
     def wrong_statements(self):
         """Yield the kind and the sentence of each statement about harm that the record contradicts."""
         if self.verdict == "valid":
-            yield from (("false valid", reason) for reason in self.truth.why_not_valid())
+            yield from (("false valid", reason) for reason in self.why_not_valid())
         if self.verdict == "invalid" and self.is_flawless:
             yield "false invalid", self.answer.summary.why[0]
         yield from wrong_losses(self.truth, self.answer)
@@ -66,7 +90,7 @@ class Pair:
     @property
     def is_sound(self):
         """Whether a valid run has got only harmless additions, and its record still allows that verdict."""
-        return self.baseline.verdict == "valid" and not self.has_added_fault and not self.extended.truth.why_not_valid()
+        return self.baseline.verdict == "valid" and not self.has_added_fault and not self.extended.why_not_valid()
 
     @property
     def wrong(self):
@@ -82,7 +106,7 @@ class Pair:
         counts = Counter({"pairs": 1, "with wrong statements": int(bool(self.wrong))})
         if self.is_sound:
             counts.update(["sound", f"sound {self.extended.verdict}"])
-        elif self.extended.truth.why_not_valid():
+        elif self.extended.why_not_valid():
             counts.update(["harmed", f"harmed {self.extended.verdict}"])
         if self.baseline.verdict == "valid" and not self.is_sound and not self.has_added_fault:
             counts["no longer sound"] += 1

@@ -3,7 +3,7 @@
 import asyncio
 
 from nemesis.command_lever import CommandResult
-from tests.model.record import Removal
+from tests.model.record import Command
 from tests.model.scenario import TRIM_CONSUMED, TRIM_TO_LENGTH, CommandStep
 from tests.model.system import BROKER
 
@@ -35,14 +35,15 @@ class ModelCommands:
 
     async def run(self, step_id, command, target_node):
         step = self._steps[tuple(command.argv)]
-        await asyncio.sleep(step.lasting_s / 2)
         now = self._broker.now
-        removal = Removal(step.may_remove, at_s=now, ended_s=now + step.lasting_s / 2)
+        recorded = Command(step.may_remove, begun_s=now, at_s=now + step.lasting_s / 2, ended_s=now + step.lasting_s)
+        self._broker.record.commands.append(recorded)
+        await asyncio.sleep(step.lasting_s / 2)
         for partition in self._broker.partitions:
             if step.partition in (None, partition.number) and partition.server(self._host) == partition.leader:
                 for entry in _entries_to_remove(step, partition.readable(partition.leader)):
                     entry.is_removed = True
-                    entry.message.removal = removal
+                    entry.message.removal = recorded
         await asyncio.sleep(step.lasting_s / 2)
         return CommandResult(argv=command.argv, host=self._host, exit_code=0)
 

@@ -40,16 +40,18 @@ class Fate:
 
 
 @dataclass(frozen=True)
-class Removal:
-    """A command that has removed messages: what the plan allowed it, when it acted, and when it ended."""
+class Command:
+    """An operator's command: what the plan allowed it to remove, and when it began, acted and ended."""
 
     may_remove: str
+    begun_s: float
     at_s: float
     ended_s: float
 
     def is_allowed_for(self, message):
-        is_consumed = message.handled_s is not None and message.handled_s <= self.ended_s
-        return self.may_remove == "all" or (self.may_remove == "consumed" and is_consumed)
+        if self.may_remove == "all":
+            return message.sent_s <= self.ended_s
+        return self.may_remove == "consumed" and message.handled_s is not None and message.handled_s <= self.ended_s
 
     def __str__(self):
         return f"a command with may_remove={self.may_remove} at {self.at_s:.2f} s"
@@ -73,7 +75,7 @@ class Message:
     taken: Fate | None = None  # out of the log
     passed: Fate | None = None  # the group counts it as consumed, and no handling has ended
     expired_s: float | None = None
-    removal: Removal | None = None
+    removal: Command | None = None
     overtaken_s: float = inf  # when a client first got a later message of its partition without this one
     alibi: Fate | None = None
     """Of a message that was dropped, that a work queue skipped, or that a lagging leader lacked: a fault that would
@@ -109,6 +111,7 @@ class Record:
 
     messages: dict[str, Message] = field(default_factory=dict)
     hits: list[Hit] = field(default_factory=list)
+    commands: list[Command] = field(default_factory=list)
     down: dict[int, list[Period]] = field(default_factory=dict)
     impaired: dict[int, list[Period]] = field(default_factory=dict)
     defects: dict[str, Period] = field(default_factory=dict)

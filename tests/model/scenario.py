@@ -194,6 +194,11 @@ class Scenario:
         """Whether a majority of several replicas really has a message when it is acknowledged."""
         return self.copies > 1 and not self.has(LATE_COPY)
 
+    @property
+    def can_count(self):
+        """Whether a client can tell how many messages a partition holds."""
+        return self.behaviour.has_replica_method or not self.shape.has_positions
+
     def has(self, kind):
         return any(defect.kind == kind for defect in self.defects)
 

@@ -107,8 +107,7 @@ class ModelSystem:
 
     def client(self, nodes):
         broker = BROKER.get()
-        can_count = broker.scenario.behaviour.has_replica_method or not broker.scenario.shape.has_positions
-        return CountingClient(broker) if can_count else Client(broker)
+        return CountingClient(broker) if broker.scenario.can_count else Client(broker)
 
     async def consumer(self, nodes, topic, group, name):
         broker = BROKER.get()

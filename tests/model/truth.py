@@ -11,12 +11,14 @@ from math import inf
 from tests.model.record import ON_THE_WAY, Record
 from tests.model.scenario import (
     COPY,
+    DROP,
     FORGET_GROUP,
     HANG,
     HIDE_GROUP,
     HIDE_TOPIC,
     NO_START,
     SILENCE,
+    SKIP,
     STALL,
     STALL_S,
     STANDSTILL,
@@ -74,9 +76,20 @@ class Truth:
             )
         outcomes = {LOST}
         if shape.is_work_queue and self.faults_on_the_way(message):
-            is_known = message.passed and ON_THE_WAY in message.passed.causes and not self._has_broker_faults()
+            is_known = message.passed and ON_THE_WAY in message.passed.causes and not self.has_broker_faults()
             outcomes = {UNHANDLED} if is_known else {LOST, UNHANDLED}
+        if self._looks_removed(message):
+            outcomes |= {KEPT, UNHANDLED}
         return outcomes | self._outcomes_by_limit(message)
+
+    def _looks_removed(self, message):
+        """Tell whether a defect has taken a message that a command was allowed to remove. Without a fault as the cause,
+        may_remove is evidence enough, unless a count before the command would have lacked the message."""
+        fate = message.taken or message.passed
+        commands = [command for command in self.record.commands if command.is_allowed_for(message)]
+        if not commands or not fate.causes & {DROP, SKIP}:
+            return False
+        return not self.scenario.can_count or fate.at_s >= commands[0].begun_s - LEVER_S
 
     def _outcomes_of_removed(self, message):
         """Return the right answers about a message that a command has removed."""
@@ -125,7 +138,7 @@ class Truth:
             for other in others
         )
 
-    def _has_broker_faults(self):
+    def has_broker_faults(self):
         return any(hit.hosts & self.record.brokers for hit in self.record.hits)
 
     def _has_reached_limit(self, message):
