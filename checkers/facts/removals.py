@@ -17,6 +17,8 @@ from checkers.facts.sightings import Sightings
 from checkers.facts.stored_messages import StoredMessages
 from checkers.history.columns import NEVER, Int, Mask
 
+LAUNCH_NS: Final = 10_000
+"""No program acts sooner after its start. With a coarse clock, the extents before a command are recorded that late."""
 OVERTAKING_NS: Final = 1_000_000_000
 """For so long before a command, a reader may get a message while an older one is still on its way to another."""
 
@@ -64,7 +66,8 @@ class QueueRemovals:
             is_removable = removable_by(queue, command)
             self.allowed_from[is_removable & (self.allowed_from == NEVER)] = command.inject_begin
             # A later command takes the place of one that has left the message in the queue.
-            is_suspect = is_removable & self._has_outlasted_command() & (command.inject_begin <= sightings.gone_by)
+            is_suspect = is_removable & self._has_outlasted_command()
+            is_suspect &= command.inject_begin + LAUNCH_NS <= sightings.gone_by
             self._command[is_suspect] = number
             self._command_end[is_suspect] = command.inject_end
 
@@ -88,7 +91,7 @@ class QueueRemovals:
 
     def uncounted_before(self) -> Mask:
         """Mark the messages among which a count has missed some before any command was allowed to remove one."""
-        return self._sightings.uncounted_by < min(command.inject_begin for command in self._commands)
+        return self._sightings.uncounted_by < min(command.inject_begin for command in self._commands) + LAUNCH_NS
 
     def rivals(self) -> Iterator[tuple[Window, Mask]]:
         """Yield each step with the messages that it may have lost in place of their command."""
@@ -116,10 +119,8 @@ class QueueRemovals:
     def _is_counted_behind_survivor(self) -> Mask:
         """Mark the messages that are newer than one in the final read. That needs extents with counts, since the two
         ends alone do not show a removal between them."""
-        queue = self._queue
         has_counts = any(extent.count is not None for extent in self._sightings.extents)
-        is_newer: Mask = queue.place > queue.last_place[queue.logs.drained[queue.values]].min(initial=NEVER)
-        return is_newer & has_counts
+        return self._queue.follows_survivor & has_counts
 
     def _may_have_been_dropped(self, fault: Window) -> Mask:
         """Mark the messages that a fault of a client may have taken from a consumer before their command ended. The

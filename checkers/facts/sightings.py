@@ -82,6 +82,8 @@ class _Comparison:
         self._sent_count = sent_count
         if self._queue.has_positions and extent.first is not None and extent.end is not None:
             rows = self._between_ends(extent, extent.first, extent.end, is_calm=is_calm)
+            if extent.count is None:  # the ends do not show when a message has left from between them
+                rows = rows[~(self._is_missing[rows] & self._queue.follows_survivor[rows])]
             if extent.count is None or extent.count == extent.end - extent.first:
                 self._note_present(rows, extent)
                 return

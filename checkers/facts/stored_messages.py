@@ -111,6 +111,12 @@ class StoredMessages:
         return replaced
 
     @cached_property
+    def follows_survivor(self) -> Mask:
+        """Marks the messages that are newer than one in the final read."""
+        is_newer: Mask = self.place > self.last_place[self.logs.drained[self.values]].min(initial=NEVER)
+        return is_newer
+
+    @cached_property
     def consumed(self) -> Int:
         """For each message the time by which every consumer group had handled it, or NEVER."""
         return _consumed_at(self.history)[self.values]

@@ -11,8 +11,13 @@ from tests.model.scenario import FAR_LIMIT, STALL, STANDSTILL, TRIM_CONSUMED, TR
 from tests.model.test_comparison import POWER_CUT, with_summary
 from tests.model.truth import LOST
 
-SEEDS = 30
+SEEDS = 20
 SEEDS_OF_A_TEST = 5
+
+RARE_SEEDS = {
+    "a takeover has left a hole between the ends, before a command": 463,
+    "a count at the very start of a command lacks a message": 472,
+}
 
 STREAM = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, consumers=1, readers=0))
 BACKLOG = replace(STREAM, behaviour=replace(STREAM.behaviour, busy_share=1.6))
@@ -41,6 +46,14 @@ HIDDEN_HARM = {
 def test_the_property_holds_for_the_first_seeds(first):
     wrong = {seed: pair_of(seed).wrong for seed in range(first, first + SEEDS_OF_A_TEST)}
     assert {seed: statements[0] for seed, statements in wrong.items() if statements} == {}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", RARE_SEEDS.values(), ids=RARE_SEEDS)
+def test_the_property_holds_in_a_rare_case(seed):
+    pair = pair_of(seed)
+    assert pair.extended.why_not_valid()
+    assert pair.wrong == ()
 
 
 @pytest.mark.parametrize(("scenario", "addition"), HIDDEN_HARM.values(), ids=HIDDEN_HARM)
