@@ -32,6 +32,7 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
         "audit": "In seconds: find the risks in your configuration files",
         "assess": "In minutes: break that cluster, and try what to change",
         "run": "Your own experiment: a plan with load, faults and a verdict",
+        "drills": "What happens when a part of RocketMQ fails: measured answers",
     },
     "Prepare experiments": {
         "new": "Write a commented plan, or an example deployment",
@@ -76,7 +77,6 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
 
 UNLISTED: Final = {
     "report": "check",
-    "drills": "run",
     "scenario": "ci",
     "suite": "ci",
     "admin": "exec",

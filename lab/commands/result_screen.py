@@ -44,6 +44,8 @@ SENTENCE_ROWS: Final = 2
 SENTENCE_END: Final = re.compile(r"(?<=\w\.) ")
 WHY_ROWS: Final = 8
 WHY_LEAST: Final = 4
+SENTENCES_OF_LOSS: Final = 3
+"""They say when the messages were sent, what took them, and which setting allowed that."""
 FAULTS_SHOWN: Final = 10
 FAULT_ROWS_RESERVED: Final = 3
 """The reasons leave room for so many faults on the screen."""
@@ -134,6 +136,8 @@ def render_screen(
     table = min(len(verdict.faults), FAULT_ROWS_RESERVED) + 2 if verdict.faults else 0
     causes = min(len({cause.name for cause in summary.causes}), LOSSES_EXPLAINED)
     least = max(WHY_LEAST, causes * SENTENCE_ROWS + 1)  # each cause is shown, whatever else must go
+    if causes == 1:
+        least = max(least, sum(len(_shorten_reason(text, screen)) for text in why[:SENTENCES_OF_LOSS]) + 1)
     reasons = list(_reason_lines(why, screen, max(min(WHY_ROWS, free - 1 - table), least)))
     with_losses = _faults_with_losses(verdict)
     faults = _fault_table([_fault_row(fault, with_losses, verdict.words) for fault in verdict.faults], screen)

@@ -157,7 +157,7 @@ def test_a_fault_by_hand_that_is_not_proven_shows_in_the_exit_code(
 
 def test_the_overview_has_every_command_and_cuts_no_words() -> None:
     told = [name for commands in SECTIONS.values() for name in commands]
-    assert len(told) <= 28
+    assert len(told) <= 31
     assert sorted([*told, *UNLISTED]) == sorted(name for name, command in main.commands.items() if not command.hidden)
     lines = CliRunner().invoke(main, ["--help"]).output.splitlines()
     assert not [line for line in lines if "..." in line.replace("[ARGS]...", "") or len(line) > 80]

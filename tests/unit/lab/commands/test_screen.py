@@ -12,7 +12,7 @@ import pytest
 from click import unstyle
 from click.testing import CliRunner
 
-from checkers.summary import LoggedKind, Summary
+from checkers.summary import Cause, LoggedKind, Summary
 from checkers.verdict import Validity, Verdict
 from lab.commands.cli import main
 from lab.commands.result_screen import COLUMNS, ROWS, Screen, render_screen
@@ -67,6 +67,15 @@ def test_all_but_the_faults_fits_one_screen(faults: int, sentences: int, text: s
 def test_a_result_of_our_own_nodes_says_so(system: str) -> None:
     shown = render_screen(replace(verdict(Validity.VALID), system=system), summary(Validity.VALID, "Fine."), Screen())
     assert ("own nodes, not Apache" in shown) == (system == "python")
+
+
+def test_a_full_screen_still_names_the_setting_behind_a_loss() -> None:
+    story = ("They were sent " + "very " * 15 + "early.", "The disk was destroyed.", "That is because a=b.")
+    found = summary(Validity.INVALID, "5 are lost.", *story, "More.", "Yet more.", advice=("lab run " * 60,))
+    found = replace(found, causes=(Cause("taken-over", "lost", 5),), lost=5, lost_undelivered=2)
+    shown = render_screen(verdict(Validity.INVALID, *map(fault, range(3))), found, Screen())
+    assert story[2] in shown
+    assert "3 of them; 2 never" in shown
 
 
 def test_a_promise_is_told_to_its_end() -> None:
