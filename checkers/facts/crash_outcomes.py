@@ -20,6 +20,7 @@ from checkers.facts.commands import removing_commands
 from checkers.facts.crashes import Crash, Missing, Vanished, group_creations, recorded_crashes, recorded_vanishings
 from checkers.facts.fault_effects import TAKES_STORE, Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.observations import as_strings
 from checkers.facts.restarts import FAILED_START, FailedStart, failed_starts
 from checkers.facts.run_facts import Facts
 from checkers.history.columns import OK, POLL
@@ -179,7 +180,7 @@ def _lacking_since(facts: Facts, vanished: Vanished) -> int:
         value = status.value if isinstance(status.value, dict) else {}
         if status.time > vanished.time or value.get("node") != vanished.node or not value.get("answered"):
             continue
-        if vanished.missing in value.get("lacks", ()):
+        if vanished.missing in as_strings(value.get("lacks")):
             since = status.time
         elif value.get("ready"):
             break
