@@ -58,7 +58,7 @@ class Draw:
             outcome = known.get(str(mutant))
             if outcome is None:
                 outcome = trials.outcome(mutant, selection.tests_for(mutant.place))
-                selection.catches[outcome.path, outcome.caught_by] += 1
+                selection.note_catch(outcome.path, outcome.caught_by)
                 with file.open("ab") as stored:
                     stored.write(msgspec.json.encode(outcome) + b"\n")
             self.outcomes.append(outcome)
@@ -75,7 +75,8 @@ class Draw:
         for item in selection.unmeasured:
             click.echo(f"Left out, since it fails without a mutant: {item.nodeid}")
         for file in self.folder.glob("outcomes-*.jsonl"):
-            selection.catches.update((outcome.path, outcome.caught_by) for outcome in _stored_outcomes(file))
+            for outcome in _stored_outcomes(file):
+                selection.note_catch(outcome.path, outcome.caught_by)
         return selection
 
     def _outcomes_file(self, items: list[pytest.Item]) -> Path:

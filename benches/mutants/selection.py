@@ -57,8 +57,8 @@ class Selection:
         checksums = {item.nodeid: checksum_of(item) for item in items}
         by_name = {item.nodeid: item for item in items}
         self.tests: dict[str, MeasuredTest] = {}
-        self.catches: Counter[tuple[str, str]] = Counter()
-        """How many mutants of a source file a test has caught."""
+        self._catches: Counter[tuple[str, str]] = Counter()  # by source file and test
+        self._catches_of_file: Counter[str] = Counter()
         for file in sorted(folder.glob("reach-*.jsonl")):
             places, *lines = file.read_bytes().splitlines()
             masks = _Masks(msgspec.json.decode(places, type=list[Place]))
@@ -69,6 +69,11 @@ class Selection:
                     self.tests[reach.test] = MeasuredTest(by_name[reach.test], reach.cpu_s, statements, masks)
         self.unmeasured = [item for item in items if item.nodeid not in self.tests]
 
+    def note_catch(self, source_path: str, test: str) -> None:
+        """Let a test that has caught a mutant, and the other tests of its file, run earlier from now on."""
+        self._catches[source_path, test] += 1
+        self._catches_of_file[test.partition("::")[0]] += 1
+
     def tests_for(self, place: Place) -> list[MeasuredTest]:
         """Return the tests that reach a statement. A test comes early if it is cheap, is named like the source file,
         has caught mutants of it, or reaches other statements of it than the tests before."""
@@ -78,7 +83,8 @@ class Selection:
         for test in reaching:
             name = test.item.nodeid
             shared_words = sum(word in name for word in subject)
-            closeness = 1 + 10 * shared_words**2 + 20 * min(self.catches[place.path, name], 3)
+            closeness = 1 + 10 * shared_words**2 + 20 * min(self._catches[place.path, name], 3)
+            closeness += min(self._catches_of_file[name.partition("::")[0]], 10)
             costs[name] = (test.cpu_s + SETUP_S) / closeness
         seen: Counter[int] = Counter()
         for test in sorted(reaching, key=lambda test: costs[test.item.nodeid]):
