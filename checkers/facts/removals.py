@@ -32,6 +32,7 @@ class Removals:
     excused: Mask  # it explains the message, and has no rival
     unowed: Mask  # it explains the message, which no consumer group had gone past before
     unverified: Mask  # excused, and never consumed
+    hidden: dict[str, Mask]  # by the id of a rival: the explained messages that it may have lost
 
     @classmethod
     def none(cls, count: int) -> Removals:
@@ -42,6 +43,7 @@ class Removals:
             excused=np.zeros(count, dtype=bool),
             unowed=np.zeros(count, dtype=bool),
             unverified=np.zeros(count, dtype=bool),
+            hidden={},
         )
 
 

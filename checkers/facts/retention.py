@@ -31,7 +31,7 @@ from checkers.facts.queue_logs import QueueLogs
 from checkers.facts.removals import QueueRemovals, Removals, rivals_of_limits
 from checkers.facts.sightings import Sightings, sightings_of
 from checkers.facts.stored_messages import StoredMessages
-from checkers.history.columns import HANDLE, NEVER, OK, POLL, History, Int, Mask
+from checkers.history.columns import HANDLE, NEVER, OK, POLL, History, Int, Mask, mask_of
 from checkers.history.meta import APPLICATION
 
 LONGEST_NS: Final = int(NEVER) // 2
@@ -125,6 +125,8 @@ def judge_retention(history: History, windows: Sequence[Window], drain: Drain, l
             is_expired &= queue.consumed < NEVER  # a limit is no excuse for the others in any case
             _contest(result, queue, is_expired, rivals_of_limits(queue, sightings, result.due[queue.values]))
     np.minimum(result.due, result.by_commands.allowed_from, out=result.due)
+    for step, at_stake in result.rivals.items():
+        result.by_commands.hidden[step] = mask_of(at_stake, count) & (result.by_commands.command >= 0)
     return result
 
 

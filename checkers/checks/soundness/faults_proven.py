@@ -107,10 +107,8 @@ def _without_effect(facts: Facts, findings: Findings, window: Window) -> None:
 
 def _hidden_by_command(facts: Facts, findings: Findings, window: Window) -> None:
     """Report a fault whose losses would not show, since a command was allowed to remove the same messages."""
-    at_stake = facts.retention.rivals.get(window.id)
-    if at_stake is None:
-        return
-    if count := np.count_nonzero(facts.logs.promised[at_stake] & (facts.retention.by_commands.command[at_stake] >= 0)):
+    hidden = facts.retention.by_commands.hidden.get(window.id)
+    if hidden is not None and (count := int(np.count_nonzero(facts.logs.promised & hidden))):
         text = (
             f"{window.title} at {seconds_text(window.inject_begin)} may have cost up to {count:,} of the messages that "
             "a command was allowed to remove"

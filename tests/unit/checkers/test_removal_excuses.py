@@ -193,6 +193,7 @@ def test_a_limit_holds_if_the_queue_was_inspected_after_each_step(steps, rivals)
     verdict = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, *steps, ONLY_C, END)
     assert removals(verdict) == [((), 2, rivals)]
     assert verdict.excuses[0].kind is ExcuseKind.RETENTION
+    assert "hidden-by-command (undecided)" not in verdict.record("faults-proven").counts
     assert verdict.record("acknowledged-survive").valid is (Validity.UNKNOWN if rivals else Validity.VALID)
 
 
