@@ -138,11 +138,13 @@ def open_defects(subject: Subject) -> dict[str, Exposure]:
 def _was_seen_only_later(subject: Subject, name: str) -> bool:
     """Return whether the defect ``name`` is known only from later series of releases than the cluster's, such as 2.4
     for a cluster of 2.3."""
-    series = version_numbers(product_of(subject.plan).version(subject.plan))[:2]
+    version = product_of(subject.plan).version(subject.plan)
+    series = version_numbers(version)[:2]
     losses = [exposure.loss for exposure in exposures_of(subject, {}) if exposure.loss.finding_id == name]
-    known_series = [
-        version_numbers(version)[:2] for loss in losses for version in (*loss.seen_in, loss.affects.first) if version
-    ]
+    known_versions: list[str] = []
+    for loss in losses:
+        known_versions += [*loss.seen_in, loss.affects.interval_of(version).first]
+    known_series = [version_numbers(known)[:2] for known in known_versions if known]
     return bool(series and known_series) and series < min(known_series)
 
 
@@ -151,7 +153,7 @@ def _defect_severity(exposure: Exposure) -> Severity:
     else a warning if only some versions have it, and else a note."""
     if exposure.breaks_promise:
         return BREAKS_PROMISE
-    return Severity.RISK if exposure.loss.affects.first or exposure.loss.affects.last else Severity.FACT
+    return Severity.RISK if exposure.loss.affects.is_bounded else Severity.FACT
 
 
 def _defect_problem_text(exposure: Exposure, version: str) -> str:

@@ -1,26 +1,23 @@
 """`lab ci`: runs plans as tests of a CI pipeline. A plan with an unexpected or unknown verdict fails."""
 
-import re
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, TextIO
-from xml.etree import ElementTree
 
 from checkers.safe_files import is_inside, read_regular, replace_file
 from checkers.text.escaping import markdown_cell, visible, visible_line
 from checkers.text.tables import render_markdown
+from lab.batch.junit import JUNIT, Case, Problem, render_junit
 from lab.batch.repeated_runs import render_rate, run_series
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.show import Show
 
-JUNIT: Final = "junit.xml"
 SUMMARY: Final = "summary.md"
 NOT_YET: Final = Outcome(why=("lab ci ended before this plan ran",))
-_NOT_IN_XML: Final = re.compile("[\ufffe\uffff]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,29 +123,21 @@ def junit(results: Sequence[Result], folder: Path = Path()) -> bytes:
 
     A wrong verdict is a failure, an unknown or missing one an error.
     """
-    failed = sum(not result.passed and _has_wrong_verdict(result) for result in results)
-    errors = sum(not result.passed and not _has_wrong_verdict(result) for result in results)
-    root = ElementTree.Element("testsuites")
-    seconds = f"{sum(result.seconds for result in results):.1f}"
-    counts = {"tests": str(len(results)), "failures": str(failed), "errors": str(errors), "skipped": "0"}
-    suite = ElementTree.SubElement(root, "testsuite", {"name": "brokerlab", "time": seconds, **counts})
-    for result in results:
-        case = ElementTree.SubElement(
-            suite,
-            "testcase",
-            classname="brokerlab.simulated" if result.plan.simulated else "brokerlab",
-            name=_xml_text(result.plan.name),
-            file=_xml_text(result.file),
-            time=f"{result.seconds:.1f}",
-        )
-        if not result.passed:
-            kind = "failure" if _has_wrong_verdict(result) else "error"
-            ElementTree.SubElement(case, kind, message=_xml_text(result.why)).text = _xml_text(_render_details(result))
-        if result.report:  # Jenkins and GitLab show a file that is named in this form
-            ElementTree.SubElement(case, "system-out").text = _xml_text(f"[[ATTACHMENT|{folder / result.report}]]")
-    ElementTree.indent(root)
-    text: bytes = ElementTree.tostring(root, encoding="utf-8", xml_declaration=True)
-    return text + b"\n"
+    return render_junit([_case_of(result, folder) for result in results])
+
+
+def _case_of(result: Result, folder: Path) -> Case:
+    problem = Problem.FAILURE if _has_wrong_verdict(result) else Problem.ERROR
+    return Case(
+        class_name="brokerlab.simulated" if result.plan.simulated else "brokerlab",
+        name=result.plan.name,
+        problem=None if result.passed else problem,
+        message=result.why,
+        details=_render_details(result),
+        file=result.file,
+        seconds=result.seconds,
+        attachment=folder / result.report if result.report else None,
+    )
 
 
 def annotation(result: Result) -> str:
@@ -182,11 +171,6 @@ def _cells(result: Result) -> list[str]:
     return ["✅" if result.passed else "❌", *map(markdown_cell, cells)]
 
 
-def _xml_text(text: str) -> str:
-    """Return the text without characters that XML does not allow."""
-    return _NOT_IN_XML.sub("", "\n".join(visible(line) for line in text.split("\n")))
-
-
 def _has_wrong_verdict(result: Result) -> bool:
     """Whether some run has a wrong verdict; an unknown or missing one does not count."""
     return any(outcome.ran and outcome.verdict not in (result.expected, "unknown") for outcome in result.outcomes)
@@ -218,10 +202,17 @@ def _render_results(results: Sequence[Result]) -> str:
     return "\n".join(
         visible_line(
             f"{'passed' if result.passed else 'FAILED'}  {result.plan.name}: "
-            f"{result.why or render_rate(result.outcomes)}"
+            f"{result.why or render_rate(result.outcomes)}{_defect_remark(result)}"
         )
         for result in results
     )
+
+
+def _defect_remark(result: Result) -> str:
+    """Return a remark for a plan that has passed because it expects a known defect; otherwise nothing."""
+    if not (result.passed and result.expected == "invalid" and result.shown.known_losses):
+        return ""
+    return f", as expected: the server has {', '.join(result.shown.known_losses)}; `lab defects` fails for that"
 
 
 def _exit_code(results: Sequence[Result]) -> ExitCode:

@@ -13,6 +13,7 @@ MODULES: Final = {
     "audit_log": "audit-log",
     "bisect": "bisect",
     "cluster_commands": "up status inject hurt heal promote exec down serve admin",
+    "defects": "defects",
     "fetch": "fetch",
     "logs": "logs",
     "machine_commands": "doctor clean",
@@ -53,6 +54,7 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
         "try": "Run your program while brokers fail, and look for lost messages",
         "audit-log": "Find lost messages: a producer's log against a consumer's",
         "ci": "Run plans in a pipeline: JUnit XML, Markdown, annotations",
+        "defects": "Try the known defects of a broker on your build of it",
     },
     "Break a cluster by hand": {
         "up": "Start a cluster in the background",

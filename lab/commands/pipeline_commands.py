@@ -2,10 +2,12 @@
 
 import sys
 from pathlib import Path
+from typing import Any
 
 import click
 
 from lab.commands.console import RUNS, RunPath, end, enter_namespace, out_option, parse_time, yes_option
+from lab.commands.preparation import downloads_allowed, prepared_by
 from lab.commands.program_options import restart_option, seconds_of
 from lab.errors import VERDICT_EXIT, ExitCode
 from lab.plans.system_names import names_text
@@ -128,8 +130,29 @@ def try_(
     end(VERDICT_EXIT[trial.verdict], f"{trial.verdict}: {trial.explanation}")
 
 
+def _fetch_version(
+    plans: tuple[Path, ...], version: str | None, settings: tuple[str, ...], offline: bool, **_: Any
+) -> None:
+    """Download the release that the options of `lab ci` name, if they name one."""
+    from lab.commands.run_and_judge import plan_of
+    from lab.plan_checks.options import RunOptions
+    from lab.systems.fetching import fetch_missing
+
+    if version == "":  # an unset variable of a pipeline must not test the plan's release in place of the build
+        raise click.BadParameter("it is empty; write a release or a path", param_hint="--version")
+    options = RunOptions(version=version, settings=settings)
+    if options.version and not offline:
+        with downloads_allowed():
+            for file in plans:
+                fetch_missing(plan_of(file, options))
+
+
 @click.command()
 @click.argument("plans", nargs=-1, required=True, type=click.Path(path_type=Path))
+@click.option("--version", help="The system's release, or the path of your own build, for all plans.")
+@click.option(
+    "--set", "settings", multiple=True, metavar="KEY=VALUE", help="Override a setting in all plans; repeatable."
+)
 @times_option
 @click.option(
     "--to",
@@ -140,7 +163,16 @@ def try_(
 )
 @simulated_option
 @out_option
-def ci(plans: tuple[Path, ...], times: int, to: Path, simulated: bool, out: Path) -> None:
+@prepared_by(_fetch_version)
+def ci(
+    plans: tuple[Path, ...],
+    version: str | None,
+    settings: tuple[str, ...],
+    times: int,
+    to: Path,
+    simulated: bool,
+    out: Path,
+) -> None:
     """Run plans as tests of a pipeline: JUnit XML, a summary in Markdown, annotations on GitHub.
 
     A plan fails if its verdict is not the expected one (valid by default); unknown never passes.
@@ -154,7 +186,8 @@ def ci(plans: tuple[Path, ...], times: int, to: Path, simulated: bool, out: Path
     from lab.plan_checks.options import RunOptions
     from lab.show import show_for
 
-    read = [(file, plan_of(file, RunOptions(simulated=simulated))) for file in plans]
+    options = RunOptions(version=version, settings=settings, simulated=simulated)
+    read = [(file, plan_of(file, options)) for file in plans]
     if not all(plan.simulated for _, plan in read):
         enter_namespace()
     with sigterm_as_interrupt():

@@ -37,6 +37,12 @@ class Exposure:
     is_added_by_upgrade: bool = False  # it has none, and its present version is known to be free of the loss
     breaks_promise: bool = False  # it has none, and the settings promise to keep the messages that are lost
     added_by_sound_version: tuple[KnownLoss, ...] = ()  # the defects that the cluster would get with `sound_version`
+    version: str = ""  # the cluster's
+
+    @property
+    def first_fixed(self) -> str:
+        """The next release with a fix after the cluster's version; empty if none is known."""
+        return self.loss.first_fixed_after(self.version)
 
     @property
     def is_open_defect(self) -> bool:
@@ -127,6 +133,7 @@ def _exposure(loss: KnownLoss, users: Configured, advice: Mapping[str, str], ver
         is_added_by_upgrade=is_mode_certain and loss.is_added(versions[0], versions[-1]),
         breaks_promise=loss.breaks_promise_of(users.claims),
         added_by_sound_version=added_defects(users.plan, _move_to_sound_version(remedies)),
+        version=versions[0],
     )
 
 

@@ -29,7 +29,7 @@ def defects_sentence(defects: Sequence[Exposure], *, names_all: bool = False, mu
     """
     if not defects:
         return ""
-    named = [each for each in defects if names_all or each.loss.first_fixed or each.loss.id in must_name]
+    named = [each for each in defects if names_all or each.first_fixed or each.loss.id in must_name]
     for further in [each for each in defects if each not in named]:
         if named and len(_sentence([*named, further], len(defects))) > _LINE_CHARS:
             break
@@ -41,14 +41,14 @@ def defects_json(defects: Sequence[Exposure]) -> list[dict[str, Any]]:
     """Return the defects as plain JSON values."""
     return [
         {
-            "id": loss.id,
-            "what": loss.what,
-            "loses_messages": loss.loses_messages,
-            "reports": list(loss.reports),
-            "first_fixed": loss.first_fixed or None,
-            "command": f"lab run {loss.run}",
+            "id": exposure.loss.id,
+            "what": exposure.loss.what,
+            "loses_messages": exposure.loss.loses_messages,
+            "reports": list(exposure.loss.reports),
+            "first_fixed": exposure.first_fixed or None,
+            "command": f"lab run {exposure.loss.run}",
         }
-        for loss in (exposure.loss for exposure in defects)
+        for exposure in defects
     ]
 
 
@@ -56,12 +56,11 @@ def _rank(exposure: Exposure) -> tuple[bool, ...]:
     """Return the sort key that puts first the defects that break a guarantee, then those with a fix, then those that
     lose messages."""
     loss = exposure.loss
-    return not exposure.breaks_promise, not loss.first_fixed, not loss.loses_messages, bool(loss.same_as)
+    return not exposure.breaks_promise, not exposure.first_fixed, not loss.loses_messages, bool(loss.same_as)
 
 
 def _sentence(named: Sequence[Exposure], total: int) -> str:
     """Return "Known defects: …" with the `named` defects, and with how many more of `total` there are."""
-    losses = [exposure.loss for exposure in named]
-    names = [f"{loss.id} (fixed in {loss.first_fixed})" if loss.first_fixed else loss.id for loss in losses]
+    names = [f"{each.loss.id} (fixed in {each.first_fixed})" if each.first_fixed else each.loss.id for each in named]
     more = f" and {total - len(named)} more" if total > len(named) else ""
     return f"Known defects: {', '.join(names)}{more}."

@@ -6,6 +6,7 @@ from typing import Final
 
 from checkers.history.meta import Meta
 from checkers.node_logs.traces import LossTrace, Recognized, Recognizer
+from lab.systems.downloads.users_servers import OWN_VERSION
 from lab.systems.interface.known_loss_texts import naming_sentences
 from lab.systems.registry import known_losses_of
 
@@ -15,11 +16,13 @@ _VERSION: Final = re.compile(r"\d+(?:\.\d+)+")
 def recognizer_for(meta: Meta) -> Recognizer:
     """Return the function that compares a loss with the defects of the system and the version that a history names.
 
-    The version only rules defects out; a defect is named for its evidence alone. Nothing of the run is executed, and a
-    system is loaded only when there is a loss.
+    The version only rules defects out; a defect is named for its evidence alone. That of the user's own build rules
+    out none, since a patch may have brought one back. Nothing of the run is executed, and a system is loaded only when
+    there is a loss.
     """
     name, _, build = meta.system.lower().partition(" ")
-    version = found[0] if (found := _VERSION.search(build)) else ""
+    found = _VERSION.search(build)
+    version = found[0] if found and not OWN_VERSION.search(build) else ""
 
     def recognize(trace: LossTrace) -> Sequence[Recognized]:
         losses = () if meta.flaws else known_losses_of(name)

@@ -1,92 +1,134 @@
-"""The tables of the known defects, and their totals for the README."""
+"""The page of the known defects, and their totals for the README."""
 
+import re
+from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Final
 
-from lab.campaigns.track_record.defects import defects_by_system
-from lab.reference.table import Table, code
-from lab.systems.interface.known_loss_texts import remedies_text, versions_text
-from lab.systems.interface.known_losses import KnownLoss
+from checkers.text.formatting import many
+from lab.commands.defect_runs.defects import defects_by_system, selected_defects
+from lab.reference.table import Section, Table, code
+from lab.systems.interface.known_loss_texts import effect_sentence, range_text, remedies_text, versions_text
+from lab.systems.interface.known_losses import Category, KnownLoss
 from lab.systems.interface.reproductions import ControlKind
 
-_COLUMNS: Final = {
-    "defect": "Its id, what is lost or what else goes wrong, and the mistake in the server's code if that is known.",
-    "reports": "Numbers in the vendor's tracker. The lab has *found* a defect of which we know no public report, and "
-    "only reproduces the others.",
-    "releases": "Releases outside a range are known to be free of the defect. *Seen in* says nothing about others.",
-    "`lab run …`": "The arguments that show it. Disk faults and power cuts need root. For RocketMQ 5.x on two CPUs, "
-    "add `--set timerWheelEnable=false`.",
-    "shown in": "How many counted runs have shown it, and after how many runs without it `make track-record` fails.",
-    "control": "A run that must not show it: on another release, with the remedy, or with the safe procedure. Options "
-    "alone are added to the defect's own arguments.",
-    "avoided by": "What an owner can do.",
-    "`lab search`": "Whether [a search](../search.md) has found it from the system, release, mode and settings alone.",
+_MEANINGS: Final = {
+    Category.FOUND: "The lab found it, and we know no public report. No vendor has confirmed it.",
+    Category.REDISCOVERED: "The lab found it, but the vendor had already fixed it.",
+    Category.REPRODUCED: "Others have reported it publicly.",
+    Category.PITFALL: "The vendor probably intends this behaviour (model-labelled). Not counted as a defect.",
+    Category.DOUBTFUL: "It may come from the lab's model of a power cut. Not counted as a defect.",
 }
+_GUIDE: Final = """\
+Several plans for one cause count once. A range of releases comes from runs and from the vendor's source code; the lab
+has shown the defect only in the releases after *seen in*. A *control* is a run that must not show the defect.
+
+Commands with disk faults or power cuts need root. For RocketMQ 5.x on two CPUs, add `--set timerWheelEnable=false`.
+[`lab defects`](../maintainers.md) tries the entries on another release or on your own build."""
 _HEADINGS: Final = {True: "messages are lost", False: "other defects"}
-_SEARCH: Final = {True: "found", False: "not found", None: "not recorded"}
+_SEARCH: Final = {True: "`lab search` has found it.", False: "`lab search` has not found it.", None: ""}
+_REPOSITORIES: Final = {
+    "nats": "nats-io/nats-server",
+    "rocketmq": "apache/rocketmq",
+    "rabbitmq": "rabbitmq/rabbitmq-server",
+    "valkey": "valkey-io/valkey",
+    "redis": "redis/redis",
+    "kafka": "apache/kafka",
+    "librdkafka": "confluentinc/librdkafka",
+}
+_REPORT: Final = re.compile(rf"(?:\b(?P<project>{'|'.join(_REPOSITORIES)}) )?#(?P<number>\d+)|KAFKA-\d+")
 
 
-@dataclass(frozen=True, slots=True)
-class Totals:
-    """How many defects the lab reproduces. One with several plans counts once."""
-
-    published: int
-    found: int
-
-    @property
-    def defects(self) -> int:
-        """The number of all."""
-        return self.published + self.found
+def totals() -> Counter[Category]:
+    """Return the number of entries in each category. A defect with several plans counts once."""
+    return Counter(defect.effective_category for defect in selected_defects(()) if not defect.same_as)
 
 
-def totals() -> Totals:
-    """Return the totals of all systems."""
-    distinct = [defect for defects in defects_by_system().values() for defect in defects if not defect.same_as]
-    found = sum(defect.is_found_by_lab for defect in distinct)
-    return Totals(published=len(distinct) - found, found=found)
-
-
-def tables() -> Iterator[Table]:
-    """Yield the meaning of the columns, and for each system the defects that lose messages and the others."""
-    yield Table("How to read the tables", ("column", "meaning"), [*_COLUMNS.items()])
+def parts() -> Iterator[Table | Section]:
+    """Yield the categories, a table of all defects, and then an entry for each."""
+    counts = totals()
+    categories = [
+        (str(category), str(counts[category]), text) for category, text in _MEANINGS.items() if counts[category]
+    ]
+    yield Table("Categories", ("category", "number", "meaning"), categories)
+    rows: list[tuple[str, ...]] = []
+    for system, defects in defects_by_system().items():
+        rows += [_row(system, defect) for defect in defects if not defect.same_as]
+    yield Table("Overview", ("id", "system", "releases", "loses messages", "category"), rows)
+    yield Section("How to read an entry", _GUIDE)
     for system, defects in defects_by_system().items():
         for loses_messages, heading in _HEADINGS.items():
-            if rows := [_row(defect) for defect in defects if defect.loses_messages is loses_messages]:
-                yield Table(f"{code(system)}: {heading}", [*_COLUMNS], rows)
+            if entries := [_entry(system, defect) for defect in defects if defect.loses_messages is loses_messages]:
+                yield Section(f"{code(system)}: {heading}", "\n\n".join(entries))
 
 
-def _row(defect: KnownLoss) -> tuple[str, ...]:
-    """Return the cells of a known defect's row, in the order of `_COLUMNS`."""
-    return (
-        _description(defect),
-        f"**found**; {defect.source}" if defect.is_found_by_lab else defect.source,
-        versions_text(defect) + (f"; **fixed in {defect.first_fixed}**" if defect.first_fixed else ""),
-        code(defect.run),
-        _frequency_text(defect),
-        _control_text(defect),
-        ". ".join(filter(None, (remedies_text(defect, as_options=True), defect.mitigation))),
-        _SEARCH[defect.found_by_search],
-    )
+def _row(system: str, defect: KnownLoss) -> tuple[str, ...]:
+    loses = "yes" if defect.loses_messages else "no"
+    return _link_to(defect.id), system, range_text(defect.affects), loses, defect.effective_category
 
 
-def _description(defect: KnownLoss) -> str:
-    """Return the first cell of a defect's row: its id, its effect and its mechanism."""
-    same = f"This is another plan for {code(defect.same_as)}." if defect.same_as else ""
-    return " ".join(filter(None, (f"{code(defect.id)}: {defect.what.rstrip('.')}.", defect.mechanism, same)))
+def _link_to(defect_id: str) -> str:
+    return f"[{code(defect_id)}](#{defect_id.replace('.', '')})"
+
+
+def _entry(system: str, defect: KnownLoss) -> str:
+    """Return the Markdown of one defect, from its heading on."""
+    same = f"This is another plan for {_link_to(defect.same_as)}." if defect.same_as else ""
+    lines = [
+        f"### {code(defect.id)}",
+        "",
+        _joined(effect_sentence(defect), defect.mechanism, same),
+        "",
+        f"* **Affected:** {_affected_text(defect)}",
+        f"* **What to do:** {_advice_text(defect)}",
+        f"* **Command:** `lab run {defect.run}`",
+        f"* **Runs:** {_joined(_frequency_text(defect), _SEARCH[defect.found_by_search])}",
+        f"* **Control:** {_control_text(defect)}",
+        f"* **Reports:** {_with_links(defect.source, system)}",
+    ]
+    return "\n".join(lines)
+
+
+def _joined(*sentences: str) -> str:
+    return " ".join(filter(None, sentences))
+
+
+def _affected_text(defect: KnownLoss) -> str:
+    mode = f"Only in the mode {code(defect.mode)}." if defect.mode else ""
+    fix = f"It is fixed in {defect.first_fixed}." if defect.first_fixed else ""
+    return _joined(f"{versions_text(defect)}.", fix, mode)
+
+
+def _advice_text(defect: KnownLoss) -> str:
+    if not (defect.remedies or defect.procedure):
+        return _joined("no remedy is known.", defect.mitigation)
+    verb = "use " if defect.remedies else ""
+    drawbacks = [remedy.drawback for remedy in defect.remedies]
+    return _joined(f"{verb}{remedies_text(defect)}.", *drawbacks, defect.mitigation)
 
 
 def _frequency_text(defect: KnownLoss) -> str:
-    """Return how often runs have shown a defect, and how many tries it gets, such as "4 of 5; limit 4"."""
-    frequency = defect.frequency
-    counted = "not counted" if frequency is None else f"{frequency.shown} of {frequency.runs}"
-    return f"{counted}; limit {defect.tries}"
+    if defect.frequency is None:
+        return "not counted."
+    return f"shown in {defect.frequency.shown} of {many(defect.frequency.runs, 'counted run')}."
 
 
 def _control_text(defect: KnownLoss) -> str:
-    """Return the arguments of the run that must not show a defect (its control), or why there is no such run."""
+    """Return the run that must not show a defect, or why there is no such run."""
     control = defect.effective_control
     if control.kind is ControlKind.NONE:
         return f"none. {control.reason}"
-    arguments = f"{control.run} {control.options}".strip()
-    return ". ".join(filter(None, (f"{control.kind}: {code(arguments)}", control.reason)))
+    command = f"`lab run {defect.control_run}`" if control.run else f"add {code(control.options)}"
+    return _joined(f"{command}.", control.reason)
+
+
+def _with_links(text: str, system: str) -> str:
+    """Return the text with each number of a report as a link. A bare number is one of the system's own tracker."""
+
+    def link(report: re.Match[str]) -> str:
+        if report["number"] is None:
+            return f"[{report[0]}](https://issues.apache.org/jira/browse/{report[0]})"
+        repository = _REPOSITORIES[report["project"] or system]
+        return f"[{report[0]}](https://github.com/{repository}/issues/{report['number']})"
+
+    return _REPORT.sub(link, text)

@@ -18,11 +18,11 @@ from lab.reference import (
     system_files,
     verdicts,
 )
-from lab.reference.table import Table
+from lab.reference.table import Section, Table
 
 FOLDER: Final = Path(__file__).resolve().parents[2] / "docs" / "reference"
 MARK: Final = "<!-- Written by `make reference` from the code. Do not edit. -->"
-PAGES: Final[Mapping[str, tuple[str, Callable[[], Iterable[Table]]]]] = {
+PAGES: Final[Mapping[str, tuple[str, Callable[[], Iterable[Table | Section]]]]] = {
     "plan-keys.md": ("Keys of a plan", plan_keys.tables),
     "faults.md": ("Faults", faults.tables),
     "checks.md": ("Checks and findings", checks.tables),
@@ -31,7 +31,7 @@ PAGES: Final[Mapping[str, tuple[str, Callable[[], Iterable[Table]]]]] = {
     "audit-rules.md": ("Rules of `lab audit`", audit_rules.tables),
     "system-files.md": ("System files", system_files.tables),
     "broker-settings.md": ("Settings that the lab reasons about", broker_settings.tables),
-    "defects.md": ("Known defects that the lab reproduces", defects.tables),
+    "defects.md": ("Known defects that the lab reproduces", defects.parts),
     "flaws.md": ("Planted flaws", flaws.tables),
     "requests.md": ("Requests that our nodes serve", nodes.request_tables),
     "node-settings.md": ("Settings of our nodes", nodes.setting_tables),

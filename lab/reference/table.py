@@ -1,4 +1,4 @@
-"""A table of the reference, and its Markdown."""
+"""The tables and sections of the reference, and their Markdown."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -18,6 +18,18 @@ class Table:
         """Return the heading and the table as Markdown."""
         rows = ([cell.replace("|", "\\|") for cell in row] for row in self.rows)
         return f"## {self.title}\n\n{render_markdown(self.head, rows)}\n"
+
+
+@dataclass(frozen=True, slots=True)
+class Section:
+    """A text in Markdown with the heading that it stands under."""
+
+    title: str
+    text: str
+
+    def render(self) -> str:
+        """Return the heading and the text."""
+        return f"## {self.title}\n\n{self.text}\n"
 
 
 def code(text: str) -> str:

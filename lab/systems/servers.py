@@ -124,6 +124,8 @@ def _folder(system: str, version: str) -> Path:
     if OWN_VERSION.fullmatch(version):
         if not folder.is_dir():
             raise PlanError(f"{system} {version} is somebody's own build: name its path with --version")
+    elif os.sep in version:
+        raise PlanError(f"{version!r} is not a version of {system}: a path can only be given to the option --version")
     elif not VERSION.fullmatch(version):
         example = _KNOWN[system].default_version
         raise PlanError(f"{version!r} is not a version of {system}: write one such as {example}, or a path with a /")

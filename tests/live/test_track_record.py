@@ -3,9 +3,9 @@
 import pytest
 
 from lab.batch.suite import Execution
-from lab.campaigns.track_record.agenda import results_of
-from lab.campaigns.track_record.defects import selected_defects
-from lab.campaigns.track_record.results import Standing, report_lines
+from lab.commands.defect_runs.agenda import results_of
+from lab.commands.defect_runs.defects import selected_defects
+from lab.commands.defect_runs.results import Standing, report_lines
 from lab.show import Silent
 from tests.servers import server_or_skip
 

@@ -10,9 +10,9 @@ from checkers.text.formatting import many
 from lab.batch.result_file import has_runs_of_other_code
 from lab.batch.suite import Execution
 from lab.batch.termination import sigterm_as_interrupt
-from lab.campaigns.track_record.agenda import FILE, results_of
-from lab.campaigns.track_record.defects import selected_defects
-from lab.campaigns.track_record.results import exit_code_of, report_lines
+from lab.commands.defect_runs.agenda import FILE, results_of
+from lab.commands.defect_runs.defects import selected_defects
+from lab.commands.defect_runs.results import exit_code_of, report_lines
 from lab.errors import ExitCode, LabError, PlanError
 from lab.show import show_for
 from lab.systems.fetching import fetching

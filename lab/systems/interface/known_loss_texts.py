@@ -3,16 +3,30 @@
 import shlex
 
 from checkers.text.formatting import listed, many
-from lab.systems.interface.known_losses import KnownLoss
+from lab.systems.interface.known_losses import KnownLoss, Versions
+
+
+def effect_sentence(loss: KnownLoss) -> str:
+    """Return what happens as a sentence. An entry's `what` is either a sentence, or a phrase for what is lost."""
+    what = loss.what.rstrip(".")
+    return f"It loses {what}." if what[0].islower() else f"{what}."
 
 
 def versions_text(loss: KnownLoss) -> str:
     """Return which versions have a loss, and in which it was seen: "from 2.15; seen in 2.15.3"."""
-    affects = loss.affects
+    return f"{range_text(loss.affects)}; seen in {', '.join(loss.seen_in)}"
+
+
+def range_text(affects: Versions) -> str:
+    """Return a range of versions in words: "up to 4.9.2 and from 5.3.1"."""
+    if affects.intervals:
+        return listed([range_text(interval) for interval in affects.intervals])
+    if affects.first and affects.first == affects.last and not affects.is_by_design:
+        return affects.first
     words = ["by design"] if affects.is_by_design else []
     words += [f"from {affects.first}"] if affects.first else []
     words += [f"up to {affects.last}"] if affects.last else []
-    return f"{' '.join(words) or 'possibly all versions'}; seen in {', '.join(loss.seen_in)}"
+    return " ".join(words) or "possibly all versions"
 
 
 def remedies_text(loss: KnownLoss, *, as_options: bool = False) -> str:

@@ -24,10 +24,27 @@ class Versions:
     first: str = ""
     last: str = ""
     is_by_design: bool = False
+    intervals: tuple["Versions", ...] = ()  # only if some versions between `first` and `last` are free; see `union`
+
+    @classmethod
+    def union(cls, *intervals: "Versions") -> "Versions":
+        """Return the versions of several intervals, given in ascending order, as after a fix that was backported."""
+        return cls(intervals[0].first, intervals[-1].last, intervals=intervals)
 
     def __contains__(self, version: str) -> bool:
         """Only the numbers that both have are compared, so a version such as "latest" may have every loss."""
+        if self.intervals:
+            return any(version in interval for interval in self.intervals)
         return not _is_before(version, self.first) and not _is_before(self.last, version)
+
+    @property
+    def is_bounded(self) -> bool:
+        """Whether some versions are known to be free of the loss."""
+        return bool(self.first or self.last or self.intervals)
+
+    def interval_of(self, version: str) -> "Versions":
+        """Return the newest interval that contains a version, or else the whole range."""
+        return next((interval for interval in reversed(self.intervals) if version in interval), self)
 
 
 BY_DESIGN: Final = Versions(is_by_design=True)
@@ -35,6 +52,16 @@ UNBOUNDED: Final = Versions()
 """Of a defect of which neither the beginning nor a fix is known."""
 UNREPORTED: Final = "no public report known"
 """Part of the `source` of a defect without `reports`."""
+
+
+class Category(StrEnum):
+    """How an entry counts in the totals of the defects. docs/reference/defects.md explains each value."""
+
+    FOUND = "found"
+    REDISCOVERED = "rediscovered"
+    REPRODUCED = "reproduced"
+    PITFALL = "pitfall"
+    DOUBTFUL = "doubtful"
 
 
 class Promise(StrEnum):
@@ -98,7 +125,7 @@ class KnownLoss:
     assessments then treat it like a defect that loses nothing."""
     reports: tuple[str, ...] = ()
     """The numbers of the public reports of this very defect, such as "#3661" or "KAFKA-16814". A defect without any
-    counts as found by the lab, and its `source` must say "no public report known"."""
+    must say "no public report known" in its `source`."""
     same_as: str = ""
     """The id of the entry whose defect this one shows with another plan. Totals and lists count the two once."""
     symptom: Symptom | None = None
@@ -106,11 +133,13 @@ class KnownLoss:
     control: Control | None = None
     """By default the plan with the first of `remedies`; see `effective_control`."""
     tries: int = 3
-    """`make track-record` fails if none of so many runs shows the defect."""
+    """The defect counts as not shown after so many runs without it."""
     frequency: Frequency | None = None
     """How often `run` has shown the defect; None if nobody has counted."""
     found_by_search: bool | None = None
     """Whether `lab search` has found it from the system, release, mode and settings alone; None if it has not tried."""
+    category: Category | None = None
+    """By default REPRODUCED if it has `reports`, and else FOUND; see `effective_category`."""
 
     def __post_init__(self) -> None:
         if not self.source:
@@ -124,14 +153,26 @@ class KnownLoss:
         return not self.affects.is_by_design
 
     @property
+    def effective_category(self) -> Category:
+        """The `category` of a defect, or else the one that follows from its reports."""
+        return self.category or (Category.REPRODUCED if self.reports else Category.FOUND)
+
+    @property
     def is_found_by_lab(self) -> bool:
-        """Whether it is a defect of which no public report is known."""
-        return self.is_defect and not self.reports
+        """Whether it is a defect of which neither a public report nor an earlier fix is known."""
+        return self.is_defect and self.effective_category is Category.FOUND
 
     @property
     def first_fixed(self) -> str:
         """The first release with a fix, which is the remedy's version after `affects`; empty if none is known."""
-        return next((each.version for each in self.remedies if _is_before(self.affects.last, each.version)), "")
+        return self.first_fixed_after(self.affects.last)
+
+    def first_fixed_after(self, version: str) -> str:
+        """Return the next release with a fix for an affected version, which may be a backport; empty if none is
+        known."""
+        last = self.affects.interval_of(version).last
+        fixes = [remedy.version for remedy in self.remedies if _is_before(last, remedy.version)]
+        return min(fixes, key=_numbers, default="")
 
     @property
     def effective_control(self) -> Control:

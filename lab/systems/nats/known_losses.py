@@ -11,7 +11,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import UNREACHABLE, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Promise, Versions
+from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, Category, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.nats.reported_defects import REPORTED_DEFECTS
 
@@ -104,7 +104,7 @@ KNOWN_LOSSES: Final = (
         source="nats-server #7564",
     ),
     KnownLoss(
-        "one node loses power between pauses; replicas diverge for good",
+        "Replicas diverge for good when one node loses power between pauses.",
         "nats-power-one",
         seen_in=("2.12.1",),
         affects=UNBOUNDED,
@@ -151,6 +151,7 @@ KNOWN_LOSSES: Final = (
         loses_messages=False,
         found_by_search=True,
         frequency=Frequency(1, 1),
+        category=Category.REDISCOVERED,
     ),
     KnownLoss(
         "the whole stream, when all servers are killed within a minute of its creation and after its update.",
@@ -191,6 +192,7 @@ KNOWN_LOSSES: Final = (
         reports=("#4410", "#6188"),
         id="nats-kills-2.9",
         released_id="nats-kills",
+        same_as="nats-kills",
         breaks=Promise.WRITTEN,
         symptom=_LOSS,
         control=_ON_2_12_1,

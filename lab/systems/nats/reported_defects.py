@@ -97,8 +97,8 @@ REPORTED_DEFECTS: Final = (
         "an encrypted stream, when its server is killed within two minutes of its creation and later restarted",
         "nats-replaced-key",
         seen_in=("2.12.1",),
-        affects=Versions(last="2.12.3"),
-        remedies=(Remedy(version="2.12.4"),),
+        affects=Versions.union(Versions("2.10", "2.11.11"), Versions("2.12.0", "2.12.3")),
+        remedies=(Remedy(version="2.12.4"), Remedy(version="2.11.12")),
         reports=("#7678",),
         mechanism="A start without `index.db` does not load the stream's key. The next write of that index replaces "
         "`meta.key`, while `meta.inf` stays encrypted with the old key.",
@@ -129,8 +129,10 @@ REPORTED_DEFECTS: Final = (
         "all replicas on a server that is killed while it writes a snapshot of the metadata",
         "nats-unfinished-snapshot",
         seen_in=("2.12.1",),
-        affects=Versions(last="2.14.0"),
-        remedies=(Remedy(version="2.14.1"),),
+        affects=Versions.union(
+            Versions("2.11.11", "2.11.17"), Versions("2.12.1", "2.12.8"), Versions("2.14.0", "2.14.0")
+        ),
+        remedies=(Remedy(version="2.14.1"), Remedy(version="2.12.9")),
         reports=("#8101",),
         mechanism="Its start takes the temporary file for the newest snapshot, and deletes the complete one. 30 s "
         "later it deletes its streams as orphans.",

@@ -4,7 +4,7 @@ from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, KnownLoss, Versions
+from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, Category, KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.valkey.modes import WITH_SENTINELS
 from lab.systems.valkey.reported_defects import REPORTED_DEFECTS
@@ -39,6 +39,7 @@ KNOWN_LOSSES: Final = (
         control=Control(ControlKind.PROCEDURE, run="valkey-coordinated-failover"),
         frequency=Frequency(2, 2),
         found_by_search=False,
+        category=Category.PITFALL,
     ),
     KnownLoss(
         "the last second, when a single node loses power",

@@ -43,6 +43,7 @@ REPORTED_DEFECTS: Final = (
         seen_in=("9.1.0",),
         affects=UNBOUNDED,
         procedure="run `BGREWRITEAOF` after a start that has truncated the append-only file",
+        source="valkey #4342, a merged fix; the lab has run no release that has it",
         reports=("valkey #4342",),
         mechanism="The first start removes only the torn command from the append-only file, and leaves its `MULTI`. "
         "The second takes all later writes for a part of that unfinished transaction.",

@@ -4,7 +4,7 @@ from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, KnownLoss, Versions
+from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Category, KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 
 _TWO_MASTERS_IN_ONE_EPOCH: Final = Symptom(CheckCode.ONE_LEADER_PER_TERM, figure="two-leaders-one-term")
@@ -53,18 +53,25 @@ DEFECTS_WITHOUT_LOSS: Final = (
         "With controllers, a deposed master needs 90 s to truncate its log, and may damage its index.",
         "rocketmq/controller-as-shipped --set allAckInSyncStateSet=true --set minInSyncReplicas=2",
         seen_in=("5.3.3",),
-        affects=Versions(first="5.0"),
+        affects=Versions(first="5.3.2", last="5.3.3"),
+        remedies=(Remedy(version="5.3.4"),),
         mode="controller",
-        source=f"probably caused by #8989, which only 5.3.2 and 5.3.3 have; {UNREPORTED}",
+        source="probably caused by #8989, whose loop #9811 reports and #9812 fixes",
+        reports=("#9811",),
         id="controller-slow-truncation",
         mechanism="The dispatcher of the consume queues does not stop, and a second one then starts beside it.",
         loses_messages=False,
         symptom=Symptom(
             CheckCode.RECOVERY_TIME, logged=r"ReputMessageService\], elapsed time: \d{5}ms", fails_check=False
         ),
-        control=Control(ControlKind.RELEASE, "--version 5.5.1"),
+        control=Control(
+            ControlKind.RELEASE,
+            "--version 5.5.1",
+            reason="The source code of 5.3.4 has the fix; the lab has not run that release.",
+        ),
         tries=4,
         frequency=Frequency(1, 2),
+        category=Category.REDISCOVERED,
     ),
     KnownLoss(
         "A paused DLedger leader may take its successor's route when it wakes.",
@@ -95,10 +102,11 @@ DEFECTS_WITHOUT_LOSS: Final = (
         found_by_search=True,
     ),
     KnownLoss(
-        "A slave learns new topics only once a minute. If it is promoted before that, nobody can use the topic.",
+        "A slave learns new topics only once a minute, or in 4.9.7 every 10 s. If it is promoted before that, nobody "
+        "can use the topic.",
         "rocketmq/topic-not-on-slave",
         seen_in=("5.3.3",),
-        affects=Versions(first="5.0"),
+        affects=UNBOUNDED,
         procedure="create the topic again after the promotion",
         mode="master-slave",
         least_replicas=2,
@@ -109,6 +117,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         symptom=Symptom(CheckCode.ROUTES_LEAD_TO_LEADERS, figure="missing-topic"),
         control=Control(ControlKind.NONE, reason="No release has a fix, and no plan carries out the procedure."),
         frequency=Frequency(3, 3),
+        category=Category.PITFALL,
     ),
     KnownLoss(
         "A slave deletes and restores all topics once a minute. Meanwhile consumers get `TOPIC_NOT_EXIST`.",
@@ -136,6 +145,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         reports=("#4840", "#9879"),
         symptom=Symptom(CheckCode.RECOVERY_TIME, figure="consumer RTO f1 s", above=14, fails_check=False),
         frequency=Frequency(1, 1),
+        category=Category.PITFALL,
     ),
     KnownLoss(
         "A broker whose host goes silent stays in the routes for two minutes.",
@@ -147,12 +157,13 @@ DEFECTS_WITHOUT_LOSS: Final = (
         reports=("#2728",),
         symptom=Symptom(CheckCode.RECOVERY_TIME, figure="listed after silent s", above=90, fails_check=False),
         frequency=Frequency(4, 4),
+        category=Category.PITFALL,
     ),
     KnownLoss(
         "After a restart that turns on `enableLmq`, consumers get all messages again.",
         "rocketmq/enable-lmq",
         seen_in=("4.9.7",),
-        affects=UNBOUNDED,
+        affects=Versions(first="4.9.3"),
         procedure="set `enableLmq` before the broker's first start",
         mechanism="With that setting, the broker reads the offsets of consumer groups from another file.",
         loses_messages=False,

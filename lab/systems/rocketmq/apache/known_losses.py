@@ -4,7 +4,7 @@ from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, UNREPORTED, KnownLoss, Promise, Versions
+from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, UNREPORTED, Category, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache import controller_defects, slave_defects, store_defects
 from lab.systems.rocketmq.apache.defects_without_loss import DEFECTS_WITHOUT_LOSS
@@ -64,6 +64,11 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.SYNCED,
         reports=("#2706", "#5235", "#9713"),
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, logged="when force data to disk"),
+        control=Control(
+            ControlKind.NONE,
+            reason="In the source code of 5.3.4 and later, the flushed position advances only after a successful "
+            "sync. The lab has not tested that fix.",
+        ),
         frequency=Frequency(1, 1),
     ),
     KnownLoss(
@@ -111,6 +116,7 @@ KNOWN_LOSSES: Final = (
         control=_WITH_COPIED_STORE,
         found_by_search=True,
         frequency=Frequency(1, 1),
+        category=Category.PITFALL,
     ),
     KnownLoss(
         "With controllers, a master that loses its slaves' connections acknowledges and delivers messages alone, and a "
@@ -127,7 +133,11 @@ KNOWN_LOSSES: Final = (
         mitigation="A long `haHousekeepingInterval` helps against silent partitions, not against closed connections.",
         breaks=Promise.ALL_IN_SYNC,
         evidence=controller_defects.unapproved_shrink,
-        control=Control(ControlKind.RELEASE, "--version 5.3.3"),
+        control=Control(
+            ControlKind.RELEASE,
+            "--version 5.3.3",
+            reason="The source code of 5.3.4 lacks the cause, too; the lab has not run that release.",
+        ),
         frequency=Frequency(1, 1),
     ),
     KnownLoss(
@@ -157,16 +167,18 @@ KNOWN_LOSSES: Final = (
         affects=Versions(first="5.0"),
         mode="controller",
         source=UNREPORTED,
+        mechanism="A slave confirms messages before it has synced them.",
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE),
         tries=12,
         frequency=Frequency(2, 6),
+        category=Category.PITFALL,
     ),
     KnownLoss(
         "A master whose disk is suddenly full leaves messages out of its consume queues.",
         "rocketmq/full-disk",
         seen_in=("5.5.1",),
-        affects=Versions(first="5.3.1"),
-        source=f"possible since #8403; {UNREPORTED}",
+        affects=Versions.union(Versions(last="4.9.2"), Versions(first="5.3.1")),
+        source=f"possible since #8403; {UNREPORTED}; up to 4.9.2, a failed write is ignored, as #1714 reports",
         events=("disk-full",),
         cause="past-the-index",
         mechanism="A queue counts an entry before it writes it, and so skips the retry of a failed write.",
@@ -198,9 +210,11 @@ KNOWN_LOSSES: Final = (
         seen_in=("4.9.7",),
         affects=UNBOUNDED,
         source=UNREPORTED,
+        mechanism="It was seen only with zeros that began inside a sector, whereas disks write whole sectors.",
         breaks=Promise.SYNCED,
         symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="index-mismatch"),
         frequency=Frequency(1, 1),
+        category=Category.DOUBTFUL,
     ),
     KnownLoss(
         "A killed DLedger member drops the newest messages from its consume queues, 9% of its log file with bodies of "

@@ -7,7 +7,7 @@ from checkers.checks.consumers import delivery_to_consumer_groups
 from checkers.checks.consumers.redeliveries import REDELIVERED
 from checkers.facts.restarts import FAILED_START
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import UNBOUNDED, KnownLoss, Versions
+from lab.systems.interface.known_losses import UNBOUNDED, Category, KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache import reported_evidence
 
@@ -33,6 +33,7 @@ REPORTED_DEFECTS: Final = (
         control=Control(ControlKind.PROCEDURE, run="rocketmq/restarted-slave"),
         frequency=Frequency(2, 2),
         is_only_named=True,
+        category=Category.PITFALL,
     ),
     KnownLoss(
         "After a master's return, consumers that restart get everything again that they have handled at its slave.",
@@ -43,12 +44,13 @@ REPORTED_DEFECTS: Final = (
         mode="master-slave",
         least_replicas=2,
         reports=("#1094",),
-        mechanism="Offsets are copied only from the master to its slaves.",
+        mechanism="Without `enableSlaveActingMaster`, offsets are copied only from the master to its slaves.",
         evidence=reported_evidence.master_with_old_offsets,
         symptom=_REDELIVERIES,
         control=Control(ControlKind.PROCEDURE, run="rocketmq/promoted-slave-keeps-offsets"),
         frequency=Frequency(2, 2),
         loses_messages=False,
+        category=Category.PITFALL,
     ),
     KnownLoss(
         "A slave that was away until its master deleted the next file that it needs never catches up, and a "

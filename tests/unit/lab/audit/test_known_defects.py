@@ -139,6 +139,23 @@ def test_the_defects_of_a_release_are_named_with_their_fixes(version, has_them):
     assert audit.exit_code == 0
 
 
+@pytest.mark.parametrize(
+    ("version", "snapshot_fix", "key_fix"),
+    [
+        ("2.10.27", None, "2.11.12"),
+        ("2.11.12", "2.12.9", None),
+        ("2.12.0", None, "2.12.4"),
+        ("2.12.8", "2.12.9", None),
+        ("2.12.15", None, None),
+        ("2.14.0", "2.14.1", None),
+    ],
+)
+def test_a_defect_with_a_backported_fix_is_named_only_in_its_intervals(version, snapshot_fix, key_fix):
+    fixes = {"nats-unfinished-snapshot": snapshot_fix, "nats-replaced-key": key_fix}
+    named = listed_defects(audit_of_folder(EXAMPLES / "nats", version))
+    assert {name: named[name] for name in fixes if name in named} == {name: fix for name, fix in fixes.items() if fix}
+
+
 def test_only_the_defects_of_the_mode_are_named_and_each_of_them_once(tmp_path):
     named = listed_defects(audit_of_folder(three_brokers(tmp_path, DLEDGER), "5.3.3"))
     assert {"dledger-woken-leader", "dledger-miscounted-log"} <= named.keys()

@@ -1,6 +1,7 @@
-"""`make track-record` with played outcomes: what counts as a shown defect and as a passing control."""
+"""`make track-record` and `lab defects` with played outcomes: what counts as a shown defect and a passing control."""
 
 from dataclasses import replace
+from xml.etree import ElementTree
 
 import pytest
 from click.testing import CliRunner
@@ -12,9 +13,12 @@ from lab.batch.admission import Demand
 from lab.batch.executors import LocalExecutor
 from lab.batch.same_failure import Ending
 from lab.campaigns.track_record import __main__ as command
-from lab.campaigns.track_record import defects
-from lab.campaigns.track_record.endings import ending_of_control, ending_of_try
-from lab.campaigns.track_record.prepared_runs import PreparedRun, prepared_run
+from lab.commands.cli import main as lab
+from lab.commands.defect_runs import defects
+from lab.commands.defect_runs.build_check import selection_of
+from lab.commands.defect_runs.builds import Build
+from lab.commands.defect_runs.endings import ending_of_control, ending_of_try
+from lab.commands.defect_runs.prepared_runs import PreparedRun, _tables_of, prepared_run, run_on_build
 from lab.errors import PlanError
 from lab.finished_runs.outcome import RECOVERY, SURVIVAL, Check, Outcome
 from lab.systems.interface.known_losses import UNBOUNDED, KnownLoss
@@ -145,11 +149,11 @@ class Campaign:
             raise played
         return played
 
-    def call(self, *options, tries=(), controls=()):
+    def call(self, *options, tries=(), controls=(), main=command.main):
         """Return the exit code, after exactly these runs."""
         self.outcomes = {"tries": [*tries], "controls": [*controls]}
         arguments = ["--jobs", "2", "--out", str(self._out), *options]
-        self.result = CliRunner().invoke(command.main, arguments, catch_exceptions=False)
+        self.result = CliRunner().invoke(main, arguments, catch_exceptions=False)
         assert self.outcomes == {"tries": [], "controls": []}, self.result.output
         return self.result.exit_code
 
@@ -234,3 +238,80 @@ def test_a_fingerprint_is_that_of_the_plan_and_its_release():
 def test_a_plan_that_is_refused_is_a_run_that_cannot_start():
     with pytest.raises(PlanError, match="no-such-plan"):
         _ = prepared_run("no-such-plan", saves_cpu=True).plan
+
+
+UNPROVEN_LOSS = replace(LOST, records=(Check(CheckCode.FAULTS_PROVEN, "unknown"), *LOST.records))
+
+
+@pytest.fixture
+def check_build(campaign, tmp_path):
+    """Calls `lab defects`, and returns its exit code and the problems in its JUnit XML."""
+
+    def call(*options, tries):
+        code = campaign.call("--to", str(tmp_path), *options, tries=tries, main=lab.commands["defects"])
+        return code, [problem.tag for problem in ElementTree.parse(tmp_path / "junit.xml").findall(".//testcase/*")]
+
+    return call
+
+
+@pytest.mark.parametrize(
+    ("options", "tries", "code", "problems"),
+    [
+        ([], [VALID, VALID, LOST], 1, ["failure"]),
+        ([], [VALID, UNKNOWN, VALID, VALID], 0, []),
+        ([], [VALID, VALID, UNKNOWN, NOT_RUN], 3, ["error"]),
+        ([], [UNPROVEN_LOSS, UNPROVEN_LOSS], 3, ["error"]),
+        ([], [VALID, KeyboardInterrupt()], 3, ["error"]),
+        (["--accept", "mine"], [LOST], 0, ["skipped"]),
+        (["--accept", "mine"], [UNKNOWN, UNKNOWN], 3, ["error"]),
+    ],
+)
+def test_a_build_passes_only_after_all_tries_or_with_an_accepted_defect(check_build, options, tries, code, problems):
+    assert check_build("--version", "5.5.1", *options, tries=tries) == (code, problems)
+
+
+def test_accepting_a_defect_covers_its_other_plans_and_no_other_defect(campaign, check_build):
+    campaign.table = [DEFECT, replace(DEFECT, id="same", same_as="mine"), replace(DEFECT, id="other")]
+    assert check_build("--accept", "mine", tries=[LOST]) == (1, ["skipped", "skipped", "failure"])
+
+
+def test_a_build_is_never_judged_by_the_runs_of_an_earlier_call(check_build):
+    assert check_build(tries=[VALID] * 3) == (0, [])
+    assert check_build(tries=[LOST]) == (1, ["failure"])
+
+
+def test_the_number_of_a_release_rules_out_defects_and_that_of_a_path_does_not(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    server = tmp_path / "nats-server"
+    server.write_text("#!/bin/sh\necho nats-server: v2.15.4-dev\n")
+    server.chmod(0o755)
+    (fixed,) = defects.selected_defects(["nats-hidden-stream"])
+    assert fixed in selection_of("nats", "2.15.4", (), ()).ruled_out
+    assert fixed in selection_of(None, "2.15.4", [fixed.id], ()).defects
+    assert fixed in selection_of("nats", str(server), (), ()).defects
+
+
+@pytest.mark.parametrize(
+    ("system", "version", "only", "accept", "message"),
+    [
+        (None, "2.12.1", [], [], "add --system"),
+        ("nats", "", [], [], "write a release"),
+        ("nats", "./missing", [], [], "no file or folder"),
+        ("nats", "2.15.4", ["nats-kills*"], [], "outside the ranges"),
+        ("nats", None, ["full-disk"], [], "--only full-disk"),
+        ("nats", None, [], ["typo"], "--accept typo"),
+        ("python", None, [], [], "knows defects only of"),
+    ],
+)
+def test_options_that_would_not_test_the_build_are_refused(system, version, only, accept, message):
+    with pytest.raises(PlanError, match=message):
+        selection_of(system, version, only, accept)
+
+
+def test_the_build_takes_the_place_of_the_defective_release_in_every_plan():
+    for defect in defects.selected_defects(()):
+        prepared = run_on_build(defect, Build("9.9.9"))
+        tables, _ = _tables_of(prepared.arguments, prepared.replacement)
+        upgrades = [fault["kind"] for fault in tables.get("fault", ()) if "version=" in fault["kind"]]
+        expected = ["9.0.3", "roll,version=9.9.9", "roll,version=9.0.3"] if upgrades else ["9.9.9"]
+        assert [tables["cluster"]["version"], *upgrades] == expected, defect.id

@@ -101,6 +101,7 @@ def test_the_defects_of_controllers(trace, defects):
     [
         ("RocketMQ 5.4.0", "controller", True),
         ("rocketmq 5.3.4", "controller", False),
+        ("rocketmq 5.3.4+own-kcfbah", "controller", True),
         ("rocketmq 5.5.1", "master-slave", False),
         ("python", "controller", False),
         ("./mine.py 5.5.1", "controller", False),

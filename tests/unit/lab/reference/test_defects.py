@@ -5,10 +5,10 @@ import re
 import pytest
 
 from checkers.check_names import NAMES
-from lab.campaigns.track_record.defects import defects_by_system, selected_defects
+from lab.commands.defect_runs.defects import defects_by_system, selected_defects
 from lab.reference.defects import totals
 from lab.reference.pages import render_page
-from lab.systems.interface.known_losses import UNREPORTED
+from lab.systems.interface.known_losses import UNREPORTED, Category
 from tests.unit.lab.reference.test_documents import ROOT
 
 DEFECTS = selected_defects(())
@@ -21,7 +21,7 @@ def test_a_run_can_tell_each_defect():
 
 
 def test_no_defect_counts_as_found_because_its_reports_were_forgotten():
-    assert [defect.id for defect in DEFECTS if defect.is_found_by_lab != (UNREPORTED in defect.source)] == []
+    assert [defect.id for defect in DEFECTS if bool(defect.reports) == (UNREPORTED in defect.source)] == []
 
 
 def test_another_plan_for_a_defect_names_the_first_one():
@@ -35,13 +35,23 @@ def test_the_tries_show_each_counted_defect_nine_times_in_ten():
 
 
 def test_the_page_has_each_defect_with_its_control_and_no_loss_by_design():
-    rows = dict(re.findall(r"(?m)^\| `([\w.-]+)`: (.*)$", render_page("defects.md")))
-    assert sorted(rows) == sorted(defect.id for defect in DEFECTS)
-    assert "nats-power" not in rows
-    assert "**fixed in 2.10.23**" in rows["nats-kills"]
-    assert "fixed in" not in rows["nats-catch-up"]  # its remedy is an older release
-    assert ["**found**" in rows[name] for name in ("nats-catch-up", "nats-bit-flip")] == [True, False]
-    assert "| none. " in rows["nats-bit-flip"]
+    page = render_page("defects.md")
+    entries = dict(re.findall(r"(?ms)^### `([\w.-]+)`$(.*?)(?=^##|\Z)", page))
+    assert sorted(entries) == sorted(defect.id for defect in DEFECTS)
+    assert "nats-power" not in entries
+    assert "fixed in 2.10.23" in entries["nats-kills"]
+    assert "fixed in" not in entries["nats-catch-up"]  # its remedy is an older release
+    assert "**Control:** none. " in entries["nats-bit-flip"]
+    categories = dict(re.findall(r"(?m)^\| \[`([\w.-]+)`.* (\w+) \|$", page))
+    names = ("nats-catch-up", "nats-hidden-stream", "nats-bit-flip", "dead-host", "nats-kills-2.9")
+    assert [categories.get(name) for name in names] == ["found", "rediscovered", "reproduced", "pitfall", None]
+
+
+def test_a_report_links_to_the_tracker_of_its_project():
+    page = render_page("defects.md")
+    assert "[#7549](https://github.com/nats-io/nats-server/issues/7549)" in page
+    assert "[redis #6062](https://github.com/redis/redis/issues/6062)" in page
+    assert "[KAFKA-16814](https://issues.apache.org/jira/browse/KAFKA-16814)" in page
 
 
 @pytest.mark.parametrize("name", ["README.md", "README.zh-CN.md"])
@@ -49,7 +59,5 @@ def test_the_readme_has_the_totals(name):
     """They are the numbers in the line that links to the page with the words "N defects"."""
     (line,) = re.findall(r"(?m)^.*\[\d+ [^]]+\]\(docs/reference/defects\.md\).*$", (ROOT / name).read_text())
     counted = totals()
-    expected = [counted.defects, counted.found, counted.published]
-    assert [*map(int, re.findall(r"\d+", line))] == expected, (
-        f"in both READMEs, write {counted.defects} defects, {counted.found} found and {counted.published} published"
-    )
+    defects = [counted[category] for category in (Category.FOUND, Category.REDISCOVERED, Category.REPRODUCED)]
+    assert [*map(int, re.findall(r"\d+", line))] == [sum(defects), *defects, counted[Category.PITFALL]]

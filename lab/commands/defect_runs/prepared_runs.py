@@ -11,6 +11,7 @@ import msgspec
 
 from lab.assessment.trials.costs import plan_demand
 from lab.batch.admission import Demand
+from lab.commands.defect_runs.builds import Build
 from lab.commands.run_and_judge import tables_to_run
 from lab.commands.run_commands import run
 from lab.errors import PlanError, SetupError
@@ -22,7 +23,16 @@ from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.systems.fetching import fetch_missing
 from lab.systems.interface.changes import changes_of
+from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.registry import product_of
+
+
+@dataclass(frozen=True, slots=True)
+class Replacement:
+    """A version that takes the place of the defective release in a plan."""
+
+    version: str
+    defective_releases: tuple[str, ...]
 
 
 @dataclass(frozen=True)
@@ -32,17 +42,18 @@ class PreparedRun:
     arguments: str
     fingerprint: str  # equal for equal plans and releases, whatever arguments have led to them
     has_timer_slack: bool = False  # the servers' timers may fire late, which saves CPU time
+    replacement: Replacement | None = None
 
     def fetch(self) -> None:
         """Download what the run needs, if downloads are allowed. `plan` reports a failure."""
         with contextlib.suppress(PlanError, SetupError):
-            fetch_missing(plan_of_tables(*_tables_of(self.arguments)))
+            fetch_missing(plan_of_tables(*_tables_of(self.arguments, self.replacement)))
 
     @functools.cached_property
     def plan(self) -> Plan:
         """The checked plan, whose seed is not drawn yet. Raises PlanError, also if a server is missing."""
         try:
-            tables, source = _tables_of(self.arguments)
+            tables, source = _tables_of(self.arguments, self.replacement)
             fetch_missing(plan_of_tables(tables, source))
             checked = check_tables(tables, source)
         except SetupError as error:
@@ -61,29 +72,49 @@ class PreparedRun:
             return Demand()
 
 
+def run_on_build(defect: KnownLoss, build: Build) -> PreparedRun:
+    """Return the run of a defect's plan on a build. It has no timer slack, which could hide a race."""
+    replacement = Replacement(build.version, defect.seen_in) if build.version else None
+    return prepared_run(defect.run, saves_cpu=False, replacement=replacement)
+
+
 @functools.cache
-def prepared_run(arguments: str, *, saves_cpu: bool) -> PreparedRun:
+def prepared_run(arguments: str, *, saves_cpu: bool, replacement: Replacement | None = None) -> PreparedRun:
     """Return the run that these arguments of `lab run` describe, without starting or downloading anything.
 
     With `saves_cpu` the servers' timers may fire late (timer slack), if the system defines such a slack and the plan
     sets none.
     """
     try:
-        plan = plan_of_tables(*_tables_of(arguments))
+        plan = plan_of_tables(*_tables_of(arguments, replacement))
     except PlanError:  # `PreparedRun.plan` raises it again, so that the other defects still get their runs
-        return PreparedRun(arguments, _digest(arguments))
+        return PreparedRun(arguments, _digest(arguments), replacement=replacement)
     product = product_of(plan)
     has_timer_slack = saves_cpu and product.timer_slack is not None and plan.cluster.timer_slack is None
     without_description = write_plan(msgspec.structs.replace(plan, text=""))
     fingerprint = _digest(f"{has_timer_slack} {product.version(plan)} {without_description}")
-    return PreparedRun(arguments, fingerprint, has_timer_slack)
+    return PreparedRun(arguments, fingerprint, has_timer_slack, replacement)
 
 
-def _tables_of(arguments: str) -> tuple[dict[str, Any], Source]:
-    """Parse the arguments of `lab run`, and return the TOML tables of the resulting plan and where they come from."""
+def _tables_of(arguments: str, replacement: Replacement | None) -> tuple[dict[str, Any], Source]:
+    """Parse the arguments of `lab run`, and return the TOML tables of the resulting plan and where they come from.
+
+    If the plan upgrades its cluster to the defective release, the replacement becomes the target of that upgrade.
+    Otherwise the cluster starts with it.
+    """
     given = run.make_context("run", shlex.split(arguments)).params
-    options = {field.name: given[field.name] for field in fields(RunOptions) if field.name in given}
-    return tables_to_run(given["plan"], RunOptions(**options))
+    options = RunOptions(**{field.name: given[field.name] for field in fields(RunOptions) if field.name in given})
+    tables, source = tables_to_run(given["plan"], options)
+    if replacement is None:
+        return tables, source
+    faults = list(tables.get("fault", ()))
+    for index, fault in enumerate(faults):
+        for release in replacement.defective_releases:
+            if f"version={release}" in fault["kind"].split(","):
+                kind = fault["kind"].replace(f"version={release}", f"version={replacement.version}")
+                faults[index] = {**fault, "kind": kind}
+                return {**tables, "fault": faults}, source
+    return tables_to_run(given["plan"], replace(options, version=replacement.version))
 
 
 def _digest(text: str) -> str:

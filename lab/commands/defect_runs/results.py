@@ -7,6 +7,7 @@ from enum import StrEnum
 
 from checkers.text.escaping import clipped
 from checkers.text.formatting import listed, many
+from lab.batch.bisection.release_runs import omission_of
 from lab.batch.same_failure import Ending
 from lab.errors import ExitCode
 from lab.finished_runs.outcome import Outcome
@@ -19,6 +20,14 @@ class Standing(StrEnum):
     HOLDS = "holds"
     NOT_SHOWN = "not shown"
     CONTROL_SHOWS = "shown by its control"
+    UNDECIDED = "undecided"
+
+
+class Presence(StrEnum):
+    """Whether the runs of a defect's own plan have shown it."""
+
+    SHOWN = "shown"
+    NOT_SHOWN = "not shown"
     UNDECIDED = "undecided"
 
 
@@ -35,6 +44,8 @@ class JudgedRun:
     def text(self) -> str:
         """Its ending in a few words, with the reason if it does not count."""
         if self.ending is Ending.OTHERWISE:
+            if omission := omission_of(self.outcome):
+                return f"does not count, since {omission}"
             reason = clipped(self.outcome.reason.partition("\n")[0])
             return f"does not count, since it was {self.outcome.verdict}: {reason}"
         return "shows the defect" if self.ending is Ending.FAILS else "does not show the defect"
@@ -59,13 +70,20 @@ class DefectResult:
         return len(self.tries) - _count(self.tries, Ending.OTHERWISE)
 
     @property
+    def presence(self) -> Presence:
+        """Whether a try has shown the defect. It is not shown only after all the tries that its entry asks for."""
+        if self.showing_try is not None:
+            return Presence.SHOWN
+        return Presence.NOT_SHOWN if self.decided_tries >= self.defect.tries else Presence.UNDECIDED
+
+    @property
     def standing(self) -> Standing:
         """Whether the runs so far confirm the defect: one has shown it, and its control, if it has one, has not.
 
         The control must pass as many runs as the defect has needed, since a rare defect misses most single runs.
         """
         if self.showing_try is None:
-            return Standing.NOT_SHOWN if self.decided_tries >= self.defect.tries else Standing.UNDECIDED
+            return Standing.NOT_SHOWN if self.presence is Presence.NOT_SHOWN else Standing.UNDECIDED
         if _count(self.controls, Ending.FAILS):
             return Standing.CONTROL_SHOWS
         has_passed = not self.defect.control_run or _count(self.controls, Ending.PASSES) >= self.decided_tries
@@ -81,8 +99,7 @@ class DefectResult:
     def needs_run(self) -> bool:
         """Whether the defect is undecided and should get another run now.
 
-        After several runs that prove nothing, it is left to the next `make track-record`, which may find a quieter
-        machine.
+        After several runs that prove nothing, it is left to the next call, which may find a quieter machine.
         """
         in_vain = _count([run for run in self.open_series if not run.is_earlier], Ending.OTHERWISE)
         return self.standing is Standing.UNDECIDED and in_vain < max(2, self.defect.tries - 1)

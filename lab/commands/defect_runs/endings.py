@@ -39,6 +39,17 @@ def ending_of_try(defect: KnownLoss, outcome: Outcome) -> Ending:
     return Ending.PASSES if _is_free_of(defect.symptom, outcome, ()) else Ending.OTHERWISE
 
 
+def ending_on_build(defect: KnownLoss, outcome: Outcome) -> Ending:
+    """Return the same as `ending_of_try` for `lab defects`, which runs no control.
+
+    A symptom therefore counts only if the faults were proven. A verdict that names the defect has its evidence, and
+    needs no proof of the later faults, which the defect itself may have prevented.
+    """
+    if defect.id not in outcome.known_losses and outcome.check(CheckCode.FAULTS_PROVEN).word != VALID:
+        return Ending.OTHERWISE
+    return ending_of_try(defect, outcome)
+
+
 def ending_of_control(defect: KnownLoss, outcome: Outcome) -> Ending:
     """Return whether a control run, which must not show the defect, showed it (FAILS), is provably free of it (PASSES),
     or proves nothing (OTHERWISE).

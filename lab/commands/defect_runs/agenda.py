@@ -1,7 +1,7 @@
 """The runs of the defects and their controls, as the agenda of a table in which each run is a cell.
 
-A defect's first try has timer slack, which saves most of the CPU time of idle JVMs. Slack may hide a race, so further
-tries have none, and a control has it only if the defect has shown with it.
+In the track record, a defect's first try has timer slack, which saves most of the CPU time of idle JVMs. Slack may hide
+a race, so further tries have none, and a control has it only if the defect has shown with it.
 """
 
 import itertools
@@ -12,15 +12,17 @@ from typing import Final
 from lab.batch.same_failure import Ending
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell
-from lab.campaigns.track_record.endings import ending_of_control, ending_of_try
-from lab.campaigns.track_record.prepared_runs import PreparedRun, prepared_run
-from lab.campaigns.track_record.results import DefectResult, JudgedRun, Standing
+from lab.commands.defect_runs.builds import Build
+from lab.commands.defect_runs.endings import ending_of_control, ending_of_try, ending_on_build
+from lab.commands.defect_runs.prepared_runs import PreparedRun, prepared_run, run_on_build
+from lab.commands.defect_runs.results import DefectResult, JudgedRun, Standing
 from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.show import Show
 from lab.systems.interface.known_losses import KnownLoss
 
 FILE: Final = "track-record.jsonl"
+_BUILD_FILE: Final = "defects.jsonl"
 _TRY: Final = "try"
 _CONTROL: Final = "control"
 
@@ -43,6 +45,17 @@ def results_of(
     return agenda.results()
 
 
+def results_on_build(
+    defects: Sequence[KnownLoss], build: Build, out: Path, execution: Execution, show: Show
+) -> list[DefectResult]:
+    """Try each defect on a build, and return the results, also after Ctrl-C. Raises PlanError and SetupError."""
+    runs = TableRuns(out / _BUILD_FILE, build, out, execution, show)
+    agenda = _BuildRuns(defects, runs, build)
+    with runs:
+        agenda.carry_out()
+    return agenda.results()
+
+
 class _DefectRuns:
     """Decides which runs are still needed to confirm each defect, from the stored `runs` alone.
 
@@ -58,9 +71,8 @@ class _DefectRuns:
 
     def carry_out(self) -> None:
         """Carry out runs until none is due. All downloads come first, since a build would disturb the runs."""
-        for defect in (result.defect for result in self.results() if result.needs_run):
-            for arguments in filter(None, (defect.run, defect.control_run)):
-                prepared_run(arguments, saves_cpu=False).fetch()
+        for result in self._due():
+            self._fetch(result.defect)
         self._runs.carry_out(self, self._plan_of, describe=self._described)
 
     def results(self) -> list[DefectResult]:
@@ -73,9 +85,8 @@ class _DefectRuns:
         Defects that need many tries come first, since their runs cannot be parallel.
         """
         by_plan = {cell.fingerprint: cell for cell in self._running if not self._runs.of(cell)}
-        due = [result for result in self.results() if result.needs_run]
-        for result in sorted(due, key=lambda result: -result.defect.tries):
-            prepared = _next_run(result)
+        for result in sorted(self._due(), key=lambda result: -result.defect.tries):
+            prepared = self._next_run(result)
             if prepared.fingerprint not in by_plan:
                 by_plan[prepared.fingerprint] = self._new_cell(result, prepared)
         return [*by_plan.values()]
@@ -84,13 +95,24 @@ class _DefectRuns:
         """Remember which runs are in progress, so that `cells` starts no second run of their plans."""
         self._running = running
 
+    def _due(self) -> list[DefectResult]:
+        """Return the defects that need another run."""
+        return [result for result in self.results() if result.needs_run]
+
+    def _fetch(self, defect: KnownLoss) -> None:
+        for arguments in filter(None, (defect.run, defect.control_run)):
+            prepared_run(arguments, saves_cpu=False).fetch()
+
+    def _ending_of_try(self, defect: KnownLoss, outcome: Outcome) -> Ending:
+        return ending_of_try(defect, outcome)
+
     def _result(self, defect: KnownLoss) -> DefectResult:
         """Return a defect with its stored runs: its tries and, once one has shown it, the runs of its control."""
         plans = [prepared_run(defect.run, saves_cpu=saves_cpu) for saves_cpu in (True, False)]
-        result = DefectResult(defect, self._judged(defect, plans, ending_of_try), ())
+        result = DefectResult(defect, self._judged(defect, plans, self._ending_of_try), ())
         if result.showing_try is None or not defect.control_run:
             return result
-        return DefectResult(defect, result.tries, self._judged(defect, [_next_run(result)], ending_of_control))
+        return DefectResult(defect, result.tries, self._judged(defect, [self._next_run(result)], ending_of_control))
 
     def _judged(
         self, defect: KnownLoss, plans: Sequence[PreparedRun], ending_of: Callable[[KnownLoss, Outcome], Ending]
@@ -139,15 +161,36 @@ class _DefectRuns:
     def _described(self, cell: Cell, outcome: Outcome) -> str:
         """Return the progress line for a finished run, such as "DEFECT try 1: shows the defect"."""
         defect, _ = self._purposes[cell.key]
-        ending_of = ending_of_try if cell.configuration.startswith(_TRY) else ending_of_control
+        ending_of = self._ending_of_try if cell.configuration.startswith(_TRY) else ending_of_control
         return f"{defect.id} {cell.configuration}: {JudgedRun(outcome, ending_of(defect, outcome)).text}"
 
+    def _next_run(self, result: DefectResult) -> PreparedRun:
+        """Return the next run for a defect: its own plan until a run has shown it, and then the control, which must not
+        show it."""
+        defect = result.defect
+        if (showing := result.showing_try) is not None:
+            return prepared_run(defect.control_run, saves_cpu=showing.has_timer_slack)
+        return prepared_run(defect.run, saves_cpu=not result.tries and defect.tries > 1)
 
-def _next_run(result: DefectResult) -> PreparedRun:
-    """Return the next run for a defect: its own plan until a run has shown it, and then the control, which must not
-    show it."""
-    defect = result.defect
-    if (showing := result.showing_try) is not None:
-        return prepared_run(defect.control_run, saves_cpu=showing.has_timer_slack)
-    # Timer slack saves CPU time but may hide a race, so only the first of several tries has it.
-    return prepared_run(defect.run, saves_cpu=not result.tries and defect.tries > 1)
+
+class _BuildRuns(_DefectRuns):
+    """Runs the plan of each defect on one build until it shows or its tries are used up. It runs no controls."""
+
+    def __init__(self, defects: Sequence[KnownLoss], runs: TableRuns, build: Build) -> None:
+        super().__init__(defects, runs)
+        self._build = build
+
+    def _due(self) -> list[DefectResult]:
+        return [result for result in super()._due() if result.showing_try is None]
+
+    def _fetch(self, defect: KnownLoss) -> None:
+        run_on_build(defect, self._build).fetch()
+
+    def _ending_of_try(self, defect: KnownLoss, outcome: Outcome) -> Ending:
+        return ending_on_build(defect, outcome)
+
+    def _result(self, defect: KnownLoss) -> DefectResult:
+        return DefectResult(defect, self._judged(defect, [run_on_build(defect, self._build)], self._ending_of_try), ())
+
+    def _next_run(self, result: DefectResult) -> PreparedRun:
+        return run_on_build(result.defect, self._build)

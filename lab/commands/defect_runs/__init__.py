@@ -1,0 +1,6 @@
+"""Runs the plans of known defects, for `lab defects` and `make track-record`.
+
+* `defects`: the known defects of all systems; `builds`: the server to test; `prepared_runs`: the plan of a run
+* `endings`: whether a run has shown a defect; `results`: what all runs say of a defect; `agenda`: which run is due
+* `build_check`: carries out `lab defects`; `build_report`: its rows, its JUnit XML and its exit code
+"""

@@ -1,0 +1,94 @@
+"""Carries out `lab defects`: chooses the defects to try on a build, runs their plans, and writes the results."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from checkers.safe_files import replace_file
+from checkers.text.formatting import listed, many
+from lab.batch.junit import JUNIT
+from lab.batch.suite import Execution
+from lab.batch.termination import sigterm_as_interrupt
+from lab.commands.defect_runs.agenda import results_on_build
+from lab.commands.defect_runs.build_report import BuildReport
+from lab.commands.defect_runs.builds import Build, build_named
+from lab.commands.defect_runs.defects import selected_defects, systems_of
+from lab.commands.defect_runs.prepared_runs import run_on_build
+from lab.commands.defect_runs.results import DefectResult
+from lab.errors import ExitCode, PlanError, SetupError
+from lab.show import show_for
+from lab.systems.fetching import fetching
+from lab.systems.interface.known_loss_texts import effect_sentence
+from lab.systems.interface.known_losses import KnownLoss
+from lab.systems.interface.versions import version_numbers
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """What the options of `lab defects` ask for."""
+
+    build: Build
+    defects: Sequence[KnownLoss]
+    ruled_out: Sequence[KnownLoss]  # not tried, because the release is outside their range
+    accepted: Sequence[KnownLoss]
+
+
+def selection_of(system: str | None, version: str | None, only: Sequence[str], accept: Sequence[str]) -> Selection:
+    """Return the build and the defects for these options. Raises PlanError, also if there is nothing to try.
+
+    The number of a release rules out defects, except those whose ids are in `only`. The number that the user's own
+    build reports rules out none, since a patch may have brought a defect back.
+    """
+    defects = selected_defects(only, system)
+    accepted = selected_defects(accept, option="--accept") if accept else []
+    if version is None:
+        return Selection(Build(), defects, (), accepted)
+    systems = systems_of(defects)
+    if len(systems) > 1:
+        raise PlanError(f"--version names one server, but the defects are those of {listed(systems)}: add --system")
+    if "/" not in version and not version_numbers(version):
+        raise PlanError(f"--version {version!r}: write a release such as {defects[0].seen_in[-1]}, or a path with a /")
+    build = build_named(systems[0], version)
+    tried = [defect for defect in defects if build.is_own or build.version in defect.affects or defect.id in only]
+    if not tried:
+        raise PlanError(f"{version} is outside the ranges of these defects; to try one, give its id to --only")
+    return Selection(build, tried, [defect for defect in defects if defect not in tried], accepted)
+
+
+def listing(selection: Selection) -> str:
+    """Return the text of --list: each defect that would be tried, with what happens."""
+    lines = []
+    for defect in selection.defects:
+        lines.append(f"{defect.id} ({defect.effective_category}), at most {many(defect.tries, 'try', 'tries')}")
+        lines.append(f"  {effect_sentence(defect)}")
+    return "\n".join(lines)
+
+
+def fetch_servers(selection: Selection) -> None:
+    """Download what the runs need. A failed download is reported by the run that needs it."""
+    for defect in selection.defects:
+        run_on_build(defect, selection.build).fetch()
+
+
+def check_build(selection: Selection, jobs: int | None, out: Path, to: Path) -> tuple[ExitCode, str]:
+    """Try the defects with runs below `out`, write JUnit XML into `to`, and return the exit code and the text for
+    stdout. Raises PlanError and SetupError."""
+    execution = Execution(jobs, fresh=True)
+    untried = [DefectResult(defect, (), ()) for defect in selection.defects]
+    # If this process is killed, a pipeline must not find the results of an earlier build.
+    _write_junit(BuildReport(untried, selection.ruled_out, selection.accepted), to)
+    show = show_for()
+    with sigterm_as_interrupt(), fetching(show):
+        results = results_on_build(selection.defects, selection.build, out, execution, show)
+    report = BuildReport(results, selection.ruled_out, selection.accepted)
+    _write_junit(report, to)
+    server = selection.build.version or "the release that each plan names"
+    return report.exit_code, "\n".join([*report.lines(), "", f"server: {server}", f"JUnit:  {to / JUNIT}"])
+
+
+def _write_junit(report: BuildReport, folder: Path) -> None:
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        replace_file(folder / JUNIT, report.junit())
+    except OSError as error:
+        raise SetupError(f"cannot write {folder / JUNIT}: {error.strerror}") from None

@@ -1,0 +1,77 @@
+"""The result of `lab defects` as rows of text, as JUnit XML and as an exit code."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from checkers.text.escaping import visible_line
+from checkers.text.formatting import listed, many
+from lab.batch.junit import Case, Problem, render_junit
+from lab.commands.defect_runs.results import DefectResult, Presence
+from lab.errors import ExitCode
+from lab.systems.interface.known_loss_texts import effect_sentence, versions_text
+from lab.systems.interface.known_losses import KnownLoss
+
+_CLASS_NAME = "brokerlab.defects"
+
+
+@dataclass(frozen=True, slots=True)
+class BuildReport:
+    """The defects that were tried on a build, those that its release rules out, and those that the user accepts."""
+
+    results: Sequence[DefectResult]
+    ruled_out: Sequence[KnownLoss]
+    accepted: Sequence[KnownLoss]
+
+    @property
+    def exit_code(self) -> ExitCode:
+        """1 if a defect has shown and is not accepted; else 3 if one is undecided; else 0."""
+        problems = {self._problem(result) for result in self.results}
+        if Problem.FAILURE in problems:
+            return ExitCode.INVALID
+        return ExitCode.UNKNOWN if Problem.ERROR in problems else ExitCode.VALID
+
+    def lines(self) -> Iterator[str]:
+        """Yield a row for each defect, with details below those that have shown or are undecided."""
+        width = max(len(result.defect.id) for result in self.results)
+        for result in self.results:
+            yield f"{result.defect.id:{width}}  {self._answer(result)}"
+            yield from (f"  {visible_line(detail)}" for detail in _details(result))
+        if self.ruled_out:
+            yield f"Not tried, since the release is outside their range: {listed([one.id for one in self.ruled_out])}."
+
+    def junit(self) -> bytes:
+        """Return JUnit XML with a test case for each defect."""
+        cases = []
+        for result in self.results:
+            details = "\n".join(_details(result))
+            cases.append(Case(_CLASS_NAME, result.defect.id, self._problem(result), self._answer(result), details))
+        for defect in self.ruled_out:
+            message = f"not tried, since the release is outside its range: {versions_text(defect)}"
+            cases.append(Case(_CLASS_NAME, defect.id, Problem.SKIPPED, message))
+        return render_junit(cases)
+
+    def _is_accepted(self, defect: KnownLoss) -> bool:
+        """Return whether the user accepts this entry, or another plan for the same defect."""
+        return (defect.same_as or defect.id) in {other.same_as or other.id for other in self.accepted}
+
+    def _problem(self, result: DefectResult) -> Problem | None:
+        if result.presence is Presence.SHOWN:
+            return Problem.SKIPPED if self._is_accepted(result.defect) else Problem.FAILURE
+        return Problem.ERROR if result.presence is Presence.UNDECIDED else None
+
+    def _answer(self, result: DefectResult) -> str:
+        if result.presence is Presence.SHOWN:
+            return "shown (accepted)" if self._is_accepted(result.defect) else "shown"
+        if result.presence is Presence.NOT_SHOWN:
+            return f"not shown in {many(result.decided_tries, 'try', 'tries')}"
+        return f"undecided: {result.decided_tries} of {many(result.defect.tries, 'try', 'tries')} counted"
+
+
+def _details(result: DefectResult) -> Iterator[str]:
+    """Yield what a shown defect does, or how the last try of an undecided one ended, and the folder of that run."""
+    if result.presence is Presence.NOT_SHOWN or not result.tries:
+        return
+    run = result.showing_try or result.tries[-1]
+    yield effect_sentence(result.defect) if result.presence is Presence.SHOWN else f"The last run {run.text}"
+    if run.outcome.folder:
+        yield run.outcome.folder
