@@ -133,7 +133,7 @@ def listed_defects(audit):
 @pytest.mark.parametrize(("version", "has_them"), [("2.12.1", True), ("2.15.4", False)])
 def test_the_defects_of_a_release_are_named_with_their_fixes(version, has_them):
     audit = audit_of_folder(EXAMPLES / "nats", version)
-    fixes = {("nats-orphaned-stream", "2.12.3"), ("nats-hidden-stream", "2.15.4")}
+    fixes = {("nats-orphaned-stream", "2.12.3"), ("nats-hidden-stream", "2.14.11")}
     assert fixes & listed_defects(audit).items() == (fixes if has_them else set())
     assert ("nats-orphaned-stream (fixed in 2.12.3)" in " ".join(audit_text(audit).split())) is has_them
     assert audit.exit_code == 0

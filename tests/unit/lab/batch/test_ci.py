@@ -6,10 +6,12 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
+from click.testing import CliRunner
 
 from lab.batch import repeated_runs
 from lab.batch.ci import Result, annotation, junit, run_ci, summary
 from lab.batch.repeated_runs import batch_code, render_rate, replay
+from lab.commands import pipeline_commands
 from lab.errors import ExitCode, PlanError
 from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Judge, Plan
@@ -154,3 +156,20 @@ def test_a_replay_goes_on_after_a_run_that_the_machine_refused(monkeypatch, tmp_
 def test_in_a_batch_invalid_dominates(verdicts, code):
     """A run that the machine refused shows if nothing worse does; of no run nothing is known."""
     assert batch_code(verdicts) == code
+
+
+def test_version_and_settings_reach_every_plan_and_an_empty_version_is_refused(tmp_path, monkeypatch):
+    started = []
+
+    def run_once(plan, out):
+        started.append((plan.cluster.version, plan.broker["sync_interval"]))
+        return Outcome(verdict="invalid", known_losses=("nats-hidden-stream",))
+
+    monkeypatch.setattr(repeated_runs, "run_once", run_once)
+    monkeypatch.setattr(repeated_runs, "render_before_batch", lambda plan: ())
+    monkeypatch.setattr(pipeline_commands, "enter_namespace", lambda: None)
+    arguments = ["nats-hidden-stream", "nats-kills", "--offline", "--to", str(tmp_path), "--set", "sync_interval=7s"]
+    assert CliRunner().invoke(pipeline_commands.ci, [*arguments, "--version", ""]).exit_code == 2
+    called = CliRunner().invoke(pipeline_commands.ci, [*arguments, "--version", "2.14.0"], catch_exceptions=False)
+    assert started == [("2.14.0", "7s")] * 2
+    assert "the server has nats-hidden-stream" in called.output
