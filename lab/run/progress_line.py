@@ -53,7 +53,7 @@ class ProgressLine:
     def _remaining_text(self, remaining_ns: int) -> str:
         if remaining_ns > 0:
             return f"{remaining_ns / 1e9:.0f} s left"
-        return "load goes on until the cluster has recovered" if self.is_overtime else "load has ended"
+        return "load goes on until all steps are over and the cluster serves" if self.is_overtime else "load has ended"
 
     def _rate(self, now_ns: int, ended: int) -> float:
         if now_ns < self._ended[-1][0]:  # the clock has begun again, after the aging
