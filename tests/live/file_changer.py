@@ -17,6 +17,11 @@ def main():
     os.pwrite(file, b"data", 0)
     os.fdatasync(file)
     os.rename("7.tmp", "../log/7", src_dir_fd=folder, dst_dir_fd=folder)
+    os.symlink("log/7", "newest")
+    os.symlink("log/7", "../oldest", dir_fd=folder)
+    reading, writing = os.pipe()
+    os.splice(reading, file, os.write(writing, b"data"))
+    ctypes.CDLL(None).syncfs(os.open(".", os.O_PATH))  # fails after the filter: the machine's disk is slow to sync
     os.fsync(folder)
     os.close(os.open("log/7", os.O_WRONLY | os.O_CREAT))  # changes nothing
     ctypes.CDLL(None).unlink(b"missing")  # neither

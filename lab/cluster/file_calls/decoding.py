@@ -1,8 +1,8 @@
 """Finds out through /proc what a waiting system call is about to do to a node's store.
 
-`create` is also a new folder or hard link, and `delete` the removal of a folder. The path of a `rename` is the new
-name. `truncate` includes opening a file with O_TRUNC. `sync` is fsync, fdatasync, msync, or the submission of an
-asynchronous sync.
+`create` is also a new folder or link, and `delete` the removal of a folder. The path of a `rename` is the new
+name. `truncate` includes opening a file with O_TRUNC. `sync` is fsync, fdatasync, syncfs, msync, or the submission of
+an asynchronous sync.
 """
 
 from __future__ import annotations

@@ -44,6 +44,8 @@ SYSTEM_CALLS: Final = (
     SystemCall("mkdirat", 258, 34, FileCall.CREATE, Form.PATH_AT),
     SystemCall("link", 86, None, FileCall.CREATE, Form.PATH, place=1),
     SystemCall("linkat", 265, 37, FileCall.CREATE, Form.PATH_AT, place=2),
+    SystemCall("symlink", 88, None, FileCall.CREATE, Form.PATH, place=1),
+    SystemCall("symlinkat", 266, 36, FileCall.CREATE, Form.PATH_AT, place=1),
     SystemCall("rename", 82, None, FileCall.RENAME, Form.PATH, place=1),
     SystemCall("renameat", 264, 38, FileCall.RENAME, Form.PATH_AT, place=2),
     SystemCall("renameat2", 316, 276, FileCall.RENAME, Form.PATH_AT, place=2),
@@ -55,6 +57,7 @@ SYSTEM_CALLS: Final = (
     SystemCall("unlinkat", 263, 35, FileCall.DELETE, Form.PATH_AT),
     SystemCall("fsync", 74, 82, FileCall.SYNC, Form.DESCRIPTOR),
     SystemCall("fdatasync", 75, 83, FileCall.SYNC, Form.DESCRIPTOR),
+    SystemCall("syncfs", 306, 267, FileCall.SYNC, Form.DESCRIPTOR),
     SystemCall("msync", 26, 227, FileCall.SYNC, Form.ADDRESS),
     SystemCall("io_submit", 209, 2, FileCall.SYNC, Form.REQUESTS),
     SystemCall("write", 1, 64, FileCall.WRITE, Form.DESCRIPTOR),
@@ -63,6 +66,7 @@ SYSTEM_CALLS: Final = (
     SystemCall("pwritev", 296, 70, FileCall.WRITE, Form.DESCRIPTOR),
     SystemCall("pwritev2", 328, 287, FileCall.WRITE, Form.DESCRIPTOR),
     SystemCall("sendfile", 40, 71, FileCall.WRITE, Form.DESCRIPTOR),
+    SystemCall("splice", 275, 76, FileCall.WRITE, Form.DESCRIPTOR, place=2),
     SystemCall("copy_file_range", 326, 285, FileCall.WRITE, Form.DESCRIPTOR, place=2),
 )
 

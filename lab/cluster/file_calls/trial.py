@@ -3,6 +3,7 @@
 Every run that watches file operations does this first, so it does without the gate's process, which is slow to start.
 """
 
+import errno
 import fcntl
 import os
 import select
@@ -18,6 +19,7 @@ from nemesis.file_moments import FileCall
 
 TRIAL_S: Final = 20.0
 REMEDY: Final = "needs Linux 5.19 or newer, and in a container: --security-opt seccomp=unconfined --cap-add SYS_PTRACE"
+BUSY_REMEDY: Final = "another seccomp listener watches the lab; under WSL 2, turn off networkingMode=mirrored"
 
 
 def why_no_call_is_held(folder: Path) -> str:
@@ -43,7 +45,8 @@ def why_no_call_is_held(folder: Path) -> str:
             error_output = program.communicate()[1].decode(errors="replace").strip()
     if changes == [Change(FileCall.CREATE, "made")]:
         return ""
-    return f"{error_output or 'the calls of a program cannot be read'}; {REMEDY}"
+    remedy = BUSY_REMEDY if os.strerror(errno.EBUSY) in error_output else REMEDY
+    return f"{error_output or 'the calls of a program cannot be read'}; {remedy}"
 
 
 def _first_changes(listener: int, folder: Path) -> list[Change]:
