@@ -31,6 +31,7 @@ from lab.plans.planfile import write_plan
 from lab.recording.file_operations import OperationCount, read_file_operations
 from lab.recording.rundir import RunDir
 from nemesis.effects import Effect
+from nemesis.world import Arises
 
 LOSSES: Final = ("lost", "vanished")
 SHOWN_EVIDENCE: Final = 8
@@ -90,6 +91,7 @@ class ExaminedRun(Outcome):
     doubts: dict[str, str] = field(default_factory=dict)  # of an unknown run: each reason with an example
     log_lines: dict[str, str] = field(default_factory=dict)  # each kind with an example
     file_operations: dict[str, OperationCount] = field(default_factory=dict)  # by kind, if the nodes were watched
+    has_posix_state: bool = False  # of an invalid run: a power cut left a state that only POSIX allows
 
 
 class _Anomaly(msgspec.Struct, frozen=True):
@@ -152,6 +154,7 @@ def examine(outcome: Outcome) -> Outcome:
         **known,
         symptom=symptom,
         has_endless_stall=any(record.counts.endless_stalls for record in verdict.records),
+        has_posix_state=any(map(_left_posix_state, faults)),
         evidence=evidence,
         promise=verdict.promise,
         suspects=tuple(fault.id for fault in outcome.faults if fault.rpo and fault.rpo.get("lost SEND_OK")),
@@ -159,6 +162,11 @@ def examine(outcome: Outcome) -> Outcome:
         schedule=write_plan(_schedule(folder)),
         timeline=tuple(replace(fault, done=fault.done.replace(f"{folder.path}/", "")) for fault in verdict.faults),
     )
+
+
+def _left_posix_state(fault: Injection) -> bool:
+    """Return whether the fault left any node's store in a state that is not expected on ext4 or XFS."""
+    return any(isinstance(seen, dict) and seen.get("arises") == Arises.BY_POSIX for seen in fault.evidence.values())
 
 
 def _may_follow_from_unfinished_operation(symptom: Symptom, faults: Sequence[Injection]) -> bool:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from lab.batch.attempts import plan_digest
-from lab.batch.real_search.examined_run import Symptom
+from lab.batch.real_search.examined_run import Category, Symptom
 from lab.batch.real_search.search_runs import SearchRun
 from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan
@@ -27,6 +27,17 @@ class Group:
     def fault_kinds(self) -> frozenset[str]:
         """The kinds of faults that are known to be enough for the failure."""
         return frozenset(kind_of(step.kind) for step in self.plan.fault)
+
+    @property
+    def has_posix_state(self) -> bool:
+        """Whether it was found with a crash state that only POSIX allows."""
+        return self.runs[0].outcome.has_posix_state
+
+    def includes(self, other: "Group") -> bool:
+        """Return whether the other group seems to show the same defect. One with a state that only POSIX allows must
+        not hide one without."""
+        is_alike = self.symptom == other.symptom and self.has_posix_state == other.has_posix_state
+        return is_alike and self.fault_kinds <= other.fault_kinds
 
     def repetitions(self, runs: Sequence[SearchRun]) -> list[SearchRun]:
         """Return those of the runs that carried out this group's plan, apart from the one that found it."""
@@ -49,9 +60,14 @@ def merged(groups: Sequence[Group]) -> list[Group]:
     """
     kept: list[Group] = []
     for group in sorted(groups, key=lambda group: len(group.fault_kinds)):
-        alike = (other for other in kept if other.symptom == group.symptom and other.fault_kinds <= group.fault_kinds)
+        alike = (other for other in kept if other.includes(group))
         if (other := next(alike, None)) is None:
             kept.append(group)
         else:
             other.runs += group.runs
-    return sorted(kept, key=lambda group: (group.symptom.category.rank, group.runs[0].ended_s))
+    return sorted(kept, key=_urgency)
+
+
+def _urgency(group: Group) -> tuple[bool, bool, int, float]:
+    category = group.symptom.category
+    return category is Category.STALL, group.has_posix_state, category.rank, group.runs[0].ended_s

@@ -76,6 +76,7 @@ class FailureGroup(msgspec.Struct, frozen=True, kw_only=True):
     warnings: tuple[str, ...] = ()  # the other kinds of warnings and errors that the nodes logged in that run
     known_losses: tuple[str, ...] = ()  # these two as in the verdict of that run
     logged: tuple[LoggedKind, ...] = ()
+    only_by_posix: bool = False  # each failed run had a crash state that is not expected on ext4 or XFS
 
 
 class Doubt(msgspec.Struct, frozen=True):
@@ -143,6 +144,7 @@ def result_of(
 ) -> RealSearchResult:
     """Sum up the runs of a search whose files belong into `folder`. `envelope` is None if a plan names the faults."""
     findings = [_finding(group, runs, folder, _assumptions(group, envelope) or subject.assumptions) for group in groups]
+    findings.sort(key=lambda finding: (finding.only_by_posix, finding.category.rank))
     return RealSearchResult(
         subject=subject,
         elapsed_s=round(elapsed_s, 1),
@@ -169,7 +171,7 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
     first, repetitions = group.runs[0], group.repetitions(runs)
     failed = [run for run in repetitions if run.outcome.symptom == group.symptom]
     load = group.plan.load
-    shown = (failed or group.runs)[0].outcome
+    shown = min((run.outcome for run in (*failed, *group.runs)), key=lambda outcome: outcome.has_posix_state)
     why, evidence = _explanation(shown, group.symptom.category)
     usual = {kind for run in runs if run.outcome.passed for kind in run.outcome.log_lines}
     unusual = [line for kind, line in shown.log_lines.items() if kind not in usual] if usual else []
@@ -211,6 +213,7 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
         warnings=tuple([line for line in warnings if line not in unusual[:SHOWN_LINES]][:SHOWN_LINES]),
         known_losses=shown.known_losses,
         logged=shown.logged,
+        only_by_posix=shown.has_posix_state,
     )
 
 

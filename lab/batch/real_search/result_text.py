@@ -18,6 +18,7 @@ SHOWN_SEEDS: Final = 8
 SHOWN_COMBINATIONS: Final = 8
 SHOWN_REASONS: Final = 4
 SHOWN_OPERATIONS: Final = 12
+POSIX_STATE: Final = ", in a crash state that only POSIX allows"
 
 
 def render_span(seconds: float) -> str:
@@ -93,7 +94,8 @@ def render_title(finding: FailureGroup) -> str:
     known = f": known defect {', '.join(finding.known_losses)}" if finding.known_losses else ""
     if not finding.fault_kinds:
         return f"{what} without any fault{known}"
-    return f"{what} after {many(finding.faults, 'fault')} ({', '.join(finding.fault_kinds)}){known}"
+    state = POSIX_STATE if finding.only_by_posix else ""
+    return f"{what} after {many(finding.faults, 'fault')} ({', '.join(finding.fault_kinds)}){state}{known}"
 
 
 def render_rate(finding: FailureGroup) -> str:

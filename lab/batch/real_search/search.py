@@ -15,7 +15,7 @@ from lab.batch.attempts import plan_digest
 from lab.batch.executors import Executor
 from lab.batch.real_search.examined_run import Category
 from lab.batch.real_search.findings import Group, group_of, merged
-from lab.batch.real_search.result_text import render_span
+from lab.batch.real_search.result_text import POSIX_STATE, render_span
 from lab.batch.real_search.search_runs import SearchRun, SearchRuns
 from lab.batch.result_file import ResultFile
 from lab.batch.same_failure import Ending
@@ -166,7 +166,8 @@ class Search:
             self.groups = merged([*self.groups, group_of(run, self._base)])
             what = f"{outcome.symptom.category} after {render_span(run.ended_s)}, with seed {run.seed}"
             told = outcome.why[:2] if outcome.symptom.category is Category.LOSS else outcome.evidence[:1]
-            self._show.line(f"FOUND a {what}: {clipped(' '.join(told or outcome.why))}")
+            state = POSIX_STATE if outcome.has_posix_state else ""
+            self._show.line(f"FOUND a {what}{state}: {clipped(' '.join(told or outcome.why))}")
             for kind in (SentenceKind.TOPIC_GONE, SentenceKind.KNOWN_DEFECT):
                 for sentence in outcome.sentences_of(kind)[:1]:
                     self._show.line(sentence.text)

@@ -45,6 +45,7 @@ class Played:
         self.seeds, self.repeated = [], []
         self.now_s = 0.0
         self.log_lines = {}
+        self.has_posix_state = lambda plan: False
         self.folder = tmp_path
 
     def __enter__(self):
@@ -83,6 +84,7 @@ class Played:
         details = {"why": ("7 are lost.", HOSTILE), "timeline": tuple(FaultEvent(s.id, s.kind) for s in plan.fault)}
         if ending.known_loss:
             details |= {"known_losses": (ending.known_loss,), "logged": (LoggedKind("a", "WARN queue cut", 7, 3.0),)}
+        details["has_posix_state"] = self.has_posix_state(plan)
         details["suspects"] = tuple(step.id for step in plan.fault if step.kind == "kill:all")
         return ExaminedRun(
             verdict="invalid", symptom=ending, schedule=write_plan(plan), folder=str(folder), **details, **common
@@ -139,6 +141,16 @@ def test_a_loss_is_announced_repeated_shrunk_and_written_up(played, search):
     assert "<script>" not in page
     assert markdown.count("<script>") == markdown.count(f"````text\n{HOSTILE}\n````") == 1
     assert result["tried"]["runs"] == 3
+
+
+@pytest.mark.slow
+def test_a_finding_that_only_posix_allows_comes_last_and_hides_no_other(played, search):
+    played.rule = lambda plan: LOSS if has(plan, "kill:all") else "valid"
+    played.has_posix_state = lambda plan: plan.seed == 1
+    findings = json.loads(search("--json --keep-going --seeds 2").stdout)["findings"]
+    assert [(finding["seeds"], finding["only_by_posix"]) for finding in findings] == [([2], False), ([1], True)]
+    titles = [Path(finding["markdown"]).read_text().splitlines()[0] for finding in findings]
+    assert ["only POSIX" in title for title in titles] == [False, True]
 
 
 @pytest.mark.slow
