@@ -231,3 +231,11 @@ def test_the_lab_goes_on_while_a_dump_is_cut_into_lines(tmp_path: Path) -> None:
     replica = cast(System, Slow(data, {}))
     dump = slow.beside(dump_replica(replica, status(len(data)), "broker-a", tmp_path / "n.jsonl.zst"))
     assert (dump.complete, dump.records) == (True, 1)
+
+
+def test_only_a_foreign_message_before_the_beginning_of_its_queue_needs_no_index_entry() -> None:
+    data, _ = log_of(("lab", 0, 0, b"deleted"), ("lab", 0, 1, b"0123abcd/1/0 ."), ("lab", 0, 2, b"not deleted"))
+    index = Index()
+    index.put("lab", 0, 2, b"")
+    lines = lines_of(data, plain_entries(data, 0), "g", index, [(0, 1)], Dump("n", 0, 0, complete=False))
+    assert [line["x"] for line in lines] == [True, False, False]
