@@ -68,7 +68,7 @@ class DrivenRun:
     def prepare_workers(self) -> None:
         """Fork the process that will fork the client workers. Call this before there is an event loop or a thread."""
         cluster = self._cluster
-        log_workers(cluster.folder.log)
+        log_workers(cluster.folder.log, forked=not cluster.plan.simulated)
         late_clients = ClientsFactory(lambda host: cluster.system.clients(lambda _: None).make(host))
         self._pool.prepare(worker_specs(cluster, self.recording, late_clients, 2 * LONGEST_LOAD_S * NS_PER_S))
 

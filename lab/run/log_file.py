@@ -1,6 +1,7 @@
 """The file lab.log of a run."""
 
 import logging
+import multiprocessing
 from pathlib import Path
 
 
@@ -11,11 +12,8 @@ class _LogFile(logging.FileHandler):
         del record
 
 
-def log_workers(path: Path) -> None:
-    """Collect the log records of the lab and its forked workers in one file.
-
-    Each process appends a record with one write, so the processes need no queue or lock between them.
-    """
+def log_workers(path: Path, *, forked: bool) -> None:
+    """Collect the log records of the lab and its forked workers in one file."""
     logger = logging.getLogger("lab")
     for old in list(logger.handlers):
         logger.removeHandler(old)
@@ -25,3 +23,21 @@ def log_workers(path: Path) -> None:
     logger.addHandler(handler)
     logger.propagate = False
     logger.setLevel(logging.INFO)
+    if forked:
+        _collect_from_workers(logger)
+
+
+def _collect_from_workers(logger: logging.Logger) -> None:
+    """Let forked workers send their records to this process.
+
+    The library demands that `fork` is the default start method, which it is not from Python 3.14 on. The lab forks its
+    workers explicitly, so the default is changed only for this call.
+    """
+    from multiprocessing_logging import install_mp_handler
+
+    default_method = multiprocessing.get_start_method(allow_none=True)
+    multiprocessing.set_start_method("fork", force=True)
+    try:
+        install_mp_handler(logger)
+    finally:
+        multiprocessing.set_start_method(default_method, force=True)

@@ -95,7 +95,7 @@ class Run:
         """Fork the workers, then run the event loop until the drain is over."""
         cluster = self.cluster
         record_missing_kernel_settings(cluster, self.recording.record, self.show)
-        log_workers(self.folder.log)
+        log_workers(self.folder.log, forked=not self.plan.simulated)
         clients = cluster.system.clients(self.show.line)
         specs = worker_specs(cluster, self.recording, clients, product_of(self.plan).overtime_ns)
         may_restart = any(fault.effects.has(Effect.ENDS_PROCESS) for fault in self._faults if names_clients(fault.spec))
