@@ -12,6 +12,7 @@ from benches.mutants.draw import Draw, render_outcomes
 from benches.mutants.sources import PATTERNS
 
 TESTS = (
+    "tests/drawn",
     "tests/model",
     "tests/released/test_recordings.py",
     "tests/unit/checkers",
