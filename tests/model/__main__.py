@@ -96,6 +96,7 @@ def lines_of_totals(totals):
         yield f"{totals['pairs']:,} runs with an added step or limit"
         yield f"  that must not be valid: {verdicts(totals, 'harmed')}"
         yield f"    of which {totals['no longer sound']:,} were valid before, and have got no fault"
+        yield f"  valid because may_remove covers a loss without a fault: {totals['taken for a removal']:,}"
         yield f"  sound: {verdicts(totals, 'sound')}"
         yield f"  made unknown: {share(totals['sound unknown'], totals['sound'])}; the bound is {MOST_UNKNOWN:.0%}"
     yield f"answers with wrong statements: {totals['with wrong statements']:,}"

@@ -11,7 +11,7 @@ from tests.model.scenario import FAR_LIMIT, SLEEP, TRIM_TO_LENGTH, CommandStep, 
 from tests.model.step_kinds import disturbs, supported_steps
 
 FAULT_SHARE = 0.1
-"""So many of the seeds get a real fault in place of something that does nothing."""
+"""So many of the runs with several brokers get a real fault in place of something that does nothing."""
 FAULT_S = 1.5
 """Longer than the clients' timeout, which a hold must outlast."""
 FIRST_S = 0.5
@@ -26,7 +26,7 @@ def with_additions(truth):
     """Return the scenario of a finished run with a fault, or with one or two additions that do no harm."""
     scenario = truth.scenario
     rng = random_stream(scenario.seed, "model", "additions")
-    if rng.random() < FAULT_SHARE:
+    if rng.random() < FAULT_SHARE and scenario.shape.replicas > 1:
         faults = [step for step in supported_steps() if disturbs(step)]
         period = _period_near_event(truth, rng)
         return with_step(scenario, rng.choice(faults), Period(period.begin_s, period.begin_s + FAULT_S))

@@ -1,7 +1,8 @@
 """The property of all excuses: an added step that does nothing, or a limit that is reached only later, never makes a
 run with real harm valid, and never makes a sound run invalid.
 
-An addition can shift the timing of a run, so each of the two runs is compared with its own record.
+An addition can shift the timing of a run, so each of the two runs is compared with its own record. The property
+has one exception, `Truth.looks_removed`, whose cases are counted.
 """
 
 import tempfile
@@ -110,6 +111,9 @@ class Pair:
             counts.update(["harmed", f"harmed {self.extended.verdict}"])
         if self.baseline.verdict == "valid" and not self.is_sound and not self.has_added_fault:
             counts["no longer sound"] += 1
+        truth = self.extended.truth
+        if self.extended.verdict == "valid" and any(map(truth.looks_removed, truth.having(LOST))):
+            counts["taken for a removal"] += 1
         return counts
 
 

@@ -78,16 +78,16 @@ class Truth:
         if shape.is_work_queue and self.faults_on_the_way(message):
             is_known = message.passed and ON_THE_WAY in message.passed.causes and not self.has_broker_faults()
             outcomes = {UNHANDLED} if is_known else {LOST, UNHANDLED}
-        if self._looks_removed(message):
+        if self.looks_removed(message):
             outcomes |= {KEPT, UNHANDLED}
         return outcomes | self._outcomes_by_limit(message)
 
-    def _looks_removed(self, message):
+    def looks_removed(self, message):
         """Tell whether a defect has taken a message that a command was allowed to remove. Without a fault as the cause,
         may_remove is evidence enough, unless a count before the command would have lacked the message."""
         fate = message.taken or message.passed
         commands = [command for command in self.record.commands if command.is_allowed_for(message)]
-        if not commands or not fate.causes & {DROP, SKIP}:
+        if not commands or fate is None or not fate.causes & {DROP, SKIP}:
             return False
         return not self.scenario.can_count or fate.at_s >= commands[0].begun_s - LEVER_S
 
