@@ -80,8 +80,8 @@ kafka nats rabbitmq rocketmq valkey: ## bring that server and its client library
 	@sh bin/setup run
 	$(BIN)/lab fetch $@ $(VERSION) $(if $(PART),--part $(PART))
 
-model: tools ## compare the lab's answers with the record of a model broker; SEEDS=10000 FIRST=300, or SEED=7 to show one
-	$(BIN)/python -m tests.model $(addprefix --seeds=,$(SEEDS)) $(addprefix --first=,$(FIRST)) $(addprefix --seed=,$(SEED))
+model: tools ## compare the lab's answers with the record of a model broker; SEEDS=10000 FIRST=300 COMMAND=excuses, or SEED=7 to show one
+	$(BIN)/python -m tests.model $(addprefix --seeds=,$(SEEDS)) $(addprefix --first=,$(FIRST)) $(addprefix --seed=,$(SEED)) $(addprefix --command=,$(COMMAND))
 
 mutants: tools ## make one-line changes in the code that decides verdicts, and list those that no test notices; SEED=7 COUNT=100 ONLY=facts/drain (goes on where it was)
 	PYTHONDONTWRITEBYTECODE= $(BIN)/python -m benches.mutants $(addprefix --seed=,$(SEED)) $(addprefix --count=,$(COUNT)) $(addprefix --only=,$(ONLY)) $(ARGS)
