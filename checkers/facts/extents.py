@@ -21,6 +21,7 @@ class RecordedExtent(msgspec.Struct, frozen=True, kw_only=True):
     first: int | None = None
     end: int | None = None
     count: int | None = None
+    values: list[str] | None = None  # of the load's messages in the queue
     index: int = 0  # of the event; like its time, this is no part of the recorded value
     time: int = 0
 

@@ -1,7 +1,7 @@
 """Narrows down when each message left its queue, by the extents that the lab has recorded and by the clients' reads.
 
-An extent with positions shows which messages are gone. A count shows only whether all the messages that are missing in
-the end were still there, or none of them.
+An extent with positions or values shows which messages are gone. A count shows only whether all the messages that are
+missing in the end were still there, or none of them.
 """
 
 from __future__ import annotations
@@ -89,7 +89,9 @@ class _Comparison:
                 return
         else:
             rows = self._rows = self._rows[self._expiry[self._rows] > extent.time]
-        if extent.count is not None:
+        if extent.values is not None:
+            self._compare_values(rows, extent, extent.values, is_calm=is_calm)
+        elif extent.count is not None:
             self._compare_count(rows[self.sightings.gone_by[rows] == NEVER], extent, extent.count, is_calm=is_calm)
 
     def _between_ends(self, extent: RecordedExtent, first: int, end: int, *, is_calm: bool) -> Int:
@@ -108,6 +110,15 @@ class _Comparison:
             self._last_end = end
         inside: Int = rows[is_inside]
         return inside
+
+    def _compare_values(self, rows: Int, extent: RecordedExtent, values: Sequence[str], *, is_calm: bool) -> None:
+        """Compare the values that a queue held with the messages in `rows`."""
+        queue = self._queue
+        is_held = np.isin(queue.values[rows], [queue.history.value_numbers.get(value, -1) for value in values])
+        self._note_present(rows[is_held], extent)
+        if is_calm:
+            is_owed = self._is_missing[rows] & (queue.answered[rows] < extent.t_asked)
+            self._note_gone(rows[is_owed & ~is_held], extent)
 
     def _compare_count(self, rows: Int, extent: RecordedExtent, count: int, *, is_calm: bool) -> None:
         """Compare a count with the messages in `rows`, which the queue may have held."""

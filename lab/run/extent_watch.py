@@ -8,7 +8,6 @@ import asyncio
 import itertools
 import math
 from collections.abc import Callable, Coroutine, Iterable, Mapping
-from dataclasses import asdict
 from typing import Final
 
 from checkers.claims import Limit
@@ -16,6 +15,7 @@ from checkers.facts.extents import EXTENT
 from lab.plans.topology import Queue
 from lab.run.testcluster import TestCluster
 from lab.systems.interface.contract import Extent, TopicUnreadError
+from lab.workloads.values import value_in
 
 NO_TOPIC: Final = Extent(first=0, end=0, count=0)
 """The extent of each queue of a topic that does not exist."""
@@ -25,6 +25,8 @@ PATIENCE_S: Final = 2.0
 """A command waits for so long for a reading. One that takes longer is still recorded."""
 LATER_PAUSES_S: Final = (0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 16.0)
 """The pauses between further readings after a command, whose removal the brokers may carry out later."""
+LISTED_VALUES: Final = 10_000
+"""Of a queue with more messages, only the count is recorded."""
 COUNTINGS: Final = 3
 COUNTING_PAUSE_S: Final = 0.03
 """A count without positions proves something only if no message is in flight, so it is repeated."""
@@ -40,6 +42,14 @@ def reading_pause_s(limits: Iterable[Limit], queue_rate: float) -> float:
         if limit.age_s is not None:
             lifetime_s = min(lifetime_s, limit.age_s)
     return max(SHORTEST_PAUSE_S, lifetime_s / READINGS_PER_LIFETIME)
+
+
+def _recorded_fields(extent: Extent) -> dict[str, object]:
+    """Return an extent for the history, with the values of the load's messages in place of their bodies."""
+    fields: dict[str, object] = {"first": extent.first, "end": extent.end, "count": extent.count}
+    if extent.bodies is not None and len(extent.bodies) <= LISTED_VALUES:
+        fields["values"] = [value for value in map(value_in, extent.bodies) if value is not None]
+    return fields
 
 
 class ExtentWatch:
@@ -112,7 +122,7 @@ class ExtentWatch:
         except TopicUnreadError:
             extents = dict.fromkeys(self._cluster.topology.queues, NO_TOPIC) if await self._is_deleted() else {}
         for queue, extent in extents.items():
-            self._record(EXTENT, {"queue": str(queue), "t_asked": asked_ns, **asdict(extent)})
+            self._record(EXTENT, {"queue": str(queue), "t_asked": asked_ns, **_recorded_fields(extent)})
         return extents
 
     async def _is_deleted(self) -> bool:

@@ -1,5 +1,6 @@
 """What a queue holds at one instant, as the ability ``extents`` and a system file's ``extent`` report it."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 
@@ -10,3 +11,4 @@ class Extent:
     first: int | None = None  # the position of the oldest message; `end` if there is none
     end: int | None = None  # one more than the last position that was used
     count: int | None = None  # the number of messages, including delivered ones that await their acknowledgement
+    bodies: Sequence[bytes] | None = None  # of those messages; without positions, they decide more than a count

@@ -2,7 +2,6 @@
 
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
-from dataclasses import astuple
 from functools import partial
 from inspect import isawaitable
 from typing import Any, Final
@@ -126,9 +125,9 @@ class Connection:
             ask = partial(client.extent, topic, *self._file.partition_argument(partition))
             extent = with_plain_numbers(await self._call(client.extent, ask, READ_S))
             self._file.check_numbers(client.extent, [extent], Extent)
-            if isinstance(extent, Extent) and all(field is None or is_position(field) for field in astuple(extent)):
+            if isinstance(extent, Extent) and _is_well_formed(extent):
                 return extent
-            raise self._file.wrong_result(client.extent, extent, "an Extent of whole numbers")
+            raise self._file.wrong_result(client.extent, extent, "an Extent of whole numbers, with bytes as bodies")
         if not self._file.has_positions:
             return None
         first, end = await self.ends(topic, partition)
@@ -224,6 +223,12 @@ def _collected(result: Any) -> Any:
     except NeverComplete as error:
         raise NeverComplete(*error.args, found=[*messages, *error.found]) from None
     return messages
+
+
+def _is_well_formed(extent: Extent) -> bool:
+    bodies = extent.bodies or ()
+    has_numbers = all(field is None or is_position(field) for field in (extent.first, extent.end, extent.count))
+    return has_numbers and isinstance(bodies, Sequence) and all(isinstance(body, bytes) for body in bodies)
 
 
 def _is_stored(message: object) -> bool:

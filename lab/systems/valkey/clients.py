@@ -151,7 +151,8 @@ class ListClient(MasterLink):
         return 0, len(self._jobs)
 
     def extent(self, topic: str) -> Extent:
-        return Extent(count=len(jobs_of(self.server, topic)))
+        jobs = jobs_of(self.server, topic)
+        return Extent(count=len(jobs), bodies=jobs)
 
     def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
         return list(enumerate(self._jobs[position : position + limit], position))

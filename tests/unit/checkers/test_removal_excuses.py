@@ -167,6 +167,27 @@ def test_the_count_of_a_work_queue_allows_for_the_jobs_that_are_handled(handled_
     assert removals(verdict) == [(("trim",), 2, rivals)]
 
 
+def listed(at_s, *names):
+    values = ",".join(f'"r/0/{name}"' for name in names)
+    return f"{extent(at_s, count=len(names))} values=[{values}]"
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected"),
+    [
+        ([listed(21, "foreign"), kill(30, 31)], [(2, ())]),
+        ([listed(21, "b"), kill(30, 31)], [(1, ()), (1, ("kill",))]),
+        ([kill(5, 6), listed(19.9, "a", "b")], [(2, ())]),
+        ([kill(5, 6), listed(19.9, "a")], [(1, ())]),
+        ([kill(5, 30), listed(19.9)], [(2, ("kill",))]),
+        ([listed(0.999)], [(2, ())]),
+    ],
+)
+def test_the_values_of_a_work_queue_decide_each_job(steps, expected):
+    verdict = judged(SYSTEM, WORK_QUEUE, A_AND_B, TRIM, *steps, "at 50 s; drain ends=false", END)
+    assert [(count, rivals) for _, count, rivals in removals(verdict)] == expected
+
+
 AGE_LIMIT = 'set claims.limits=[{"setting":"max_age=30s","age_s":30}]'
 RIVALS_OF_A_LIMIT = {
     "alone": ([], ()),

@@ -8,7 +8,7 @@ import pytest
 
 from checkers.claims import Claims, Limit
 from lab.plans.topology import Queue
-from lab.run.extent_watch import COUNTINGS, ExtentWatch, reading_pause_s
+from lab.run.extent_watch import COUNTINGS, LISTED_VALUES, ExtentWatch, reading_pause_s
 from lab.systems.interface.contract import Abilities, Extent, Holdings, TopicUnreadError
 
 QUEUE = Queue("t", "g", 0)
@@ -56,6 +56,14 @@ def test_a_command_records_only_what_the_brokers_tell(answer, holdings, expected
 
     asyncio.run(remove())
     assert [(event["first"], event["end"], event["count"]) for event in events] == 2 * expected
+
+
+@pytest.mark.parametrize(("foreign", "values"), [(LISTED_VALUES - 1, ["r/0/1"]), (LISTED_VALUES, None)])
+def test_only_the_values_of_the_load_are_listed_and_only_for_a_short_queue(foreign, values):
+    events = []
+    cluster = cluster_with(Extent(bodies=[b"r/0/1 ...", *[b"other"] * foreign]))
+    asyncio.run(ExtentWatch(cluster, lambda _, value: events.append(value), lambda: 7).before_removal())
+    assert events[0].get("values") == values
 
 
 def test_a_limit_starts_readings_whose_error_is_raised_at_the_end():
