@@ -194,8 +194,8 @@ class LazyCommands(MutableMapping[str, click.Command]):
         from lab.commands.as_root import add_sudo_option
         from lab.commands.system_option import explain_system_option
 
-        add_sudo_option(command)
         explain_system_option(command)
+        add_sudo_option(command)
         return command
 
     def __setitem__(self, name: str, command: click.Command) -> None:

@@ -531,7 +531,7 @@ def test_a_history_of_another_harness_without_a_model_is_told_how(folder: Path) 
     for text in ("[{:process 0 :type :invoke :f :write :value 1}]\n", json.dumps(line) + "\n"):
         found = lab_check(stored(text))
         assert found.exit_code == ExitCode.USAGE
-        assert "lab check FILE --model" in found.output
+        assert "lab check h.jsonl --model cas-register" in found.output
 
 
 def test_a_mutex_is_told_as_a_mutex(folder: Path) -> None:

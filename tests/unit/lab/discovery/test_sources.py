@@ -234,7 +234,12 @@ def test_the_version_is_that_of_the_files_or_a_current_one(files, version):
 
 @pytest.mark.parametrize(
     ("named", "here", "runs"),
-    [("4.8.0", {"4.9.8", "5.3.3"}, "4.9.8"), ("4.8.0", {"5.3.3"}, "4.8.0"), ("4.8.0", {"4.8.0", "4.9.8"}, "4.8.0")],
+    [
+        ("4.9.4", {"4.9.8", "5.3.3"}, "4.9.8"),
+        ("4.9.4", {"5.3.3"}, "4.9.4"),
+        ("4.9.4", {"4.9.4", "4.9.8"}, "4.9.4"),
+        ("4.8.0", {"4.9.8"}, "4.8.0"),  # only the older one loses messages on a full disk
+    ],
 )
 def test_a_missing_version_is_replaced_only_by_one_with_the_same_claims(monkeypatch, named, here, runs):
     monkeypatch.setattr(releases, "obtain_server", lambda system, version: version in here)

@@ -224,7 +224,7 @@ def test_what_a_release_promises_is_told(tmp_path: Path) -> None:
     settings = values_of(plan)
     assert flush_of(settings, plan.cluster) == "ASYNC_FLUSH"
     assert group_value(plan, topology_of(plan).groups[0])["flush"] == "ASYNC_FLUSH"
-    assert "2 of 3 replicas, and synced by none" in promise(plan, settings)
+    assert "2 of 3 brokers have the message in memory" in promise(plan, settings)
     assert progress(plan, settings)["grace_s"] > 16
     assert progress(plan, settings)["because"]
     named = cast(Any, type("Named", (), {"name": "rocketmq 5.3.3", "not_applicable": {}, "patience": PATIENCE}))
