@@ -12,7 +12,7 @@ from lab.cluster.failing.disks import FailingDisks
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.processes.log_tails import LogTails
 from lab.cluster.processes.supervisor import Supervisor
-from lab.cluster.storage.disks import DiskError, Disks, FileSystem, sync_file_system
+from lab.cluster.storage.disks import DiskError, Disks, FileSystem
 from lab.cluster.storage.power_cuts import PowerCuts
 from lab.errors import SetupError
 from lab.recording.rundir import RunDir
@@ -62,9 +62,11 @@ class StoreDisks:
                 store = self._folder.node(node) / "store"
                 mounted = store if self.failing is None else self._images / node
                 await self._disks.add(node, mounted, size_mb=SIZE_MB, file_system=self._file_system)
+            for node in nodes:  # afterwards, because a FUSE mount takes a loop device too if one is left
                 if self.failing is not None:
-                    await self._parent_thread.run((mounted / BELOW).mkdir)
-                    await self._show_store(self.failing, node, mounted / BELOW, store)
+                    below = self._images / node / BELOW
+                    await self._parent_thread.run(below.mkdir)
+                    await self._show_store(self.failing, node, below, self._folder.node(node) / "store")
                 await self.power.plug_in(node)
                 self._nodes += (node,)
         except (DiskError, OSError) as error:
@@ -89,7 +91,7 @@ class StoreDisks:
 
     def _sync(self, node: str) -> None:
         if node in self._nodes:
-            sync_file_system(self.power.place(node))
+            self.power.sync(node)
 
     def seen(self, node: str) -> Path:
         """Return the path by which the lab's own process reads the node's store, because only the nodes see the

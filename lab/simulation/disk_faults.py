@@ -68,8 +68,7 @@ class SimulatedPower:
                     content[first:last] = inode.seen[first:last]
                 return content[: kept.size]
             content = inode.stable.ljust(begin, b"\0")
-            on_disk = bytes(content[begin:end]).ljust(end - begin, b"\0")
-            left = damaged_tail(bytes(inode.seen[begin:end]), on_disk, tail)
+            left = damaged_tail(bytes(inode.seen[begin:end]), bytes(content[begin:end]), tail, begin)
             content[begin : begin + len(left)] = left
             return content
 

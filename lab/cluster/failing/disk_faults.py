@@ -15,7 +15,7 @@ CHANGES: Final = frozenset(
     }
 )  # fmt: skip
 """Requests that change what is stored."""
-SYNCS: Final = frozenset({Op.FSYNC, Op.FSYNCDIR})
+SYNCS: Final = frozenset({Op.FSYNC, Op.FSYNCDIR, Op.SYNCFS})
 FOR_EVER_S: Final = 3600.0
 """A sync with this delay is not meant to return."""
 COUNT_WRITES: Final = b"writes?"
@@ -23,6 +23,9 @@ COUNT_FSYNCS: Final = b"fsyncs?"
 COUNT_NO_SPACE: Final = b"no space?"
 COUNTS: Final = (COUNT_WRITES, COUNT_FSYNCS, COUNT_NO_SPACE)
 """The commands that ask for the figures of a `DiskUse`."""
+WRITE_UNSYNCED: Final = b"unsynced?"
+"""The command to write the `UnsyncedChanges` to the file whose descriptor comes with it."""
+FORGET_UNSYNCED: Final = b"synced"
 _CODED: Final = struct.Struct("<ii?d?")
 
 

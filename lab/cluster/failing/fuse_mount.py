@@ -6,15 +6,20 @@ sees both. The server process of each file system is killed when the lab ends, a
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import os
+import re
+import resource
 import socket
 import subprocess
 import threading
 from pathlib import Path
 from typing import Final
 
-from lab.cluster.failing.disk_faults import COUNTS, DiskFaults
+from lab.cluster.failing.disk_faults import COUNTS, FORGET_UNSYNCED, WRITE_UNSYNCED, DiskFaults
+from lab.cluster.failing.empty_device import empty_device
+from lab.cluster.failing.unsynced_changes import UnsyncedChanges
 from lab.cluster.storage.disks import DiskError, when_free
 from lab.interpreter import python_command
 from nemesis.disk_levers import DiskUse
@@ -23,8 +28,15 @@ MS_NOSUID: Final = 2
 MS_NODEV: Final = 4
 ANSWER_S: Final = 10.0
 """How long the server process may take to answer a command: it may be writing much data at that moment."""
+SYNCFS_KERNEL: Final = (6, 18)
+"""From this release on, Linux passes syncfs(2) on to the server, but only for a mount of the type `fuseblk`."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
+
+
+def kernel_passes_syncfs() -> bool:
+    """Return whether a node's syncfs(2) can reach the disk below a FUSE mount on this machine."""
+    return tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) >= SYNCFS_KERNEL
 
 
 class FuseMount:
@@ -48,12 +60,12 @@ class FuseMount:
         except OSError as error:
             raise DiskError(f"/dev/fuse: {error.strerror}") from None
         root = os.open(self.below, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+        namespace = os.open("/proc/self/ns/mnt", os.O_RDONLY | os.O_CLOEXEC)  # of the main thread
         lab_end, server_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         try:
-            options = f"fd={device},rootmode=40000,user_id=0,group_id=0,allow_other,default_permissions"
-            if _libc.mount(b"brokerlab", os.fsencode(self.front), b"fuse", MS_NOSUID | MS_NODEV, options.encode()):
-                raise DiskError(f"no FUSE file system can be mounted: {os.strerror(ctypes.get_errno())}")
-            descriptors = (device, root, server_end.fileno())
+            descriptors = [device, root, server_end.fileno()]
+            if self._attach(device):
+                descriptors.append(namespace)
             self._process = subprocess.Popen(
                 [
                     *("setpriv", "--pdeathsig", "KILL", "--"),
@@ -69,11 +81,26 @@ class FuseMount:
         finally:
             os.close(device)
             os.close(root)
+            os.close(namespace)
             server_end.close()
         lab_end.settimeout(ANSWER_S)
         self._control, self._unanswered = lab_end, 0
         if self.faults.any:
             self.go_wrong(self.faults)
+
+    def _attach(self, device: int) -> bool:
+        """Mount the open FUSE device; return whether that was possible as `fuseblk`. Raises DiskError."""
+        front = os.fsencode(self.front)
+        flags = MS_NOSUID | MS_NODEV
+        options = f"fd={device},rootmode=40000,user_id=0,group_id=0,allow_other,default_permissions"
+        if kernel_passes_syncfs():
+            with contextlib.suppress(OSError), empty_device() as source:  # a container may have few loop devices
+                block_options = f"{options},blksize={resource.getpagesize()}"
+                if not _libc.mount(source.encode(), front, b"fuseblk", flags, block_options.encode()):
+                    return True
+        if _libc.mount(b"brokerlab", front, b"fuse", flags, options.encode()):
+            raise DiskError(f"no FUSE file system can be mounted: {os.strerror(ctypes.get_errno())}")
+        return False
 
     def unmount(self) -> None:
         """Write out cached data, unmount, and end the server process. Raises DiskError."""
@@ -106,12 +133,24 @@ class FuseMount:
         """Return the requests that were carried out since the mount. Blocking. Raises DiskError."""
         return DiskUse(*map(self._send, COUNTS))
 
-    def _send(self, message: bytes) -> int:
+    def unsynced_changes(self) -> UnsyncedChanges:
+        """Return the new names and truncations that were not synced. Blocking. Raises DiskError."""
+        with open(os.memfd_create("unsynced"), "rb") as file:
+            if not self._send(WRITE_UNSYNCED, file.fileno()):
+                raise DiskError(f"{self.front} is not mounted")
+            file.seek(0)
+            return UnsyncedChanges.decoded(file.read())
+
+    def forget_unsynced_changes(self) -> None:
+        """Count all changes so far as synced, since the lab syncs the disk below. Blocking. Raises DiskError."""
+        self._send(FORGET_UNSYNCED)
+
+    def _send(self, message: bytes, *descriptors: int) -> int:
         with self._asking:
             if self._control is None:
                 return 0
             try:
-                self._control.send(message)
+                socket.send_fds(self._control, [message], descriptors)
                 self._unanswered += 1
                 while answer := self._control.recv(64):
                     self._unanswered -= 1

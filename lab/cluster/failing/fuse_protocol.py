@@ -54,6 +54,7 @@ class Op(IntEnum):
     FALLOCATE = 43
     RENAME2 = 45
     LSEEK = 46
+    SYNCFS = 50
 
 
 HEAD: Final = struct.Struct("<IIQQIIIHH")  # length, operation, number, node, uid, gid, pid, extensions, padding

@@ -5,11 +5,8 @@ and so may the file's new length and its name. A numbered crash state is one cho
 byte: each one is as the node wrote it, or as the disk had it before.
 
 ext4 and XFS allow less. They write whole pages, so a file that has grown ends where a page or a write ended, and only
-whole pages are missing from its new part. Only ext4 keeps a new length without the data, up to the end of the old last
-page. The journaled states keep to these rules.
-
-No state leaves a file empty that was truncated and rewritten, although both file systems can: the lab compares
-contents, so it cannot tell that from a file that was overwritten in place.
+whole pages are missing from its new part. On ext4 these may be its last pages, if the power fails while they are being
+written. The journaled states keep to these rules, which tests/live/test_real_cuts.py compares with real cuts.
 """
 
 from __future__ import annotations
@@ -28,6 +25,9 @@ MIXES: Final = ((2, 2, 2, 2, 1), (1, 1, 6, 0, 0), (1, 4, 1, 0, 0), (1, 1, 0, 0, 
 """The weights of `FORMS`. Each state draws one row for all its files, because some defects need many files alike."""
 NAME_CHANCES: Final = (0.5, 0.8, 1.0)
 COMMIT_CHANCE: Final = 0.8
+TRUNCATION_CHANCE: Final = 0.5
+FOLDER_LOSS_CHANCES: Final = (0.0, 0.0, 0.2, 0.5, 1.0)
+"""Each state draws one of these as its chance to lose a name that the disk has kept without a sync of its folder."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +53,20 @@ class Survivor:
 def keeps_name(state: CrashState, key: str) -> bool:
     """Return whether a new file is there after the cut, although its name was not synced."""
     return random.Random(f"{state.number} name {key}").random() < random.Random(state.number).choice(NAME_CHANCES)
+
+
+def loses_committed_name(state: CrashState, rank: int) -> bool:
+    """Return whether a name is lost that the journal has committed, but whose folder was not synced. ``rank`` is its
+    place among such names. Only POSIX allows this loss; see fsync(2)."""
+    chance = random.Random(f"{state.number} names").choice(FOLDER_LOSS_CHANCES)
+    return random.Random(f"{state.number} folder {rank}").random() < chance
+
+
+def keeps_truncation(state: CrashState, key: str) -> bool:
+    """Return whether a truncation that was not synced has reached the disk."""
+    if state.is_journaled:
+        return commits_journal(state)
+    return random.Random(f"{state.number} truncation {key}").random() < TRUNCATION_CHANCE
 
 
 def commits_journal(state: CrashState) -> bool:
@@ -82,7 +96,7 @@ def survivor(state: CrashState, key: str, unsynced: Unsynced) -> Survivor:
         return _with_holes(ranges, longer, unsynced)
     if form == "length" and longer > unsynced.durable_size:
         description = f"its new length, and none of {end - begin} unsynced bytes"
-        return Survivor((), longer, description, _odd_growth((), unsynced))
+        return Survivor((), longer, description)
     if form == "all":
         return Survivor(((begin, end),), unsynced.size, f"all {end - begin} unsynced bytes")
     return Survivor((), unsynced.durable_size, f"none of {end - begin} unsynced bytes")
@@ -97,14 +111,16 @@ def _journaled_survivor(rng: random.Random, form: str, unsynced: Unsynced, commi
     if form == "prefix":
         ranges = ((begin, (begin + int(rng.random() * (end - begin))) // PAGE * PAGE),)
     elif form == "holes":
-        ranges = _around_holes(rng, PAGE, begin, end)
+        pages = _around_holes(rng, PAGE, begin - begin % PAGE, page_end(end))  # a partly used one is lost as often
+        ranges = tuple((max(first, begin), min(last, end)) for first, last in pages)
     most = end if commits else durable_size
     ranges = tuple((first, min(last, most)) for first, last in ranges if first < min(last, most))
     size = max([durable_size, *(last for _, last in ranges)])
     if commits and end < unsynced.size:  # the node has set this length, and has not written up to it
         size = unsynced.size
-    elif commits and form == "length":
-        size = min(unsynced.size, _page_end(durable_size))
+    elif commits and form in ("length", "holes"):  # the length may include pages whose writing had only begun
+        between = rng.randrange(page_end(size), page_end(unsynced.size) + 1, PAGE)
+        size = rng.choice((size, min(between, unsynced.size), unsynced.size))
     kept = sum(last - first for first, last in ranges)
     return Survivor(ranges, size, f"{kept} of {end - begin} unsynced bytes, and the length {size}")
 
@@ -120,27 +136,37 @@ def _odd_growth(ranges: tuple[tuple[int, int], ...], unsynced: Unsynced) -> str:
     if unsynced.end < unsynced.size or unsynced.size <= unsynced.durable_size:
         return ""  # the length was there before the data
     edges = [edge for pair in ranges for edge in pair if unsynced.begin < edge < unsynced.end]
-    if any(edge % PAGE and edge > _page_end(unsynced.durable_size) for edge in edges):
+    if any(edge % PAGE and edge > page_end(unsynced.durable_size) for edge in edges):
         return "lacks a part of a page by which it has grown"
-    has_end = bool(ranges) and ranges[-1][1] >= unsynced.end
-    return "" if has_end or unsynced.size <= _page_end(unsynced.durable_size) else "has grown by pages that it lacks"
+    return ""
 
 
-def _page_end(size: int) -> int:
+def page_end(size: int) -> int:
+    """Return a length rounded up to whole pages."""
     return -(-size // PAGE) * PAGE
 
 
-def damaged_tail(written: bytes, on_disk: bytes, tail: Tail) -> bytes:
-    """Return the written data with damage in its middle, but only in bytes that had not been synced, which are those
-    where ``written`` and ``on_disk`` differ."""
+def damaged_tail(written: bytes, on_disk: bytes, tail: Tail, offset: int = 0) -> bytes:
+    """Return the written data with damage in its middle, but only in bytes that had not been synced.
+
+    ``written`` begins at ``offset`` of its file. ``on_disk`` is what the disk has there, and is shorter if the file has
+    grown. A disk writes a sector entirely or not at all; only a new length may end inside one.
+    """
     middle = len(written) // 2
+    sector = middle - (offset + middle) % SECTOR  # negative if the sector begins before the data
+    old = on_disk.ljust(len(written), b"\0")
     if tail is Tail.TORN:
-        return written[:middle]
+        if middle >= len(on_disk):
+            return written[:middle]
+        cut = sector if sector > 0 else sector + SECTOR
+        return written[:cut] if cut < len(written) else b""
     if tail is Tail.ZEROED:
-        end = middle + max(1, min(SECTOR, len(written) // 4))
-        hole = zip(written[middle:end], on_disk[middle:end], strict=True)
-        return written[:middle] + bytes(old if old == new else 0 for old, new in hole) + written[end:]
-    position = next(index for index in range(middle, -1, -1) if written[index] != on_disk[index])
+        if sector > 0 and sector + SECTOR >= len(written):  # so that data follows the missing sector
+            sector -= SECTOR
+        begin = max(sector, 0)
+        end = sector + SECTOR
+        return written[:begin] + old[begin:end] + written[end:]
+    position = next(index for index in range(middle, -1, -1) if written[index] != old[index])
     return written[:position] + bytes([written[position] ^ 1]) + written[position + 1 :]
 
 

@@ -23,7 +23,7 @@ from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.privileges.permissions import read_file
 from lab.cluster.processes.supervisor import Supervisor
 from lab.cluster.storage.crash_states import describe_cut
-from lab.cluster.storage.disks import Disk, DiskError, Disks, mount, unmount
+from lab.cluster.storage.disks import Disk, DiskError, Disks, mount, sync_file_system, unmount
 from lab.cluster.storage.unsynced_tails import Damage, Written, damage, remember
 from nemesis.world import Canaries, CrashState, LeverError, Tail
 
@@ -61,6 +61,13 @@ class PowerCuts:
         other files, and would save data that the cut must lose.
         """
         await self._parent_thread.run(_write_synced, self._disk(node).mountpoint)
+
+    def sync(self, node: str) -> None:
+        """Make all that the node has stored so far survive every cut. Call it in the parent thread. Raises DiskError
+        and OSError."""
+        if isinstance(layer := self._layer(node), FuseMount):
+            layer.forget_unsynced_changes()
+        sync_file_system(self.place(node))
 
     async def arm(self, node: str, tail: Tail | CrashState = Tail.GONE) -> None:
         """Write both canary files; the synced one only if it is missing. Raises LeverError."""
@@ -100,7 +107,7 @@ class PowerCuts:
         def cut() -> None:
             nonlocal written
             if tail is not Tail.GONE:
-                written = remember(self._fuse_mount(node).front, self._fuse_mount(node).below, copies)
+                written = self._remember(node, copies)
             _shut_down(disk.mountpoint)
 
         def restore() -> None:
@@ -132,6 +139,13 @@ class PowerCuts:
             arises=damaged.arises,
             because=damaged.because,
         )
+
+    def _remember(self, node: str, copies: Path) -> Written:
+        layer = self._fuse_mount(node)
+        unsynced = layer.unsynced_changes()
+        if node in self._supervisor.containers:  # its overlay makes names that the program cannot know of, or sync
+            unsynced.names.clear()
+        return remember(layer.front, layer.below, copies, unsynced)
 
     def _fuse_mount(self, node: str) -> FuseMount:
         layer = self._layer(node)

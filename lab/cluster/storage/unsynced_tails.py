@@ -1,56 +1,41 @@
 """Leaves parts of the unsynced data on a disk after a power cut.
 
 A real disk may write any part of the unsynced data, in any order. So the lab copies what the node had written before
-the cut, and afterwards puts some of the lost data back. A file is recognised by its inode and not by its name: after a
-rename that was not synced, the name belongs to another file again, whose synced bytes must stay.
+the cut, and afterwards puts some of the lost data back.
 """
 
 from __future__ import annotations
 
 import contextlib
 import ctypes
-import fcntl
 import os
-import re
 import shutil
-import stat
-import struct
-import tempfile
 from collections import Counter
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from lab.cluster.failing.unsynced_changes import UnsyncedChanges
 from lab.cluster.privileges.permissions import open_below
-from lab.cluster.storage.crash_states import Unsynced, commits_journal, damaged_tail, keeps_name, survivor
+from lab.cluster.storage.crash_states import (
+    PAGE,
+    Unsynced,
+    commits_journal,
+    damaged_tail,
+    keeps_name,
+    keeps_truncation,
+    page_end,
+    survivor,
+)
 from lab.cluster.storage.journal_order import Change, judge_order
+from lab.cluster.storage.store_entries import Entry, Identity, by_identity, entries_of, opened
+from lab.cluster.storage.store_names import StoreNames, creation
 from nemesis.world import Arises, CrashState, Tail
 
 WINDOW: Final = 1 << 20
 WRITE_AND_WAIT: Final = 7  # SYNC_FILE_RANGE_WAIT_BEFORE | _WRITE | _WAIT_AFTER
-GET_GENERATION: Final = 0x80087601  # FS_IOC_GETVERSION: tells two files apart that had the same inode number
-EMPTY_PATH, BIRTH_TIME = 0x1000, 0x800  # AT_EMPTY_PATH and STATX_BTIME
-STATX: Final = struct.Struct("I76xqI164x")  # which fields are filled, and the seconds and nanoseconds of the birth
 
 _libc = ctypes.CDLL(None, use_errno=True)
-
-Identity = tuple[int, bytes]
-
-
-@dataclass(frozen=True, slots=True)
-class Entry:
-    """One file or folder of a store."""
-
-    path: Path  # relative to the store
-    parent: Identity | None  # None for the store itself
-    status: os.stat_result
-    born_ns: int  # 0 if the file system does not tell
-
-    @property
-    def is_folder(self) -> bool:
-        """Whether it is a folder, and no regular file."""
-        return stat.S_ISDIR(self.status.st_mode)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,8 +43,9 @@ class Written:
     """A store as its node had written it. The folder ``copies`` has the content of each file, under its inode
     number."""
 
-    entries: dict[Identity, Entry]
+    entries: list[Entry]
     copies: Path
+    unsynced: UnsyncedChanges
 
 
 @dataclass(slots=True)
@@ -73,14 +59,14 @@ class Damage:
     because: str = ""
 
 
-def remember(seen: Path, below: Path, copies: Path) -> Written:
+def remember(seen: Path, below: Path, copies: Path, unsynced: UnsyncedChanges | None = None) -> Written:
     """Copy the data that the paused node has written, synced or not, without syncing it. The node sees the folder
     ``below`` at ``seen``. Raises OSError."""
     shutil.rmtree(copies, ignore_errors=True)  # of a cut that failed
     copies.mkdir()
-    entries = _entries(below)
-    for (inode, _), entry in entries.items():
-        if entry.is_folder:
+    entries = entries_of(below)
+    for (inode, _), entry in by_identity(entries).items():
+        if not entry.is_file:
             continue
         with open_below(seen, seen / entry.path, os.O_RDONLY) as file:
             # Changes of memory-mapped files are not visible in the folder below before this call.
@@ -88,184 +74,158 @@ def remember(seen: Path, below: Path, copies: Path) -> Written:
         with open_below(below, below / entry.path, os.O_RDONLY) as file, (copies / str(inode)).open("w+b") as copy:
             _copy(file.fileno(), copy.fileno(), 0, size := os.fstat(file.fileno()).st_size)
             copy.truncate(size)
-    return Written(entries, copies)
+    return Written(entries, copies, unsynced or UnsyncedChanges())
 
 
 def damage(written: Written, below: Path, tail: Tail | CrashState) -> Damage:
     """Put back a part of what the power cut has removed from the store ``below``, and sync it. Raises OSError.
 
     A `Tail` damages every surviving file from the middle of its lost bytes on. A `CrashState` decides for each file,
-    and may also bring back files whose names were not synced. Renames and deletions that the cut has undone stay
+    and may also bring back or remove names that were not synced. Renames and deletions that the cut has undone stay
     undone, unless the state is a journaled one that commits all changes of names.
     """
-    result, ranks = Damage(), Counter[Identity | None]()
-    after_cut = _entries(below)
-    paths = {identity: entry.path for identity, entry in after_cut.items()}
-    is_journaled = isinstance(tail, CrashState) and tail.is_journaled
-    if isinstance(tail, CrashState) and is_journaled and commits_journal(tail):
-        paths = _redo_names(written, after_cut, below)
-    kept_changes: list[Change] = []
-    folders = {identity: n for n, identity in enumerate(i for i, entry in written.entries.items() if entry.is_folder)}
-    for identity, entry in written.entries.items():
-        if entry.is_folder or entry.parent is None:
-            continue
-        # Names of files change from run to run, so a file is told by its place among the unsynced files of its folder.
-        key = f"{folders[entry.parent]}/{ranks[entry.parent]}"
-        is_new = identity not in after_cut
-        if is_new and isinstance(tail, CrashState) and not is_journaled and keeps_name(tail, key):
-            _create(written, identity, below, paths)
-        if identity not in paths:
-            ranks[entry.parent] += 1
-            result.files.setdefault(str(entry.path), "nothing: its name was not synced")
-            continue
-        with (
-            (written.copies / str(identity[0])).open("rb") as old,
-            open_below(below, below / paths[identity], os.O_RDWR) as new,
-        ):
-            durable_size = os.fstat(new.fileno()).st_size
-            kept, oddity = _put_back(old.fileno(), new.fileno(), tail, key, result)
-            kept_changes += _kept_changes(entry, is_new, durable_size, os.fstat(new.fileno()).st_size)
-        if oddity and not result.because:
-            result.arises, result.because = Arises.BY_POSIX, f"{entry.path} {oddity}"
-        if kept or is_new:
-            ranks[entry.parent] += 1
-            result.files[str(paths[identity])] = ", and ".join(filter(None, ("its name" * is_new, kept)))
-    if is_journaled:
-        result.arises = Arises.ON_EXT4_OR_XFS
-    elif isinstance(tail, CrashState) and result.arises is None:
-        result.arises, result.because = judge_order(kept_changes, _lost_changes(written, after_cut, paths))
+    result = _CutStore(written, below, tail).damage()
     shutil.rmtree(written.copies)
-    with _opened(below) as store:
+    with opened(below) as store:
         if _libc.syncfs(store):
             raise OSError(ctypes.get_errno(), "the disk cannot be synced", str(below))
     return result
 
 
-def _put_back(old: int, new: int, tail: Tail | CrashState, key: str, result: Damage) -> tuple[str, str]:
-    """Give the file ``new`` a part of what it lacks of ``old``; return what it has kept, or an empty string if it
-    lacked nothing, and what of that only POSIX allows."""
-    size, durable_size = os.fstat(old).st_size, os.fstat(new).st_size
-    begin, end = _lost(old, new) or (size, size)
-    result.unsynced_bytes += end - begin
-    if isinstance(tail, CrashState) and (begin < end or size != durable_size):
-        kept = survivor(tail, key, Unsynced(begin, end, size, durable_size))
-        for first, last in kept.ranges:
-            _copy(old, new, first, last)
-        os.ftruncate(new, kept.size)
-        return kept.description, kept.only_by_posix
-    if isinstance(tail, Tail) and begin < end:
-        old_data = os.pread(old, end - begin, begin)
-        new_data = os.pread(new, end - begin, begin).ljust(len(old_data), b"\0")
-        os.pwrite(new, damaged_tail(old_data, new_data, tail), begin)
-        return f"{end - begin} unsynced bytes, {tail.value}", ""
-    return "", ""
+class _CutStore:
+    """A store after a power cut, while it is brought into the state that ``tail`` asks for."""
 
+    def __init__(self, written: Written, below: Path, tail: Tail | CrashState) -> None:
+        self._written = written
+        self._below = below
+        self._tail = tail
+        self._names = StoreNames(below, written.entries)
+        self._result = Damage()
+        self._kept_changes: list[Change] = []
+        self._lost_truncations: list[Change] = []
 
-def _creation(entry: Entry) -> Change:
-    return Change(f"the creation of {entry.path}", entry.born_ns, entry.born_ns or entry.status.st_ctime_ns)
+    def damage(self) -> Damage:
+        """Change the store, and return what it has kept."""
+        if isinstance(self._tail, Tail):
+            self._damage_files()
+        elif self._tail.is_journaled:
+            if commits_journal(self._tail):
+                self._names.redo_all()
+            self._damage_files()
+            self._result.arises = Arises.ON_EXT4_OR_XFS
+        else:
+            self._damage_files()
+            self._remove_unsynced_names(self._tail)
+            if self._result.arises is None:
+                lost = [*self._names.lost_changes(), *self._lost_truncations]
+                self._result.arises, self._result.because = judge_order(self._kept_changes, lost)
+        return self._result
 
+    def _remove_unsynced_names(self, state: CrashState) -> None:
+        removed = self._names.remove_unsynced(state, self._written.unsynced)
+        if not removed:
+            return
+        self._result.arises = Arises.BY_POSIX
+        self._result.because = f"it loses {removed[0]}, whose folder was not synced after it got that name"
+        files = dict.fromkeys(map(str, removed), "nothing: its folder was not synced")
+        gone = set(removed)
+        for path, kept in self._result.files.items():
+            if gone.isdisjoint(Path(path).parents):
+                files.setdefault(path, kept)
+        self._result.files = files
 
-def _kept_changes(entry: Entry, is_new: bool, durable_size: int, size: int) -> list[Change]:
-    """Return the changes of a file's name and length that a crash state has brought back."""
-    changes, modified_ns = [_creation(entry)] * is_new, entry.status.st_mtime_ns
-    if size != durable_size:
-        changes.append(Change(f"a new length of {entry.path}", entry.born_ns, modified_ns))
-    return changes
-
-
-def _lost_changes(written: Written, after_cut: dict[Identity, Entry], paths: dict[Identity, Path]) -> list[Change]:
-    """Return the creations, renames and deletions that a store with these ``paths`` lacks."""
-    changes = [_creation(entry) for identity, entry in written.entries.items() if identity not in paths]
-    for identity, old in after_cut.items():
-        if (new := written.entries.get(identity)) is None:
-            if (folder := written.entries.get(old.parent or identity)) is not None:
-                changes.append(Change(f"the deletion of {old.path}", 0, folder.status.st_mtime_ns))
-        elif _has_moved(old, new):
-            changes.append(Change(f"the renaming of {old.path}", 0, new.status.st_ctime_ns))
-    return changes
-
-
-def _has_moved(old: Entry, new: Entry) -> bool:
-    return (old.parent, old.path.name) != (new.parent, new.path.name)
-
-
-def _redo_names(written: Written, after_cut: dict[Identity, Entry], below: Path) -> dict[Identity, Path]:
-    """Repeat the deletions, renames and creations that the cut has undone; return the path of each file and folder."""
-    aside = Path(tempfile.mkdtemp(dir=below))
-    for identity, old in reversed(after_cut.items()):  # the content of a folder comes before the folder
-        if identity not in written.entries or _has_moved(old, written.entries[identity]):
-            (below / old.path).rename(aside / str(identity[0]))
-    paths: dict[Identity, Path] = {}
-    for identity, entry in written.entries.items():
-        if identity not in after_cut:
-            _create(written, identity, below, paths)
-            continue
-        if _has_moved(after_cut[identity], entry):
-            (aside / str(identity[0])).rename(below / entry.path)
-        paths[identity] = entry.path
-    shutil.rmtree(aside)
-    return paths
-
-
-def _create(written: Written, identity: Identity, below: Path, paths: dict[Identity, Path]) -> bool:
-    """Make a lost file or folder again, empty, with the lost folders around it, and enter it in ``paths``; return False
-    if the cut has given one of their names back to something else."""
-    entry = written.entries[identity]
-    if entry.parent is None or not (entry.parent in paths or _create(written, entry.parent, below, paths)):
-        return False
-    path = paths[entry.parent] / entry.path.name
-    if os.path.lexists(below / path):
-        return False
-    if entry.is_folder:
-        (below / path).mkdir()
-    else:
-        (below / path).touch(exist_ok=False)
-    os.chown(below / path, entry.status.st_uid, entry.status.st_gid)
-    (below / path).chmod(stat.S_IMODE(entry.status.st_mode))
-    paths[identity] = path
-    return True
-
-
-def _entries(store: Path) -> dict[Identity, Entry]:
-    """Return the folders and regular files of a store, in the order of their names and the numbers in these. Links are
-    not followed."""
-    entries: dict[Identity, Entry] = {}
-    pending: list[tuple[Path, Identity | None]] = [(Path(), None)]
-    while pending:
-        path, parent = pending.pop()
-        with _opened(store / path) as descriptor:
-            status, generation = os.fstat(descriptor), b""
-            with contextlib.suppress(OSError):  # ext4 and XFS have it
-                generation = fcntl.ioctl(descriptor, GET_GENERATION, bytes(8))
-            born_ns = _born_ns(descriptor)
-            entry = entries.setdefault(identity := (status.st_ino, generation), Entry(path, parent, status, born_ns))
+    def _damage_files(self) -> None:
+        """Names of files change from run to run, so a state tells a file by its place among the unsynced files of its
+        folder."""
+        folders: dict[Identity | None, int] = {}
+        ranks = Counter[Identity | None]()
+        for entry in self._names.written_files.values():
             if entry.is_folder:
-                with os.scandir(descriptor) as children:
-                    names = [c.name for c in children if not c.is_symlink() and (c.is_dir() or c.is_file())]
-                pending += [(path / name, identity) for name in sorted(names, key=_natural_order, reverse=True)]
-    return entries
+                folders[entry.identity] = len(folders)
+            elif entry.is_file and self._damage_file(entry, f"{folders[entry.parent]}/{ranks[entry.parent]}"):
+                ranks[entry.parent] += 1
 
+    def _damage_file(self, entry: Entry, key: str) -> bool:
+        """Give one file what it keeps; return whether anything of it was unsynced."""
+        tail = self._tail
+        is_new = entry.identity not in self._names.durable_files
+        if is_new and isinstance(tail, CrashState) and not tail.is_journaled and keeps_name(tail, key):
+            self._names.create(entry)
+        path = self._names.paths.get(entry.identity)
+        if path is None:
+            self._result.files.setdefault(str(entry.path), "nothing: its name was not synced")
+            return True
+        if is_new:
+            self._kept_changes.append(creation(entry))
+        with (
+            (self._written.copies / str(entry.status.st_ino)).open("r+b") as copy,
+            open_below(self._below, self._below / path, os.O_RDWR) as file,
+        ):
+            change = "its name" if is_new else self._decide_truncation(entry, key, copy.fileno(), file.fileno())
+            begin, end = self._hidden_range(entry, copy.fileno(), file.fileno())
+            data = self._put_back(entry, key, copy.fileno(), file.fileno())
+            _copy(copy.fileno(), file.fileno(), begin, min(end, os.fstat(file.fileno()).st_size))
+        if kept := ", and ".join(filter(None, (change, data))):
+            self._result.files[str(path)] = kept
+        return bool(kept)
 
-def _born_ns(descriptor: int) -> int:
-    """Return when an open file was created; 0 if that is not known."""
-    answer = ctypes.create_string_buffer(STATX.size)
-    if not hasattr(_libc, "statx") or _libc.statx(descriptor, b"", EMPTY_PATH, BIRTH_TIME, answer):
-        return 0
-    filled, seconds, nanoseconds = STATX.unpack(answer.raw)
-    return int(seconds * 10**9 + nanoseconds) if filled & BIRTH_TIME else 0
+    def _decide_truncation(self, entry: Entry, key: str, copy: int, file: int) -> str:
+        """Repeat a truncation that the cut has undone, or else take from the copy what depends on it. Return which of
+        the two the file keeps, or "" if there was no such truncation.
 
+        What is written after a truncation goes to new blocks, so it never mixes with the old content. The exception is
+        the page in which the truncated file ended, which is overwritten in place.
+        """
+        durable = self._names.durable_files[entry.identity].status
+        length = self._written.unsynced.shortest_length(durable.st_ino, since_ns=durable.st_ctime_ns)
+        if length is None or length >= durable.st_size:
+            return ""
+        change = Change(f"the truncation of {entry.path}", durable.st_ctime_ns, entry.status.st_ctime_ns)
+        if isinstance(self._tail, CrashState) and keeps_truncation(self._tail, key):
+            os.ftruncate(file, length)
+            self._kept_changes.append(change)
+            return f"its truncation to {length} bytes"
+        os.ftruncate(copy, durable.st_size)
+        _copy(file, copy, page_end(length), durable.st_size)
+        self._lost_truncations.append(change)
+        return "its length from before a truncation"
 
-def _natural_order(name: str) -> str:
-    return re.sub(r"\d+", lambda number: number[0].zfill(24), name)
+    def _hidden_range(self, entry: Entry, copy: int, file: int) -> tuple[int, int]:
+        """Return the range after a file's end that is on the disk already, and that any greater length reveals.
 
+        There is one if a write has crossed the file's end, and its page has reached the disk without the new length.
+        """
+        if entry.status.st_ino not in self._written.unsynced.written_across_end or self._tail is Tail.FLIPPED:
+            return 0, 0
+        size = os.fstat(file).st_size
+        used = size % PAGE
+        is_written_back = os.pread(file, used, size - used) == os.pread(copy, used, size - used)
+        return (size, page_end(size)) if is_written_back else (0, 0)
 
-@contextlib.contextmanager
-def _opened(path: Path) -> Iterator[int]:
-    descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
-    try:
-        yield descriptor
-    finally:
-        os.close(descriptor)
+    def _put_back(self, entry: Entry, key: str, copy: int, file: int) -> str:
+        """Give a file a part of what it lacks of its copy; return what it has kept, or "" if it lacked nothing."""
+        size = os.fstat(copy).st_size
+        durable_size = os.fstat(file).st_size
+        begin, end = _lost(copy, file) or (size, size)
+        self._result.unsynced_bytes += end - begin
+        if isinstance(self._tail, CrashState) and (begin < end or size != durable_size):
+            kept = survivor(self._tail, key, Unsynced(begin, end, size, durable_size))
+            for first, last in kept.ranges:
+                _copy(copy, file, first, last)
+            os.ftruncate(file, kept.size)
+            if kept.size != durable_size:
+                change = Change(f"a new length of {entry.path}", entry.born_ns, entry.status.st_mtime_ns)
+                self._kept_changes.append(change)
+            if kept.only_by_posix and not self._result.because:
+                self._result.arises = Arises.BY_POSIX
+                self._result.because = f"{entry.path} {kept.only_by_posix}"
+            return kept.description
+        if isinstance(self._tail, Tail) and begin < end:
+            written = os.pread(copy, end - begin, begin)
+            on_disk = os.pread(file, end - begin, begin)
+            os.pwrite(file, damaged_tail(written, on_disk, self._tail, begin), begin)
+            return f"{end - begin} unsynced bytes, {self._tail.value}"
+        return ""
 
 
 def _copy(source: int, target: int, begin: int, end: int) -> None:

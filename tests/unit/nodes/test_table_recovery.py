@@ -186,7 +186,7 @@ def test_a_journal_without_its_table_refuses_the_start(files):
 def test_a_line_that_a_power_cut_interrupted_is_passed_over_and_logged(files, tail, release):
     files = as_released(files) if release else files
     unsynced = files[JOURNAL].splitlines(keepends=True)[-1]
-    journal = files[JOURNAL] + damaged_tail(unsynced, bytes(len(unsynced)), tail)
+    journal = files[JOURNAL] + damaged_tail(unsynced, b"", tail)
     tables, log, disk = start(files | {JOURNAL: journal})
     assert tables.topics.names() == OLD + NEW
     assert "WARNING table-journal-torn" in log

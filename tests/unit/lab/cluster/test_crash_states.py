@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from lab.cluster.storage.crash_states import PAGE, Unsynced, commits_journal, survivor
+from lab.cluster.storage.crash_states import PAGE, Unsynced, commits_journal, damaged_tail, survivor
 from lab.cluster.storage.journal_order import Change, judge_order
 from lab.cluster.storage.unsynced_tails import WINDOW, damage, remember
 from nemesis.catalogue import CatalogueError, parse
@@ -78,7 +78,7 @@ def test_crash_states_differ_and_keep_every_synced_byte(tmp_path):
 @pytest.mark.slow
 def test_a_journaled_state_has_all_changes_of_names_or_none_and_grows_by_pages(tmp_path):
     seen = set()
-    for state in map(CrashState, range(1_000_000, 1_000_060)):
+    for state in map(CrashState, range(1_000_000, 1_000_120)):
         files, told = files_after(tmp_path, state)
         assert told.arises is Arises.ON_EXT4_OR_XFS
         assert files["clean"] == files["appended"][:3000] == files["preallocated"][:3000] == SYNCED
@@ -90,16 +90,16 @@ def test_a_journaled_state_has_all_changes_of_names_or_none_and_grows_by_pages(t
         else:
             assert (files["replaced"], files["appended"], "new/file" in files) == (SYNCED, SYNCED, False)
             seen.add("old")
-    assert seen == {"old", "nothing", "all", "prefix", "holes"}
+    assert seen == {"old", "nothing", "all", "prefix", "holes", "length"}
 
 
-def test_only_posix_cuts_an_appended_record_or_grows_a_file_by_pages_without_data():
+def test_only_posix_cuts_an_appended_record_but_ext4_too_grows_a_file_by_zeros():
     def oddities(unsynced):
         kept = [survivor(CrashState(number), "0/0", unsynced) for number in range(200)]
         return {(one.description.split()[1], bool(one.only_by_posix)) for one in kept}
 
     assert {("first", True), ("new", False), ("40", False)} <= oddities(Unsynced(100, 140, 140, 100))
-    assert ("new", True) in oddities(Unsynced(100, 9000, 9000, 100))
+    assert ("new", False) in oddities(Unsynced(100, 9000, 9000, 100))
     assert not any(is_odd for _, is_odd in oddities(Unsynced(100, 9000, 20_000, 20_000)))
 
 
@@ -113,8 +113,24 @@ def test_a_journal_loses_no_change_that_came_before_one_that_it_keeps(lost, aris
 def test_a_torn_tail_halves_each_surviving_file_and_not_the_one_that_a_lost_rename_had_replaced(tmp_path):
     files, told = files_after(tmp_path, Tail.TORN)
     half = SYNCED + UNSYNCED[:10_000]
-    assert files == {"clean": SYNCED, "replaced": SYNCED, "appended": half, "preallocated": half + bytes(15_000)}
+    whole_sectors = half[: 25 * 512].ljust(28_000, b"\0")
+    assert files == {"clean": SYNCED, "replaced": SYNCED, "appended": half, "preallocated": whole_sectors}
     assert told.unsynced_bytes == 40_000
+
+
+@pytest.mark.parametrize(
+    ("tail", "length", "left"),
+    [
+        (Tail.ZEROED, 1000, b"n" * 161 + b"o" * 512 + b"n" * 327),
+        (Tail.ZEROED, 400, b"o" * 161 + b"n" * 239),
+        (Tail.ZEROED, 100, b"o" * 100),
+        (Tail.TORN, 200, b"n" * 161),
+        (Tail.TORN, 100, b""),
+    ],
+    ids=range(5),
+)
+def test_an_overwritten_sector_is_old_or_new(tail, length, left):
+    assert damaged_tail(b"n" * length, b"o" * length, tail, offset=351) == left
 
 
 def test_a_sparse_file_stays_sparse(tmp_path):

@@ -1,0 +1,43 @@
+"""A block device without content, which a mount of the type `fuseblk` needs and never reads."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import fcntl
+import os
+import struct
+from collections.abc import Iterator
+from typing import Final
+
+# linux/loop.h
+GET_FREE: Final = 0x4C82
+CONFIGURE: Final = 0x4C0A
+AUTOCLEAR: Final = 4
+CONFIGURATION: Final = struct.Struct("I56xI240x")  # the backing file and the flags in a struct loop_config
+
+SIZE: Final = 1 << 16
+ATTEMPTS: Final = 50
+
+
+@contextlib.contextmanager
+def empty_device() -> Iterator[str]:
+    """Yield the path of a new loop device. Raises OSError.
+
+    The kernel frees the device after its last use, even if the lab is killed. `losetup` cannot make such a device.
+    """
+    with open(os.memfd_create("brokerlab"), "r+b") as backing, open("/dev/loop-control", "rb", 0) as control:
+        backing.truncate(SIZE)
+        for _ in range(ATTEMPTS):
+            path = f"/dev/loop{fcntl.ioctl(control, GET_FREE)}"
+            with contextlib.ExitStack() as opened:
+                try:
+                    device = opened.enter_context(open(path, "r+b", 0))
+                    fcntl.ioctl(device, CONFIGURE, CONFIGURATION.pack(backing.fileno(), AUTOCLEAR))
+                except OSError as error:
+                    if error.errno in (errno.EBUSY, errno.ENXIO):  # another process has taken it meanwhile
+                        continue
+                    raise
+                yield path
+                return
+    raise OSError(errno.EBUSY, "no loop device is free")

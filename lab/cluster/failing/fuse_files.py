@@ -1,0 +1,352 @@
+"""Carries out the requests of a FUSE file system in the folder below it."""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import itertools
+import os
+import time
+from collections.abc import Callable
+
+from lab.cluster.failing import fuse_protocol
+from lab.cluster.failing.fuse_protocol import Op
+from lab.cluster.failing.unsynced_changes import UnsyncedChanges
+
+Body = memoryview
+
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+class _Node:
+    """A file or folder that the kernel refers to by a number (a FUSE node id)."""
+
+    __slots__ = ("fd", "identity", "is_cache_wrong", "known")
+
+    def __init__(self, fd: int, identity: tuple[int, int]) -> None:
+        self.fd = fd  # O_PATH: stays valid whatever the name becomes
+        self.identity = identity
+        self.known = 0  # the kernel's lookup count: how often the number was sent to it
+        self.is_cache_wrong = False  # the kernel may have cached bytes whose writing was refused
+
+    @property
+    def path(self) -> str:
+        return f"/proc/self/fd/{self.fd}"
+
+
+class Files:
+    """Carries out the kernel's requests in the folder below. Every method may raise OSError."""
+
+    def __init__(self, root: int) -> None:
+        self._nodes = {fuse_protocol.ROOT: _Node(root, _identity(os.fstat(root)))}
+        self._numbers = {self._nodes[fuse_protocol.ROOT].identity: fuse_protocol.ROOT}
+        self._next = fuse_protocol.ROOT
+        self._listings: dict[int, list[bytes]] = {}  # the records of each open folder, by its handle
+        self._folder_handles = itertools.count(1)
+        self.unsynced = UnsyncedChanges()
+        self.caller = (0, 0)
+        """The user and the group of the process whose request is carried out; they own what it creates."""
+        self.answers: dict[int, Callable[[int, Body], bytes | None]] = {
+            Op.LOOKUP: lambda node, body: self._entry(node, _name(body)),
+            Op.GETATTR: lambda node, body: self._attributes(node),
+            Op.SETATTR: self._set_attributes,
+            Op.READLINK: lambda node, body: os.fsencode(os.readlink("", dir_fd=self._nodes[node].fd)),
+            Op.SYMLINK: self._symlink,
+            Op.MKDIR: self._mkdir,
+            Op.MKNOD: self._mknod,
+            Op.SETXATTR: self._set_extended,
+            Op.GETXATTR: lambda node, body: _sized(body, os.getxattr(self._nodes[node].path, extended_name(body))),
+            Op.LISTXATTR: lambda node, body: _sized(
+                body, b"".join(os.fsencode(name) + b"\0" for name in os.listxattr(self._nodes[node].path))
+            ),
+            Op.REMOVEXATTR: lambda node, body: os.removexattr(self._nodes[node].path, _name(body)),
+            Op.UNLINK: lambda node, body: self._remove(os.unlink, node, _name(body)),
+            Op.RMDIR: lambda node, body: self._remove(os.rmdir, node, _name(body)),
+            Op.RENAME: lambda node, body: self._rename(node, body, fuse_protocol.NUMBER.size, 0),
+            Op.RENAME2: lambda node, body: self._rename(
+                node, body, fuse_protocol.RENAME2.size, fuse_protocol.RENAME2.unpack_from(body)[1]
+            ),
+            Op.LINK: self._link,
+            Op.OPEN: self._open,
+            Op.CREATE: self._create,
+            Op.READ: self._read,
+            Op.WRITE: self._write,
+            Op.STATFS: lambda node, body: self._statfs(node),
+            Op.RELEASE: lambda node, body: os.close(fuse_protocol.NUMBER.unpack_from(body)[0]),
+            Op.FSYNC: self._fsync,
+            Op.OPENDIR: lambda node, body: fuse_protocol.OPENED.pack(next(self._folder_handles), 0, 0),
+            Op.READDIR: self._read_folder,
+            Op.RELEASEDIR: self._release_folder,
+            Op.FSYNCDIR: lambda node, body: self._sync_folder(node),
+            Op.SYNCFS: lambda node, body: self._sync_all(),
+            Op.FALLOCATE: self._fallocate,
+            Op.LSEEK: self._seek,
+        }
+
+    # --- names
+
+    def forget(self, node: int, times: int) -> None:
+        """Reduce the lookup count of a node, and close the node when the kernel no longer refers to it."""
+        entry = self._nodes[node]
+        entry.known -= times
+        if entry.known <= 0 and node != fuse_protocol.ROOT:
+            del self._nodes[node], self._numbers[entry.identity]
+            os.close(entry.fd)
+
+    def _entry(self, folder: int, name: bytes) -> bytes:
+        fd = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=self._nodes[folder].fd)
+        status = os.fstat(fd)
+        identity = _identity(status)
+        number = self._numbers.get(identity)
+        if number is None:
+            self._next = number = self._next + 1
+            self._numbers[identity] = number
+            self._nodes[number] = _Node(fd, identity)
+        else:
+            os.close(fd)
+        self._nodes[number].known += 1
+        return fuse_protocol.ENTRY.pack(
+            number, 0, fuse_protocol.HOLDS_S, fuse_protocol.HOLDS_S, 0, 0
+        ) + fuse_protocol.attributes(status)
+
+    def _new_entry(self, folder: int, name: bytes) -> bytes:
+        if self.caller != (0, 0):
+            os.chown(name, *self.caller, dir_fd=self._nodes[folder].fd, follow_symlinks=False)
+        self.unsynced.add_name(self._inode(folder), name)
+        return self._entry(folder, name)
+
+    def _inode(self, node: int) -> int:
+        return self._nodes[node].identity[1]
+
+    def _remove(self, remove: Callable[..., None], folder: int, name: bytes) -> None:
+        remove(name, dir_fd=self._nodes[folder].fd)
+        self.unsynced.remove_name(self._inode(folder), name)
+
+    def _mkdir(self, node: int, body: Body) -> bytes:
+        mode, _ = fuse_protocol.MKDIR.unpack_from(body)
+        name = _name(body[fuse_protocol.MKDIR.size :])
+        os.mkdir(name, mode, dir_fd=self._nodes[node].fd)
+        return self._new_entry(node, name)
+
+    def _mknod(self, node: int, body: Body) -> bytes:
+        """Create a socket, a FIFO, or the whiteout by which an overlay marks a deleted file."""
+        mode, device, _, _ = fuse_protocol.MKNOD.unpack_from(body)
+        name = _name(body[fuse_protocol.MKNOD.size :])
+        os.mknod(name, mode, device, dir_fd=self._nodes[node].fd)
+        return self._new_entry(node, name)
+
+    def _symlink(self, node: int, body: Body) -> bytes:
+        name, target, _ = bytes(body).split(b"\0", 2)
+        os.symlink(target, name, dir_fd=self._nodes[node].fd)
+        return self._new_entry(node, name)
+
+    def _link(self, node: int, body: Body) -> bytes:
+        (old,) = fuse_protocol.NUMBER.unpack_from(body)
+        name = _name(body[fuse_protocol.NUMBER.size :])
+        os.link(self._nodes[old].path, name, dst_dir_fd=self._nodes[node].fd, follow_symlinks=True)
+        self.unsynced.add_name(self._inode(node), name)
+        return self._entry(node, name)
+
+    def _rename(self, node: int, body: Body, names_at: int, flags: int) -> bytes:
+        (folder,) = fuse_protocol.NUMBER.unpack_from(body)
+        old, new, _ = bytes(body[names_at:]).split(b"\0", 2)
+        replaces = os.access(new, os.F_OK, dir_fd=self._nodes[folder].fd, follow_symlinks=False)
+        if not flags:
+            os.rename(old, new, src_dir_fd=self._nodes[node].fd, dst_dir_fd=self._nodes[folder].fd)
+        elif _libc.renameat2(self._nodes[node].fd, old, self._nodes[folder].fd, new, flags):
+            raise OSError(ctypes.get_errno(), "renameat2")
+        self.unsynced.rename((self._inode(node), old), (self._inode(folder), new), replaces=replaces)
+        return b""
+
+    def _read_folder(self, node: int, body: Body) -> bytes:
+        """Return the next records of the listing that was taken at the first request. An offset is an index in it; in a
+        new listing it would skip or repeat files after others were deleted or created."""
+        handle, begin, size, *_ = fuse_protocol.READ.unpack_from(body)
+        if begin == 0 or handle not in self._listings:
+            self._listings[handle] = self._listing(node)
+        records = bytearray()
+        for record in self._listings[handle][begin:]:
+            if len(records) + len(record) > size:
+                break
+            records += record
+        return bytes(records)
+
+    def _listing(self, node: int) -> list[bytes]:
+        records = []
+        folder = self._opened(node, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            for number, entry in enumerate(sorted(os.scandir(folder), key=lambda entry: entry.name), 1):
+                name = os.fsencode(entry.name)
+                kind = entry.stat(follow_symlinks=False).st_mode >> 12
+                record = fuse_protocol.DIRENT.pack(entry.inode(), number, len(name), kind) + name
+                records.append(record + b"\0" * (-len(record) % 8))
+        finally:
+            os.close(folder)
+        return records
+
+    def _release_folder(self, node: int, body: Body) -> None:
+        del node
+        self._listings.pop(fuse_protocol.NUMBER.unpack_from(body)[0], None)
+
+    # --- attributes
+
+    def _attributes(self, node: int) -> bytes:
+        return fuse_protocol.ATTRIBUTES_HOLD.pack(fuse_protocol.HOLDS_S, 0, 0) + fuse_protocol.attributes(
+            os.fstat(self._nodes[node].fd)
+        )
+
+    def _set_attributes(self, node: int, body: Body) -> bytes:
+        valid, _, handle, size, _, atime, mtime, _, atime_ns, mtime_ns, _, mode, _, uid, gid, _ = (
+            fuse_protocol.SETATTR.unpack_from(body)
+        )
+        path = self._nodes[node].path
+        if valid & fuse_protocol.SET_SIZE:
+            shortens = size < os.stat(path).st_size
+            os.truncate(handle if valid & fuse_protocol.SET_BY_HANDLE else path, size)
+            if shortens:
+                self.unsynced.truncate(self._inode(node), os.stat(path).st_ctime_ns, size)
+        if valid & fuse_protocol.SET_MODE:
+            os.chmod(path, mode & 0o7777)
+        if valid & (fuse_protocol.SET_OWNER | fuse_protocol.SET_GROUP):
+            os.chown(
+                path, uid if valid & fuse_protocol.SET_OWNER else -1, gid if valid & fuse_protocol.SET_GROUP else -1
+            )
+        if valid & (fuse_protocol.SET_ATIME | fuse_protocol.SET_MTIME):
+            status, now = os.stat(path), time.time_ns()
+            read = now if valid & fuse_protocol.SET_ATIME_NOW else atime * 10**9 + atime_ns
+            written = now if valid & fuse_protocol.SET_MTIME_NOW else mtime * 10**9 + mtime_ns
+            times = (
+                read if valid & fuse_protocol.SET_ATIME else status.st_atime_ns,
+                written if valid & fuse_protocol.SET_MTIME else status.st_mtime_ns,
+            )
+            os.utime(path, ns=times)
+        return self._attributes(node)
+
+    def _set_extended(self, node: int, body: Body) -> None:
+        size, flags = fuse_protocol.XATTR.unpack_from(body)
+        name, _, value = bytes(body[fuse_protocol.XATTR.size :]).partition(b"\0")
+        os.setxattr(self._nodes[node].path, name, value[:size], flags)
+
+    def _statfs(self, node: int) -> bytes:
+        status = os.statvfs(self._nodes[node].path)
+        return fuse_protocol.STATFS_ANSWER.pack(
+            status.f_blocks, status.f_bfree, status.f_bavail, status.f_files, status.f_ffree,
+            status.f_bsize, status.f_namemax, status.f_frsize, 0,
+        )  # fmt: skip
+
+    # --- contents; a handle is the descriptor itself
+
+    def _opened(self, node: int, flags: int) -> int:
+        return os.open(self._nodes[node].path, flags | os.O_CLOEXEC)
+
+    def _open(self, node: int, body: Body) -> bytes:
+        flags, _ = fuse_protocol.OPEN.unpack_from(body)
+        handle, entry = self._opened(node, _plain(flags)), self._nodes[node]
+        caching, entry.is_cache_wrong = 0 if entry.is_cache_wrong else fuse_protocol.KEEP_CACHE, False
+        return fuse_protocol.OPENED.pack(handle, caching, 0)
+
+    def identity(self, node: int) -> tuple[int, int]:
+        """Return what tells a file from all others, even after the kernel has forgotten its number."""
+        return self._nodes[node].identity
+
+    def note_refused_write(self, node: int, body: Body) -> None:
+        """Have the next opening of a file drop its cached pages. The kernel copies the bytes of a write() there before
+        it asks, and a node would find what it has failed to write. A failed writeback stays cached, as on any disk."""
+        if not fuse_protocol.WRITE.unpack_from(body)[3] & fuse_protocol.WRITEBACK:
+            self._nodes[node].is_cache_wrong = True
+
+    def _create(self, node: int, body: Body) -> bytes:
+        flags, mode, _, _ = fuse_protocol.CREATE.unpack_from(body)
+        name = _name(body[fuse_protocol.CREATE.size :])
+        flags = _plain(flags) | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
+        handle = os.open(name, flags, mode, dir_fd=self._nodes[node].fd)
+        try:
+            return self._new_entry(node, name) + fuse_protocol.OPENED.pack(handle, fuse_protocol.KEEP_CACHE, 0)
+        except OSError:
+            os.close(handle)
+            raise
+
+    @staticmethod
+    def _read(node: int, body: Body) -> bytes:
+        del node
+        handle, offset, size, *_ = fuse_protocol.READ.unpack_from(body)
+        return os.pread(handle, size, offset)
+
+    def _write(self, node: int, body: Body) -> bytes:
+        handle, offset, size, *_ = fuse_protocol.WRITE.unpack_from(body)
+        if offset < os.lseek(handle, 0, os.SEEK_END) < offset + size:
+            self.unsynced.written_across_end.add(self._inode(node))
+        written = 0
+        try:
+            written = os.pwrite(handle, body[fuse_protocol.WRITE.size : fuse_protocol.WRITE.size + size], offset)
+        finally:
+            if written < size:  # as on a full disk
+                self.note_refused_write(node, body)
+        return fuse_protocol.WRITTEN.pack(written, 0)
+
+    def _fsync(self, node: int, body: Body) -> bytes:
+        handle, flags, _ = fuse_protocol.FSYNC.unpack_from(body)
+        (os.fdatasync if flags & fuse_protocol.DATA_ONLY else os.fsync)(handle)
+        self.unsynced.sync(self._inode(node))
+        return b""
+
+    def _sync_folder(self, node: int) -> bytes:
+        folder = self._opened(node, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            os.fsync(folder)
+        finally:
+            os.close(folder)
+        self.unsynced.sync(self._inode(node))
+        return b""
+
+    def _sync_all(self) -> None:
+        root = self._opened(fuse_protocol.ROOT, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            if _libc.syncfs(root):
+                raise OSError(ctypes.get_errno(), "syncfs")
+        finally:
+            os.close(root)
+        self.unsynced.sync_all()
+
+    @staticmethod
+    def _fallocate(node: int, body: Body) -> bytes:
+        del node
+        handle, offset, length, mode, _ = fuse_protocol.FALLOCATE.unpack_from(body)
+        if mode:
+            raise OSError(errno.EOPNOTSUPP, "only plain preallocation is offered")
+        os.posix_fallocate(handle, offset, length)
+        return b""
+
+    @staticmethod
+    def _seek(node: int, body: Body) -> bytes:
+        del node
+        handle, offset, whence, _ = fuse_protocol.LSEEK.unpack_from(body)
+        return fuse_protocol.NUMBER.pack(os.lseek(handle, offset, whence))
+
+
+def _identity(status: os.stat_result) -> tuple[int, int]:
+    return status.st_dev, status.st_ino
+
+
+def _name(body: Body) -> bytes:
+    return bytes(body).partition(b"\0")[0]
+
+
+def extended_name(body: Body) -> bytes:
+    """Return the name of the extended attribute that a request asks for."""
+    return _name(body[fuse_protocol.XATTR.size :])
+
+
+def _sized(request: Body, value: bytes) -> bytes:
+    """Return the value of an extended attribute, or its size if the request has no room for any."""
+    room, _ = fuse_protocol.XATTR.unpack_from(request)
+    if room and len(value) > room:
+        raise OSError(errno.ERANGE, "the value is longer than the caller expects")
+    return value if room else fuse_protocol.XATTR.pack(len(value), 0)
+
+
+def _plain(flags: int) -> int:
+    """Return the flags to open the file below with. The kernel handles appending and truncation itself, and may read
+    from a file that the node opened for writing only."""
+    access = os.O_RDWR if flags & os.O_ACCMODE == os.O_WRONLY else flags & os.O_ACCMODE
+    return access | (flags & (os.O_EXCL | os.O_SYNC | os.O_DSYNC))

@@ -1,0 +1,79 @@
+"""The new names and the truncations that a node has not synced, as the FUSE process records them. Pure.
+
+Neither can be read from the files after a power cut. A file that was truncated and rewritten looks like one that was
+overwritten, and ext4 commits a new name with any fsync, whereas POSIX asks for one of the folder.
+"""
+
+from __future__ import annotations
+
+import marshal
+from dataclasses import dataclass, field
+
+Name = tuple[int, bytes]
+"""The inode number of a folder, and a name in it."""
+
+
+@dataclass(slots=True)
+class UnsyncedChanges:
+    """The record of one store, by inode numbers. A truncation is the file's ctime after it, and the new length."""
+
+    names: dict[int, set[bytes]] = field(default_factory=dict)
+    truncations: dict[int, list[tuple[int, int]]] = field(default_factory=dict)
+    destinations: set[int] = field(default_factory=set)  # the folders into which a synced name was moved
+    written_across_end: set[int] = field(default_factory=set)  # the files that one write has overwritten and extended
+
+    def has_name(self, folder: int, name: bytes) -> bool:
+        """Return whether this name was made after the last sync of its folder."""
+        return name in self.names.get(folder, ())
+
+    def add_name(self, folder: int, name: bytes) -> None:
+        """Record a new file, folder or link."""
+        self.names.setdefault(folder, set()).add(name)
+
+    def remove_name(self, folder: int, name: bytes) -> None:
+        """Record a deletion."""
+        self.names.get(folder, set()).discard(name)
+
+    def rename(self, old: Name, new: Name, *, replaces: bool) -> None:
+        """Record a rename. It is atomic, so the new name may be lost only if no synced name takes part in it."""
+        may_be_lost = self.has_name(*old) and (not replaces or self.has_name(*new))
+        if old[0] != new[0] and not self.has_name(*old):
+            self.destinations.add(new[0])
+        self.remove_name(*old)
+        if may_be_lost:
+            self.add_name(*new)
+        else:
+            self.remove_name(*new)
+
+    def truncate(self, file: int, at_ns: int, length: int) -> None:
+        """Record that a file was shortened. This supersedes its earlier truncations to the same or a greater length."""
+        earlier = self.truncations.setdefault(file, [])
+        while earlier and earlier[-1][1] >= length:
+            earlier.pop()
+        earlier.append((at_ns, length))
+
+    def shortest_length(self, file: int, since_ns: int) -> int | None:
+        """Return the least length to which a file was truncated from this time on; None if it was not."""
+        return next((length for at_ns, length in self.truncations.get(file, ()) if at_ns >= since_ns), None)
+
+    def sync(self, inode: int) -> None:
+        """Record the fsync of a file or folder."""
+        self.names.pop(inode, None)
+        self.truncations.pop(inode, None)
+        self.written_across_end.discard(inode)
+
+    def sync_all(self) -> None:
+        """Record a sync of the whole file system."""
+        self.names.clear()
+        self.truncations.clear()
+        self.destinations.clear()
+        self.written_across_end.clear()
+
+    def encoded(self) -> bytes:
+        """Return the record in the form in which the FUSE process hands it to the lab."""
+        return marshal.dumps((self.names, self.truncations, self.destinations, self.written_across_end))
+
+    @classmethod
+    def decoded(cls, message: bytes) -> UnsyncedChanges:
+        """Return the record that `encoded` wrote."""
+        return cls(*marshal.loads(message))

@@ -1,0 +1,114 @@
+"""Lists the names in a store, so that its states before and after a power cut can be compared.
+
+A file is recognised by its inode and not by its name: after a rename that was not synced, the name belongs to another
+file again, whose synced bytes must stay. A file with hard links has one entry for each name.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import fcntl
+import os
+import re
+import stat
+import struct
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+GET_GENERATION: Final = 0x80087601  # FS_IOC_GETVERSION: tells two files apart that had the same inode number
+EMPTY_PATH: Final = 0x1000  # AT_EMPTY_PATH
+BIRTH_TIME: Final = 0x800  # STATX_BTIME
+STATX: Final = struct.Struct("I76xqI164x")  # which fields are filled, and the seconds and nanoseconds of the birth
+
+_libc = ctypes.CDLL(None, use_errno=True)
+
+Identity = tuple[int, bytes]
+"""An inode number, and what tells the file from others that had this number."""
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """One name in a store, with the file, folder, symbolic link or special file that it stands for."""
+
+    path: Path  # relative to the store
+    identity: Identity
+    parent: Identity | None  # None for the store itself
+    status: os.stat_result
+    born_ns: int  # 0 if the file system does not tell
+    target: str  # of a symbolic link
+
+    @property
+    def is_folder(self) -> bool:
+        """Whether it is a folder."""
+        return stat.S_ISDIR(self.status.st_mode)
+
+    @property
+    def is_file(self) -> bool:
+        """Whether it is a regular file."""
+        return stat.S_ISREG(self.status.st_mode)
+
+    @property
+    def link(self) -> tuple[Identity | None, str, Identity]:
+        """The folder, the name and the file. Unlike the path, these stay the same if a folder is renamed."""
+        return self.parent, self.path.name, self.identity
+
+
+def entries_of(store: Path) -> list[Entry]:
+    """Return all entries of a store, in the order of their names and the numbers in these. A folder comes before its
+    content, and symbolic links are not followed."""
+    entries = []
+    pending: list[tuple[Path, Identity | None]] = [(Path(), None)]
+    while pending:
+        entry = _entry(store, *pending.pop())
+        entries.append(entry)
+        if entry.is_folder:
+            with opened(store / entry.path) as folder:
+                names = sorted(os.listdir(folder), key=_natural_order, reverse=True)
+            pending += [(entry.path / name, entry.identity) for name in names]
+    return entries
+
+
+def by_identity(entries: Iterable[Entry]) -> dict[Identity, Entry]:
+    """Return the first entry of each file."""
+    first: dict[Identity, Entry] = {}
+    for entry in entries:
+        first.setdefault(entry.identity, entry)
+    return first
+
+
+@contextlib.contextmanager
+def opened(path: Path, access: int = os.O_RDONLY) -> Iterator[int]:
+    """Yield a descriptor of a file or folder, without following a symbolic link at the end of the path."""
+    descriptor = os.open(path, access | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def _entry(store: Path, path: Path, parent: Identity | None) -> Entry:
+    status = os.lstat(store / path)
+    target = os.readlink(store / path) if stat.S_ISLNK(status.st_mode) else ""
+    is_readable = stat.S_ISDIR(status.st_mode) or stat.S_ISREG(status.st_mode)
+    with opened(store / path, os.O_RDONLY if is_readable else os.O_PATH) as descriptor:
+        try:
+            generation = fcntl.ioctl(descriptor, GET_GENERATION, bytes(8))
+        except OSError:  # ext4 and XFS tell it, but only of files and folders
+            generation = os.fsencode(f"{stat.S_IFMT(status.st_mode)} {target}")
+        return Entry(path, (status.st_ino, generation), parent, status, _born_ns(descriptor), target)
+
+
+def _born_ns(descriptor: int) -> int:
+    """Return when an open file was created; 0 if that is not known."""
+    answer = ctypes.create_string_buffer(STATX.size)
+    if not hasattr(_libc, "statx") or _libc.statx(descriptor, b"", EMPTY_PATH, BIRTH_TIME, answer):
+        return 0
+    filled, seconds, nanoseconds = STATX.unpack(answer.raw)
+    return int(seconds * 10**9 + nanoseconds) if filled & BIRTH_TIME else 0
+
+
+def _natural_order(name: str) -> str:
+    return re.sub(r"\d+", lambda number: number[0].zfill(24), name)

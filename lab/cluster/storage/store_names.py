@@ -1,0 +1,135 @@
+"""Changes the names in a store after a power cut to those of a crash state."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import stat
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.cluster.failing.unsynced_changes import UnsyncedChanges
+from lab.cluster.storage.crash_states import loses_committed_name
+from lab.cluster.storage.journal_order import Change
+from lab.cluster.storage.store_entries import Entry, Identity, by_identity, entries_of
+from nemesis.world import CrashState
+
+
+class StoreNames:
+    """The names in ``store`` after a cut, before which it had the entries ``written``. Methods raise OSError."""
+
+    def __init__(self, store: Path, written: Sequence[Entry]) -> None:
+        self._store = store
+        self._written = written
+        self._after_cut = entries_of(store)
+        self.written_files = by_identity(written)
+        self.durable_files = by_identity(self._after_cut)
+        self.paths = {identity: entry.path for identity, entry in self.durable_files.items()}
+        """One present path of each file and folder."""
+
+    def redo_all(self) -> None:
+        """Repeat the deletions, renames, links and creations that the cut has undone."""
+        aside = Path(tempfile.mkdtemp(dir=self._store))
+        staying = {entry.link for entry in self._written} & {entry.link for entry in self._after_cut}
+        getting_a_name = {entry.identity for entry in self._written if entry.link not in staying}
+        sources: dict[Identity, Path] = {}
+        for number, old in enumerate(reversed(self._after_cut)):  # the content of a folder comes before the folder
+            if old.link not in staying:
+                sources[old.identity] = (self._store / old.path).rename(aside / str(number))
+            elif old.identity in getting_a_name:
+                sources[old.identity] = aside / str(number)
+                os.link(self._store / old.path, sources[old.identity], follow_symlinks=False)
+        for entry in self._written:
+            if entry.link in staying:
+                continue
+            path = self._store / entry.path
+            if entry.identity not in sources:
+                _make_empty(entry, path)
+                sources[entry.identity] = path
+            elif entry.is_folder:
+                sources[entry.identity].rename(path)
+            else:
+                os.link(sources[entry.identity], path, follow_symlinks=False)
+        shutil.rmtree(aside)
+        self.paths = {identity: entry.path for identity, entry in self.written_files.items()}
+
+    def create(self, entry: Entry) -> bool:
+        """Make a lost file or folder again, empty, with the lost folders around it; return False if the cut has given
+        one of their names back to something else."""
+        if entry.parent is None or not (entry.parent in self.paths or self.create(self.written_files[entry.parent])):
+            return False
+        path = self.paths[entry.parent] / entry.path.name
+        if os.path.lexists(self._store / path):
+            return False
+        _make_empty(entry, self._store / path)
+        self.paths[entry.identity] = path
+        return True
+
+    def lost_changes(self) -> list[Change]:
+        """Return the creations, links, renames and deletions that the store lacks, unless all were repeated."""
+        changes = []
+        durable_links = {entry.link for entry in self._after_cut}
+        for entry in self._written:
+            was_created = entry.identity not in self.durable_files and entry is self.written_files[entry.identity]
+            if entry.identity not in self.paths:
+                changes.append(creation(entry))
+            elif entry.link not in durable_links and not was_created:
+                changes.append(Change(f"the new name {entry.path}", 0, entry.status.st_ctime_ns))
+        written_links = {entry.link for entry in self._written}
+        for old in self._after_cut:
+            folder = self.written_files.get(old.parent or old.identity)
+            if old.link not in written_links and folder is not None:
+                changes.append(Change(f"the removal of {old.path}", 0, folder.status.st_mtime_ns))
+        return changes
+
+    def remove_unsynced(self, state: CrashState, unsynced: UnsyncedChanges) -> list[Path]:
+        """Remove those names that the state loses, of the ones that the disk has kept without a sync of their folder.
+        Return their paths. This is the last step, since `paths` is outdated afterwards."""
+        written_links = {entry.link for entry in self._written}
+        at_risk = [
+            entry
+            for entry in self._after_cut
+            if entry.parent is not None
+            and entry.link in written_links
+            and unsynced.has_name(entry.parent[0], os.fsencode(entry.path.name))
+        ]
+        holding_synced = self._folders_with_moved_content(unsynced)
+        removed = []
+        for rank, entry in enumerate(at_risk):
+            path = self._store / entry.path
+            if entry.identity in holding_synced or not loses_committed_name(state, rank) or not os.path.lexists(path):
+                continue
+            if entry.is_folder:
+                shutil.rmtree(path)
+            else:
+                path.unlink()
+            removed.append(entry.path)
+        return removed
+
+    def _folders_with_moved_content(self, unsynced: UnsyncedChanges) -> set[Identity]:
+        """Return the folders around what was moved there from a synced name. Losing such a folder would have to bring
+        the old name back."""
+        folders: set[Identity] = set()
+        for entry in reversed(self._after_cut):
+            if entry.parent is not None and (entry.identity in folders or entry.parent[0] in unsynced.destinations):
+                folders.add(entry.parent)
+        return folders
+
+
+def creation(entry: Entry) -> Change:
+    """Return the change that has created the file of this entry."""
+    return Change(f"the creation of {entry.path}", entry.born_ns, entry.born_ns or entry.status.st_ctime_ns)
+
+
+def _make_empty(entry: Entry, path: Path) -> None:
+    """Make a file of the entry's type, with its owner and permissions."""
+    if entry.is_folder:
+        path.mkdir()
+    elif entry.target:
+        path.symlink_to(entry.target)
+    else:
+        os.mknod(path, entry.status.st_mode, entry.status.st_rdev)
+    os.chown(path, entry.status.st_uid, entry.status.st_gid, follow_symlinks=False)
+    if not entry.target:
+        path.chmod(stat.S_IMODE(entry.status.st_mode))
