@@ -76,14 +76,18 @@ def wrong_losses(truth, answer):
         yield "wrong count", f"{answer.summary.acknowledged} acknowledged, in truth {len(truth.outcomes)}"
     if answer.summary.lost != len(answer.lost):
         yield "wrong count", f"{answer.summary.lost} lost, and causes for {len(answer.lost)}"
-    undelivered = sum(message.value in answer.lost and message.received_s is None for message in truth.outcomes)
-    if answer.summary.lost_undelivered not in (None, undelivered):
-        yield "wrong count", f"{answer.summary.lost_undelivered} lost and never delivered, in truth {undelivered}"
     for message, right in truth.outcomes.items():
         if message.value in answer.lost and LOST not in right:
             yield "false loss", f"called lost, in truth {' or '.join(sorted(right))}: {message}"
         elif right == {LOST} and message.value not in answer.lost and message.value not in answer.undecided:
             yield "missed loss", str(message)
+
+
+def wrong_undelivered(truth, answer):
+    """The number of lost messages that no consumer had received."""
+    undelivered = sum(message.value in answer.lost and message.received_s is None for message in truth.outcomes)
+    if answer.summary.lost_undelivered not in (None, undelivered):
+        yield "wrong count", f"{answer.summary.lost_undelivered} lost and never delivered, in truth {undelivered}"
 
 
 def wrong_causes(truth, answer):
@@ -186,6 +190,7 @@ COMPARISONS = (
     wrong_violations,
     wrong_findings_after_crashes,
     wrong_losses,
+    wrong_undelivered,
     wrong_causes,
     wrong_table_of_losses,
     wrong_backlogs,
