@@ -38,6 +38,11 @@ def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
     return {window.id: run.risk_of(window) for window in effective if not window.no_effect}
 
 
+def _disturbs_nodes(step: Window) -> bool:
+    """Tell whether a step on the cluster is known to disturb a node, which a command or a wrong clock is not."""
+    return not step.is_command and not step.has(*TOLERATED)
+
+
 def _refused_writes(window: Window) -> int | None:
     """Return how often the targets of a full disk have reported a lack of space; None if the fault did not count it."""
     healing = window.evidence.get("heal")
@@ -64,7 +69,7 @@ class _Run:
         name = f"{window.title} at {window.inject_begin / 1e9:.1f} s"
         if hits_only_clients(self._history, window):
             return FaultRisk(name, Hit.CLIENTS, RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None)
-        if window.is_command or window.has(*TOLERATED):
+        if not _disturbs_nodes(window):
             return FaultRisk(name, Hit.NO_NODE, self._gap_of_cluster(window))
         hits_brokers = (window.loses_packets or window.touches(self._brokers)) and not window.has_only(Effect.PROMOTES)
         return FaultRisk(name, Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))
@@ -90,7 +95,7 @@ class _Run:
         if not claims.consuming_removes or precedes_load:
             return None
         if claims.to_acknowledge_late and not claims.pops_singly:  # the backlog may be in the buffer of a library
-            return None if self._has_unhandled() else RiskGap.REMOVED_BY_DELIVERY
+            return None if _disturbs_nodes(window) and self._has_unhandled() else RiskGap.REMOVED_BY_DELIVERY
         return None if self._least_backlogs[window.id] else RiskGap.EMPTY_QUEUE
 
     def _is_all_excused(self, window: Window) -> bool:

@@ -192,9 +192,10 @@ class _Queue(StoredMessages):
             missing &= received == NEVER
             gone_ns = np.minimum(gone_ns, passed)
         gone_ns = np.minimum(gone_ns, self.missed_by_readers())
-        gone_ns = np.where(sightings.gone_by < earliest, sightings.gone_by, gone_ns)
+        expected = self._earliest_with_right_clocks()
+        gone_ns = np.where(sightings.gone_by < expected, sightings.gone_by, gone_ns)
         first_command = min((command.inject_begin for command in removing_commands(self.windows)), default=NEVER)
-        may_be_early = sightings.uncounted_by < np.minimum(earliest, first_command)
+        may_be_early = sightings.uncounted_by < np.minimum(expected, first_command)
         removed = missing & is_oldest & (due <= gone_ns) & ~self._shares_position() & ~may_be_early
         result.removed[values] = removed
         result.doubtful[values] = missing & ~removed & (is_oldest & (earliest <= gone_ns) | requeued)
@@ -211,10 +212,17 @@ class _Queue(StoredMessages):
     def earliest_expiry(self) -> Int:
         """Return from when on a limit may remove each message of a log; NEVER in a work queue, where that depends on
         the backlog."""
-        claims = self.history.meta.claims
+        if self.history.meta.claims.consuming_removes:
+            return np.full_like(self.sent, NEVER)
+        return self._earliest_with_right_clocks()
+
+    def _earliest_with_right_clocks(self) -> Int:
+        """Return from when on a limit may remove each message if no clock is wrong. A wrong clock may explain an
+        earlier removal, but is no evidence for it."""
         earliest = np.full_like(self.sent, NEVER)
-        for limit in () if claims.consuming_removes else claims.limits:
-            earliest = np.minimum(earliest, self._due(limit)[1])
+        for limit in self.history.meta.claims.limits:
+            certain, possible = self._due(limit)
+            earliest = np.minimum(earliest, certain if limit.messages is None else possible)
         return earliest
 
     def _due(self, limit: Limit) -> tuple[Int, Int]:

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from tests.model.commands import assessment_of, try_of
-from tests.model.excuses import MOST_UNKNOWN, pair_of
+from tests.model.excuses import MOST_UNKNOWN, has_failed, pair_of
 from tests.model.trial import trial_of
 from tests.model.truth import KEPT
 
@@ -17,8 +17,6 @@ COMMANDS = {"assess": assessment_of, "try": try_of, "excuses": pair_of, "run": t
 EVERY = {"assess": 10, "try": 5, "excuses": 3, "run": 1}
 """A seed has the commands by whose numbers it can be divided."""
 VERDICTS = ("valid", "invalid", "unknown")
-ENOUGH_SOUND_RUNS = 300
-"""A share of fewer depends too much on chance, so they may have as many unknown runs as this number may."""
 
 
 @click.command()
@@ -44,12 +42,6 @@ def main(seeds, first, seed, out, command):
                 click.echo(f"seed {number}, {name}: {kind}: {sentence}")
     click.echo("\n".join([*lines_of_totals(totals), f"{time.process_time() - began_s:.0f} s of processor time"]))
     raise SystemExit(has_failed(totals))
-
-
-def has_failed(totals):
-    """Tell whether a statement was wrong, or additions have made too many sound runs unknown."""
-    most_unknown = MOST_UNKNOWN * max(totals["sound"], ENOUGH_SOUND_RUNS)
-    return bool(totals["with wrong statements"]) or totals["sound unknown"] > most_unknown
 
 
 def commands_of(seed, chosen):

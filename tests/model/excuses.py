@@ -26,6 +26,8 @@ WAITING_S = 0.09
 """By the manual, a message of a work queue is at risk once it has waited for 0.1 s."""
 MOST_UNKNOWN = 0.02
 """The share of sound runs that a harmless addition may make unknown."""
+ENOUGH_SOUND_RUNS = 300
+"""A share of fewer depends too much on chance, so they may have as many unknown runs as this number may."""
 
 
 @dataclass(frozen=True)
@@ -115,6 +117,12 @@ class Pair:
         if self.extended.verdict == "valid" and any(map(truth.looks_removed, truth.having(LOST))):
             counts["taken for a removal"] += 1
         return counts
+
+
+def has_failed(totals):
+    """Tell whether a statement was wrong, or additions have made too many sound runs unknown."""
+    most_unknown = MOST_UNKNOWN * max(totals["sound"], ENOUGH_SOUND_RUNS)
+    return bool(totals["with wrong statements"]) or totals["sound unknown"] > most_unknown
 
 
 def pair_of(seed, kept_in=None):

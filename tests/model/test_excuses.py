@@ -5,8 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.model.__main__ import has_failed
-from tests.model.excuses import Pair, judged_run, pair_of
+from tests.model.excuses import Pair, has_failed, judged_run, pair_of
 from tests.model.scenario import FAR_LIMIT, STALL, STANDSTILL, TRIM_CONSUMED, TRIM_TO_LENGTH, CommandStep, Defect, Fault
 from tests.model.test_comparison import POWER_CUT, with_summary
 from tests.model.truth import LOST
@@ -17,6 +16,8 @@ SEEDS_OF_A_TEST = 5
 RARE_SEEDS = {
     "a takeover has left a hole between the ends, before a command": 463,
     "a count at the very start of a command lacks a message": 472,
+    "a purge beside a wrong clock, before a limit of age": 50661,
+    "a step on an empty queue, after a consumer has lost a message": 50882,
 }
 
 STREAM = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, consumers=1, readers=0))
