@@ -116,9 +116,9 @@ def test_a_fault_that_the_monitoring_has_missed_is_counted():
 
 def test_the_published_figures_decide_every_drill():
     columns = read_columns(PUBLISHED)
-    assert columns
+    assert [(column.version, column.simulated) for column in columns] == [("", False), ("5.5.1", False)]
     for column in columns:
-        assert DRILLS.keys() - column.figures.keys() == set(ONLY_REAL if column.simulated else ())
+        assert column.figures.keys() == DRILLS.keys()
         assert {figures.verdict for figures in column.figures.values()} <= {"valid", "invalid"}
 
 
