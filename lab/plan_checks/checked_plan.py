@@ -19,7 +19,7 @@ from lab.plans.plan import LONGEST_WAIT, Plan
 from lab.plans.plan_from_tables import plan_from_tables, times_without_unit
 from lab.plans.planfile import with_located_system
 from lab.plans.spellings import as_meant
-from lab.plans.system_names import substitution_text, system_named
+from lab.plans.system_names import substitution_remarks
 from lab.plans.topology import Topology, topology_of
 from lab.settings.assignments import Origins
 from lab.settings.resolved import Resolved
@@ -131,8 +131,7 @@ def _checked(
         plan = with_adaptive_defaults(plan)
     remarks = [f"setting {key} is genuine and has no effect here" for key in (*without_effect, *review.without_effect)]
     remarks += roll_remarks(plan)
-    if system_named(source.system_word) == plan.cluster.system:
-        remarks += filter(None, [substitution_text(source.system_word, plan.cluster.version)])
+    remarks += substitution_remarks(source.system_word, plan.cluster.system, plan.cluster.version)
     remarks += product.remarks(plan)
     return CheckedPlan(
         _CHECKER, plan, [*bare_times, *_doubts(plan), *idle_bounds(plan), *remarks], about_services, origins

@@ -66,6 +66,12 @@ def substitution_text(word: str, version: str) -> str:
     return "the system redis runs Valkey unless the version names Redis, as in --version redis-7.2.11"
 
 
+def substitution_remarks(word: str, system: str, version: str) -> list[str]:
+    """Return that remark for the word in a plan's file, unless an option has chosen another `system`."""
+    text = substitution_text(word, version)
+    return [text] if text and system_named(word) == system else []
+
+
 def untested_text(system: str, version: str) -> str:
     """Return a sentence for the result if this version of a system is newer than any on which the lab was tried."""
     newest = ENTRIES[system].newest_tested if system in ENTRIES else ""

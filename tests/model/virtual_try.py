@@ -157,7 +157,7 @@ class _Program(Program):
 
     @property
     def ended(self):
-        return not self._processes.runs(self.name) and not self._state()["returns"]
+        return not self._processes.runs(self.name) and not self._state().returns
 
     def _read(self):
         """Do nothing."""
