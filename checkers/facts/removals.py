@@ -132,13 +132,13 @@ class QueueRemovals:
         return is_unhandled & hits_consumer(queue.history, fault)
 
     def _left_during_command(self, step: Window) -> Mask:
-        """Mark the messages that left between two close extents around their command, while a longer step neither began
-        nor ended."""
+        """Mark the messages that left between two close extents around their command, while a longer fault neither
+        began nor ended. Another command can act at any time while it runs."""
         intact_until = self._sightings.intact_until
         gone_by = self._sightings.gone_by
         is_close = ~self._has_outlasted_command() & (gone_by <= intact_until + ONSET_NS)
-        begun = step.inject_begin if step.is_command else step.inject_end
-        return is_close & (begun <= intact_until) & (gone_by <= step.heal_begin)
+        is_within_step = (step.inject_end <= intact_until) & (gone_by <= step.heal_begin)
+        return is_close & is_within_step & (not step.is_command)
 
     def _is_interrupted_by(self, fault: Window) -> Mask:
         """Mark the consumed messages whose command has failed because this fault struck while it ran. Nobody needs them

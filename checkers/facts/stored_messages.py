@@ -123,14 +123,26 @@ class StoredMessages:
 
     def consumption_span(self) -> tuple[Int, Int]:
         """Return for each message the earliest and the latest time at which a consumer took it out of the queue. Both
-        are NEVER if none did, as in every log."""
+        are NEVER if none did, as in every log. A message that was delivered again was in the queue until then."""
         claims = self.history.meta.claims
         if not claims.consuming_removes:
             return np.full_like(self.sent, NEVER), np.full_like(self.sent, NEVER)
         if not claims.to_acknowledge_late:
-            return self.consumed, self.consumed
+            return self.consumed, np.maximum(self.consumed, self._last_deliveries())
         received = self._first_reads(self.history.reads.group >= 0)  # it may have waited in the consumer's library
-        return np.where(received < NEVER, self.sent, NEVER), received
+        return np.where(received < NEVER, self.sent, NEVER), np.maximum(received, self._last_deliveries(POLL))
+
+    def _last_deliveries(self, kind: int | None = None) -> Int:
+        """Return for each message when a consumer's last read of this kind, or of any, ended; -1 without one."""
+        reads = self.history.reads
+        entries = self.history.entries
+        is_wanted = (reads.group >= 0) & (reads.returned >= 0)
+        if kind is not None:
+            is_wanted &= reads.kind == kind
+        rows = np.flatnonzero(is_wanted[entries.read] & (entries.value >= 0))
+        last = np.full(len(self.history.values), -1, dtype=np.int64)
+        np.maximum.at(last, entries.value[rows], self.history.events.time[reads.returned[entries.read[rows]]])
+        return last[self.values]
 
 
 def _consumed_at(history: History) -> Int:

@@ -18,6 +18,8 @@ RARE_SEEDS = {
     "a count at the very start of a command lacks a message": 472,
     "a purge beside a wrong clock, before a limit of age": 50661,
     "a step on an empty queue, after a consumer has lost a message": 50882,
+    "a forbidden trim while a permitted one runs": 60666,
+    "a handled message returns after a power cut, and is counted in place of a lost one": 60730,
 }
 
 STREAM = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, consumers=1, readers=0))

@@ -58,7 +58,7 @@ RIVALS_OF_A_TRIM = {
     "earlier command, no extent": ([step(10)], ("other",)),
     "earlier command, there after it": ([step(10), BEFORE], ()),
     "kill around the trim": ([kill(15, 40), BEFORE, EMPTIED], ()),
-    "command around the trim": ([step(15, lasts=20), BEFORE, EMPTIED], ()),
+    "command around the trim": ([step(15, lasts=20), BEFORE, EMPTIED], ("other",)),
     "kill around it, distant extents": ([kill(15, 40), BEFORE, extent(35, 2, 2)], ("kill",)),
     "kill around it, left by the trim": ([kill(15, 40), UNCHANGED, extent(22, 2, 2)], ("kill",)),
     "kill around it, a low end": ([extent(10, 0, 2), kill(15, 40), BEFORE, extent(20.5, 0, 0)], ("kill",)),
