@@ -9,7 +9,7 @@ from itertools import pairwise
 from checkers.facts.commands import ONSET_NS
 from checkers.facts.extents import extents_by_queue
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TOLERATED
+from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.rivals import faults_in_reach
 
@@ -56,8 +56,9 @@ def command_effects(facts: Facts) -> list[CommandEffect]:
 
 
 def disturbing_steps(facts: Facts) -> list[Window]:
-    """Return the faults of the cluster, and the commands around their effects."""
-    faults = [window for window in facts.cluster_windows if not window.is_command]
+    """Return the faults that disturb a node of the cluster, and the commands around their effects."""
+    steps = [window for window in facts.cluster_windows if not window.is_command]
+    faults = [step for step in steps if not step.has_only(Effect.ADDS_PARTITIONS, *TOLERATED)]
     return [*faults, *(effect.command for effect in command_effects(facts))]
 
 

@@ -20,6 +20,7 @@ RARE_SEEDS = {
     "a step on an empty queue, after a consumer has lost a message": 50882,
     "a forbidden trim while a permitted one runs": 60666,
     "a handled message returns after a power cut, and is counted in place of a lost one": 60730,
+    "sends get no answer after a step that disturbs no node": 70851,
 }
 
 STREAM = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, consumers=1, readers=0))
