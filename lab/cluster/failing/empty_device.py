@@ -5,10 +5,11 @@ from __future__ import annotations
 import contextlib
 import errno
 import fcntl
-import os
 import struct
 from collections.abc import Iterator
 from typing import Final
+
+from lab.cluster.failing.memory_file import memory_file
 
 # linux/loop.h
 GET_FREE: Final = 0x4C82
@@ -26,7 +27,7 @@ def empty_device() -> Iterator[str]:
 
     The kernel frees the device after its last use, even if the lab is killed. `losetup` cannot make such a device.
     """
-    with open(os.memfd_create("brokerlab"), "r+b") as backing, open("/dev/loop-control", "rb", 0) as control:
+    with memory_file() as backing, open("/dev/loop-control", "rb", 0) as control:
         backing.truncate(SIZE)
         for _ in range(ATTEMPTS):
             path = f"/dev/loop{fcntl.ioctl(control, GET_FREE)}"

@@ -19,6 +19,7 @@ from typing import Final
 
 from lab.cluster.failing.disk_faults import COUNTS, FORGET_UNSYNCED, WRITE_UNSYNCED, DiskFaults
 from lab.cluster.failing.empty_device import empty_device
+from lab.cluster.failing.memory_file import memory_file
 from lab.cluster.failing.unsynced_changes import UnsyncedChanges
 from lab.cluster.storage.disks import DiskError, when_free
 from lab.interpreter import python_command
@@ -135,7 +136,7 @@ class FuseMount:
 
     def unsynced_changes(self) -> UnsyncedChanges:
         """Return the new names and truncations that were not synced. Blocking. Raises DiskError."""
-        with open(os.memfd_create("unsynced"), "rb") as file:
+        with memory_file() as file:
             if not self._send(WRITE_UNSYNCED, file.fileno()):
                 raise DiskError(f"{self.front} is not mounted")
             file.seek(0)
