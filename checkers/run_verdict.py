@@ -23,7 +23,7 @@ from checkers.facts.fault_sends import fault_sends
 from checkers.facts.fault_windows import phases
 from checkers.facts.leaderships import failovers_s
 from checkers.history.columns import History
-from checkers.history.meta import APPLICATION, ODD_SETTING
+from checkers.history.meta import ODD_SETTING
 from checkers.programs.result import parse_programs_result
 from checkers.reasons import Sentence, SentenceKind, check_sentence, distinct_sentences
 from checkers.verdict import Record, Validity, Verdict, worst
@@ -209,7 +209,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
     waiting = backlogs(facts) if facts.history.meta.claims.consuming_removes else {}
     met = fault_sends(facts)
     gaps = {fault: risk.gap.value for fault, risk in fault_risks(facts).items() if risk.gap}
-    if facts.history.meta.workload == APPLICATION:
+    if facts.history.meta.traits.from_programs:
         flows = parse_programs_result(_details_of(records, CheckCode.PROGRAMS_GO_ON)).flows
         gaps = {fault: gap.value for flow in flows for fault, gap in flow.gaps.items() if gap}
     failovers = failovers_s(facts)

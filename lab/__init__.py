@@ -25,6 +25,7 @@ The packages of the lab, each of which imports only from those below it:
 * `settings`: which value a setting of a broker has, and where it comes from; the formats of configuration files
 * `recording`: events, journals and the run's folder
 * `cluster`: hosts, network links, disks and node processes of this machine
+* `workload_catalogue`: the declaration of each workload
 * `version`: the version number and the commit
 * `infrastructure`: the interface of what a run stands on, of which `cluster` is the implementation
 * `container_spec`: describes a node that runs in a container

@@ -52,7 +52,7 @@ from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seco
 from checkers.facts.processor_waits import processor_wait_text
 from checkers.facts.restarts import FAILED_START
 from checkers.history.columns import DRAIN, History
-from checkers.history.meta import APPLICATION, Meta
+from checkers.history.meta import Meta
 from checkers.programs.result import ACKNOWLEDGED_KEYS, LOST_KEYS
 from checkers.reasons import Reason, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
 from checkers.remedy import Remedy, combined
@@ -228,7 +228,7 @@ def _nobody_read_text(facts: Facts, valid: Validity) -> str:
     """Return the limit of a valid verdict over a load of the lab that had only senders."""
     meta = facts.history.meta
     had_readers = meta.invisible_ns or (facts.history.reads.kind != DRAIN).any()
-    may_have_readers = meta.workload == "queue" or bool(facts.history.lab("transaction"))
+    may_have_readers = not (meta.traits.senders_read or meta.traits.from_programs)
     if valid is not Validity.VALID or not may_have_readers or not meta.time_limit_ns or had_readers:
         return ""
     return "Nobody read under load, so only what was there in the end is judged."
@@ -410,7 +410,7 @@ def command_with(meta: Meta, change: Remedy, folder: Path | None) -> str | None:
     `folder`; without a plan it is None.
     """
     typed_words = _split_command(meta.started.command)
-    if meta.workload == APPLICATION:
+    if meta.traits.from_programs:
         return _application_command(typed_words, change)
     if typed_words[:2] == ["lab", "run"] and MASK not in meta.started.command:
         command = list(_without_settings(typed_words, change))

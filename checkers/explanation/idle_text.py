@@ -8,7 +8,6 @@ from checkers.checks.soundness.history_sound import last_change, recovers_while_
 from checkers.facts.facts import Facts
 from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_windows import Window
-from checkers.history.meta import APPLICATION
 from checkers.text.formatting import at, joined
 from checkers.verdict import Validity
 
@@ -18,7 +17,7 @@ def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
 
     That a fault came before the first message may also explain a failure, so this is said beside any verdict.
     """
-    if facts.history.meta.workload == APPLICATION:
+    if facts.history.meta.traits.from_programs:
         return
     idle = facts.idle
     riskless = {fault for fault, risk in fault_risks(facts).items() if risk.gap}

@@ -70,7 +70,7 @@ from checkers.facts.fault_effects import LOSES_DATA, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.serving_conditions import surely_down
 from checkers.facts.transactions import transactions_of
-from checkers.history.meta import APPLICATION, GroupMeta
+from checkers.history.meta import GroupMeta
 from checkers.remedy import Remedy, combined
 from checkers.text.formatting import at, capitalized, joined
 
@@ -340,7 +340,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     """A user's program or a gRPC client lost messages before a fault against which a setting gives no protection.
     Neither learns which broker answered, so this says what the setting allows, and not what each replica held."""
     meta = facts.history.meta
-    if meta.workload != APPLICATION and not meta.invisible_ns:
+    if not meta.traits.from_programs and not meta.invisible_ns:
         return None
     proven = (window for window in facts.windows if window.injected.holds and window.inject_begin <= loss.gone_by)
     replicas = [node for one in meta.groups.values() for node in one.nodes]

@@ -20,7 +20,6 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.history.columns import DRAIN, OK
-from checkers.history.meta import APPLICATION
 from checkers.text.formatting import at, between, capitalized, joined
 
 NO_KNOWN_CAUSE: Final = ", and no known cause explains the loss"
@@ -135,7 +134,7 @@ def promised_to_programs(facts: Facts) -> list[str]:
     """Return what an acknowledgement meant, if a user's program reported it: few causes can be proven then, and the
     program may have reported too much."""
     meta = facts.history.meta
-    if meta.workload != APPLICATION or not meta.groups:
+    if not meta.traits.from_programs or not meta.groups:
         return []
     if meta.program_habits:
         return meta.program_habits

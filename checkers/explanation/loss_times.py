@@ -11,7 +11,6 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.message_order import IN_FLIGHT_NS, first_of_later, passed_by_consumers, skipping_reads
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask, mask_of
-from checkers.history.meta import APPLICATION
 
 OVERTAKING_NS: Final = 100_000_000
 """By so much one member of a group may get a message ahead of an older one that is on its way to another member."""
@@ -66,7 +65,7 @@ def loss_times(facts: Facts, rows: Int) -> LossTimes:
     sends, time = history.sends, history.events.time
     stored = np.maximum(time[sends.invoked[rows]], time[sends.returned[rows]] - IN_FLIGHT_NS)
     never = np.full(len(rows), NEVER, dtype=np.int64)
-    if history.meta.workload == APPLICATION or history.meta.invisible_ns:  # these clients do not learn the queue
+    if history.meta.traits.from_programs or history.meta.invisible_ns:  # these clients do not learn the queue
         stored = time[sends.returned[rows]] - IN_FLIGHT_NS
         gap_begin = _gap_begins(facts, rows, survivors, stored)
         gone_by = _followed_in_every_group(facts, rows, survivors)

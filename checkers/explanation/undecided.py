@@ -19,7 +19,6 @@ from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
 from checkers.facts.restarts import recorded_values, rolls
 from checkers.history.columns import DRAIN
-from checkers.history.meta import APPLICATION
 from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind
 from checkers.text.formatting import at, joined, many
 from checkers.verdict import Record, Validity
@@ -178,7 +177,7 @@ def _not_ready_sentences(facts: Facts, reasons: Mapping[str, str]) -> Iterator[S
 
 def _unread_text(facts: Facts, unread: Sequence[tuple[str, str]]) -> str:
     """Return the sentence about queues that were not read back, from the name and the first doubt of each."""
-    if facts.history.meta.workload == APPLICATION:
+    if facts.history.meta.traits.from_programs:
         queue, doubt = unread[0]
         return f"The read of {split_queue(queue)[0]} proves no loss: {doubt}."
     reported = {rule for rule, _ in facts.drain.steps}

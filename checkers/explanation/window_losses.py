@@ -13,7 +13,7 @@ from checkers.explanation.window_text import CONDITIONS
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, Effect
 from checkers.facts.risk_windows import RiskWindow, Stopped
-from checkers.history.meta import APPLICATION, GroupMeta
+from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at, capitalized, joined
 
 LEAD_NS: Final = 200_000_000
@@ -23,7 +23,7 @@ LEAD_NS: Final = 200_000_000
 def acknowledged_early(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """The messages are those of a window, which has proven that acknowledgements do not wait for what they claim."""
     meta = facts.history.meta
-    if meta.workload == APPLICATION:  # its history does not say when a send began
+    if meta.traits.from_programs:  # its history does not say when a send began
         return None
     for fault in faults_in_reach(facts, loss, SILENCES, group.nodes):
         window = fault.risk_window

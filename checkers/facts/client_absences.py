@@ -16,7 +16,6 @@ import numpy as np
 from checkers.facts.fault_effects import SILENCES, Effect
 from checkers.facts.fault_windows import Window
 from checkers.history.columns import History, Int, Mask
-from checkers.history.meta import APPLICATION
 
 EVENT: Final = "client-threads"
 
@@ -31,7 +30,7 @@ def stops_clients(window: Window) -> bool:
 def spares_load(history: History, window: Window) -> bool:
     """Tell whether a fault has hit only the process of a user's program, beside the lab's clients on the same host."""
     injection = window.evidence.get("inject")
-    return history.meta.workload != APPLICATION and isinstance(injection, Mapping) and "programs" in injection
+    return not history.meta.traits.from_programs and isinstance(injection, Mapping) and "programs" in injection
 
 
 def absent_hosts(history: History, window: Window) -> list[str]:

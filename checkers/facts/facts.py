@@ -24,7 +24,6 @@ from checkers.facts.run_facts import Facts as Facts
 from checkers.facts.run_facts import Lost as Lost
 from checkers.facts.topic_readings import judge_readings
 from checkers.history.columns import OK, History, Int, Mask
-from checkers.history.meta import APPLICATION
 
 
 def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -> dict[int, Mask]:
@@ -214,7 +213,7 @@ def _gathered(history: History, dumps: Path | None) -> Facts:
     span = phases(history)
     faults = windows(history, span)
     load_end = span.load_end if "load-end" in span.seen else 0
-    drain = judge_readings(history) if history.meta.workload == APPLICATION else judge_drain(history, faults, load_end)
+    drain = judge_readings(history) if history.meta.traits.from_programs else judge_drain(history, faults, load_end)
     logs = queue_logs(history, cluster_faults(history, faults), drain)
     replicas = load_replicas(history, dumps)
     promised = promises(history)

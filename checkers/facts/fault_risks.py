@@ -18,7 +18,6 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import occurrences
 from checkers.facts.outages import WAIT_NS
 from checkers.history.columns import HANDLE, NEVER, Int
-from checkers.history.meta import APPLICATION
 from checkers.risk import FaultRisk, Hit, RiskGap
 
 _MOVE_REPLICAS: Final = (*TAKES_STORE, Effect.ADDS_MEMBER, Effect.ADDS_GROUP)
@@ -31,7 +30,7 @@ def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
     for a user's programs, whose history does not say what their consumers did.
     """
     lost = facts.lost
-    if facts.history.meta.workload == APPLICATION or not facts.windows or len(lost.lost) or len(lost.vanished):
+    if facts.history.meta.traits.from_programs or not facts.windows or len(lost.lost) or len(lost.vanished):
         return {}
     run = _Run(facts)
     effective = (window for window in facts.windows if window.injected.holds and window.has_hit)

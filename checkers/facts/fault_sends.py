@@ -13,7 +13,6 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.outages import WAIT_NS
 from checkers.facts.risk_windows import RiskWindow, Stopped
 from checkers.history.columns import INFO, NEVER, Mask
-from checkers.history.meta import APPLICATION
 
 RECENT_SENDS: Final = 50
 """The usual time of an acknowledgement is the median of so many before a window."""
@@ -68,7 +67,7 @@ def _countable_window(facts: Facts, fault: Window) -> RiskWindow | None:
 
 def _knows_beginnings(facts: Facts) -> bool:
     """A user's program prints only the ends of its sends."""
-    return facts.history.meta.workload != APPLICATION
+    return not facts.history.meta.traits.from_programs
 
 
 class _Counter:

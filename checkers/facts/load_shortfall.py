@@ -11,7 +11,7 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.node_samples import all_samples
-from checkers.history.columns import INFO, OK
+from checkers.history.columns import INFO, INVOKE, OK, History, Int
 
 MIN_SHARE: Final = 0.9
 """Share of the requested rate that counts as reached."""
@@ -43,14 +43,15 @@ class Bottleneck(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Shortfall:
-    """Sends a second. `bottleneck` is None in a history without samples of the clients' processes."""
+    """Operations a second. `bottleneck` is None in a history without samples of the clients' processes."""
 
     asked: float
     managed: float
     bottleneck: Bottleneck | None
+    unit: str = "sends"
 
     def __str__(self) -> str:
-        return f"asked for {self.asked:,.0f} sends/s, managed {self.managed:,.0f}"
+        return f"asked for {self.asked:,.0f} {self.unit}/s, managed {self.managed:,.0f}"
 
     @property
     def sentences(self) -> str:
@@ -71,10 +72,10 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     from which on something else held them back. Idle time ends the measurement, too.
     """
     history = facts.history
-    rate, sends = history.meta.rate, history.sends
-    if rate is None or rate <= 0 or history.meta.workload != "queue":
+    rate = history.meta.rate
+    if rate is None or rate <= 0 or history.meta.traits.from_programs:
         return None
-    begun = history.events.time[sends.invoked[sends.sentinel == 0]]
+    begun = _start_times(history)
     first_load = facts.idle.first_load
     ends = [int(begun.max(initial=0)), *(window.disturbs_from for window in facts.windows)]
     ends += [since for since, _ in facts.idle.spans if since > first_load]
@@ -85,7 +86,20 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     managed = np.count_nonzero((begun >= first_load) & (begun < first_load + seconds * SECOND)) / seconds
     if managed >= MIN_SHARE * rate or _waited_for_silence(facts, calm_until):
         return None
-    return Shortfall(rate, float(managed), _bottleneck(facts, first_load + SECOND, calm_until - SECOND))
+    bottleneck = _bottleneck(facts, first_load + SECOND, calm_until - SECOND)
+    return Shortfall(rate, float(managed), bottleneck, "operations" if history.meta.traits.senders_read else "sends")
+
+
+def _start_times(history: History) -> Int:
+    """Return when each operation of the schedule began: the sends, the rollbacks, and the reads of the senders."""
+    events = history.events
+    sends = history.sends.invoked[history.sends.sentinel == 0]
+    if history.meta.traits.senders_read:
+        threads = events.process % history.meta.threads if history.meta.threads else events.process
+        is_of_sender = (events.process >= 0) & np.isin(threads, threads[sends])
+        return events.time[is_of_sender & (events.type == INVOKE)]
+    rollbacks = [event.index for event in history.lab("rollback") if event.type == "invoke"]
+    return np.concatenate([events.time[sends], events.time[rollbacks]])
 
 
 def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:

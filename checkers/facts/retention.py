@@ -32,7 +32,6 @@ from checkers.facts.removals import QueueRemovals, Removals, rivals_of_limits
 from checkers.facts.sightings import Sightings, sightings_of
 from checkers.facts.stored_messages import StoredMessages
 from checkers.history.columns import HANDLE, NEVER, OK, POLL, History, Int, Mask, mask_of
-from checkers.history.meta import APPLICATION
 
 LONGEST_NS: Final = int(NEVER) // 2
 
@@ -95,7 +94,7 @@ def judge_retention(history: History, windows: Sequence[Window], drain: Drain, l
     never, nothing = np.full(count, NEVER, dtype=np.int64), np.zeros(count, dtype=bool)
     limits, has_commands = history.meta.claims.limits, bool(removing_commands(windows))
     queues = []
-    if (limits or has_commands) and history.meta.workload != APPLICATION:  # a test's topic is read whole or not at all
+    if (limits or has_commands) and not history.meta.traits.from_programs:  # a test's topic is read whole or not at all
         queues = [_Queue(history, windows, drain, logs, number) for number in np.flatnonzero(~logs.alias).tolist()]
         queues = [queue for queue in queues if len(queue.values)]
     result = Retention(

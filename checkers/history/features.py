@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from checkers.drain_rules import DrainRule
 from checkers.history.event import FORMAT_WITH_FEATURES, NEMESIS
+from checkers.history.older_workloads import traits_by_name
 
 FAULT: Final = "(fault)"
 """In place of an event's name, this stands for every event of the nemesis."""
@@ -57,6 +58,12 @@ def has_effect(effect: str) -> Condition:
 
 def _reports_late_beginning(drain_step: Mapping[str, Any]) -> bool:
     return value_at(drain_step, "rule") == DrainRule.RETAINED and value_at(drain_step, "ok") is False
+
+
+def _has_new_traits(meta: Mapping[str, Any]) -> bool:
+    """Return whether a reader that knows a workload only by its name would infer other traits than the recorded."""
+    recorded = value_at(meta, "traits")
+    return recorded is not None and recorded != traits_by_name(str(value_at(meta, "workload"))).to_json()
 
 
 _PROGRAM_OBSERVATIONS: Final = (
@@ -106,6 +113,8 @@ FEATURES: Final = (
     Feature(name="extents", events=("extent",)),
     # A run whose stores did not age as planned is not valid.
     Feature(name="incomplete-aging", events=("aging",), when=lambda event: bool(value_at(event, "lacking"))),
+    # The workload's traits decide which checks apply, and do not follow from its name.
+    Feature(name="workload-traits", events=("meta",), when=_has_new_traits),
 )
 
 

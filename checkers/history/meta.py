@@ -11,8 +11,10 @@ from checkers.claims import Abilities, Claims, with_typed_remedies
 from checkers.history.event import FORMAT_VERSION, FORMAT_WITH_FEATURES
 from checkers.history.features import unknown_features
 from checkers.history.older_claims import Declared, Described, as_declared, translated
+from checkers.history.older_workloads import traits_by_name
 from checkers.text.escaping import clipped, visible_line
 from checkers.words import Words
+from checkers.workload_traits import Traits
 
 
 class GroupMeta(msgspec.Struct, frozen=True):
@@ -262,6 +264,13 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
 
     features: list[str] = msgspec.field(default_factory=list)
     """What a reader must know to judge the history. Format 1 lists none, and is judged by all that it contains."""
+    recorded_traits: Traits | None = msgspec.field(default=None, name="traits")
+    """None in older recordings; use `traits`."""
+
+    @cached_property
+    def traits(self) -> Traits:
+        """Return how the workload differs from plain sends."""
+        return traits_by_name(self.workload) if self.recorded_traits is None else self.recorded_traits
 
     @cached_property
     def abilities(self) -> Abilities:
@@ -286,13 +295,13 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     @property
     def brokers_store_copies(self) -> bool:
         """Whether brokers put a message into its queue some time after its send, and at least once."""
-        is_checked_back = self.workload == "transactions" and self.claims.transactions == "checked-back"
-        return is_checked_back or self.workload == "timers"
+        is_checked_back = self.traits.in_transactions and self.claims.transactions == "checked-back"
+        return is_checked_back or self.traits.is_delayed
 
     @property
     def has_transactions(self) -> bool:
         """Whether the load sends its messages in transactions."""
-        return self.workload in ("transactions", "pipeline")
+        return self.traits.in_transactions
 
     def entry_nodes(self) -> list[str]:
         """Return the nodes from which clients learn who leads: the name servers, or all nodes of a system without."""

@@ -12,7 +12,6 @@ from typing import Any, Final
 from markupsafe import Markup, escape
 
 from checkers.history.columns import History
-from checkers.history.meta import APPLICATION
 from checkers.node_logs.reading import Start as Start
 from checkers.safe_files import read_regular
 from checkers.text.escaping import clipped, visible
@@ -108,7 +107,7 @@ def describe_run(history: History, folder: Path | None) -> RunDescription:
         prefix + key: value for name, prefix in SETTINGS.items() for key, value in _text_values(plan.get(name)).items()
     }
     names = (str(plan.get("name") or ""), history.meta.run)  # a test of a user's program has no plan of its own
-    name = next(filter(None, reversed(names) if history.meta.workload == APPLICATION else names), "")
+    name = next(filter(None, reversed(names) if history.meta.traits.from_programs else names), "")
     return RunDescription(
         name=name or "a history",
         text=str(plan.get("text", "")),

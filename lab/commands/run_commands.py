@@ -16,6 +16,7 @@ from lab.commands.pipeline_commands import simulated_option, times_option
 from lab.commands.preparation import downloads_allowed, prepared_by
 from lab.errors import ExitCode, PlanError
 from lab.plans.system_names import names_text
+from lab.workload_catalogue.lookup import workload_names
 
 
 def _fetch(
@@ -58,7 +59,7 @@ def _fetch(
 @click.option("--client-version", metavar="VERSION|DIR", help="Release of client java (5.3.3 by default).")
 @click.option("--route-poll", metavar="TIME", help="How often clients ask for routes (30s by default).")
 @click.option("--latency", metavar="TIME", help="Round-trip time between the plan's zones.")
-@click.option("--workload", help="What clients do: queue, log, transactions, pipeline, timers or ordered.")
+@click.option("--workload", help=f"What clients do: {workload_names()}.")
 @click.option("--nemesis", multiple=True, metavar="FAULT[:TARGET]", help="Draw faults from these; may be repeated.")
 @click.option("--rate", type=int, metavar="N", help="Sends a second.")
 @click.option("--clients", type=int, metavar="N", help="Sending clients.")

@@ -14,10 +14,9 @@ from lab.plans.duration import NS_PER_S
 from lab.plans.plan import Plan
 from lab.plans.topology import Queue
 from lab.recording.randomness import random_stream
+from lab.workload_catalogue.declaration import NO_OPTIONS, SendOptions
 
 JITTER: Final = 0.2  # part of the interval, so that threads do not send in step
-APPEND_SHARE: Final = 0.7  # workload log: the other operations are reads, and one in ten asks for the end offset
-END_SHARE: Final = 0.1
 OPEN_END_NS: Final = 1800 * NS_PER_S
 """So long the schedule goes on after the time limit if faults wait for each other. `lab.run.overtime` stops it."""
 
@@ -31,25 +30,27 @@ class Op:
     queue: Queue
     counter: int
     position: float = 0.0
+    options: SendOptions = NO_OPTIONS
 
 
 def send_schedule(plan: Plan, seed: int, thread: Thread, overtime_ns: int = 0) -> Iterator[Op]:
     """Yield the sends of one thread: its part of the plan's rate, over all queues in random turns."""
     rng = random_stream(seed, "send", thread.number)
+    send_options = plan.load.declared.send_options
     remaining: list[Queue] = []
     for counter, at_ns in enumerate(_times(plan, thread, rng, overtime_ns)):
         if not remaining:
             remaining = rng.sample(thread.queues, len(thread.queues))
-        yield Op(at_ns, "send", remaining.pop(), counter)
+        yield Op(at_ns, "send", remaining.pop(), counter, options=send_options(thread.number, counter))
 
 
 def log_schedule(plan: Plan, seed: int, thread: Thread, overtime_ns: int = 0) -> Iterator[Op]:
     """Yield appends, reads from an offset, and requests for the end offset."""
     rng = random_stream(seed, "log", thread.number)
+    next_operation = plan.load.declared.next_operation
+    assert next_operation is not None, "only such a workload has threads of this kind"
     for counter, at_ns in enumerate(_times(plan, thread, rng, overtime_ns)):
-        draw = rng.random()
-        f = "append" if draw < APPEND_SHARE else "end" if draw >= 1 - END_SHARE else "read"
-        yield Op(at_ns, f, rng.choice(thread.queues), counter, rng.random())
+        yield Op(at_ns, next_operation(rng), rng.choice(thread.queues), counter, rng.random())
 
 
 def due_ns(plan: Plan, thread: int, counter: int) -> int:

@@ -63,10 +63,10 @@ def threads_of(plan: Plan, topology: Topology) -> Threads:
     def add(kind: Kind, index: int, queues: tuple[Queue, ...]) -> None:
         threads.append(Thread(len(threads), kind, topology.clients[index % len(topology.clients)], queues))
 
-    kind = Kind.LOG if load.workload == "log" else Kind.SEND
+    kind = Kind.SEND if load.declared.next_operation is None else Kind.LOG
     for index in range(load.clients):
         add(kind, index, topology.queues)
-    if load.workload != "log":
+    if load.consumes:
         for index in range(load.consumers):
             if load.consume == "push":
                 add(Kind.PUSH, index, topology.queues)

@@ -6,7 +6,8 @@ from typing import Final
 
 from checkers.check_names import code_of, name_of
 from lab.plans.mistakes import Mistake, Place
-from lab.plans.plan import GRPC, TIMERS, TRANSACTIONS, Plan
+from lab.plans.plan import GRPC, Plan
+from lab.workload_catalogue.lookup import workload_names
 
 CHECK_OF_BOUND: Final[Mapping[str, str]] = {
     "rto_s": "recovery-time",
@@ -34,7 +35,7 @@ NO_MONITORING: Final = "no monitoring watches the run; set monitor.command, or -
 def waived_by_load(plan: Plan) -> dict[str, str]:
     """Return the checks that cannot judge the plan's kind of load, each with the reason."""
     through_proxies = THROUGH_PROXIES if plan.load.client == GRPC else {}
-    is_stored_later = plan.load.workload in (TRANSACTIONS, TIMERS) and plan.load.pops
+    is_stored_later = (plan.load.traits.in_transactions or plan.load.traits.is_delayed) and plan.load.pops
     return through_proxies | (STORED_LATER if is_stored_later else {})
 
 
@@ -66,12 +67,12 @@ def _why_unmeasured(plan: Plan, bound: str) -> str:
     """Return why the plan's load or monitoring gives no figure for a bound; empty if it gives one."""
     if bound == "detect_s" and not plan.monitor.watches:
         return NO_MONITORING
-    if bound == "consumer_rto_s" and plan.load.workload != "log" and not plan.load.consumers:
+    if bound == "consumer_rto_s" and not plan.load.traits.senders_read and not plan.load.consumes:
         return "the load has no consumers"
-    if CHECK_OF_BOUND.get(bound) == "delivery" and (plan.load.workload == "log" or not plan.load.consumers):
+    if CHECK_OF_BOUND.get(bound) == "delivery" and not plan.load.consumes:
         return "the load has no consumer group"
-    if bound == "timer_lateness_s" and plan.load.workload != TIMERS:
-        return f"only the workload {TIMERS} has timer messages"
+    if bound == "timer_lateness_s" and not plan.load.traits.is_delayed:
+        return f"only the workload {workload_names(lambda workload: workload.traits.is_delayed)} has timer messages"
     return ""
 
 

@@ -3,27 +3,42 @@
 from collections.abc import Iterator
 from typing import Final
 
-from lab.plans.mistakes import Mistake, Place
-from lab.plans.plan import PIPELINE, TRANSACTIONAL, TRANSACTIONS, Plan
+from lab.plans.mistakes import Mistake
+from lab.plans.plan import Plan
+from lab.plans.workload_needs import WORKLOAD
+from lab.workload_catalogue.declaration import Workload
+from lab.workload_catalogue.lookup import workload_names
 from lab.workloads.flaws import ClientFlaw
 
-WORKLOAD: Final[Place] = ("load", "workload")
-WORKLOADS_OF_FLAW: Final = {
-    ClientFlaw.ABORT_FOR_COMMIT: TRANSACTIONAL,
-    ClientFlaw.COMMIT_FOR_ABORT: (TRANSACTIONS,),
-    ClientFlaw.COMMIT_HALF: TRANSACTIONAL,
-    ClientFlaw.FORGET_PROGRESS: (PIPELINE,),
-    ClientFlaw.SKIP_INPUT: (PIPELINE,),
+
+def _has_transactions(workload: Workload) -> bool:
+    return workload.traits.in_transactions
+
+
+def _has_inputs(workload: Workload) -> bool:
+    return workload.traits.processes_inputs
+
+
+def _has_rollbacks(workload: Workload) -> bool:
+    return _has_transactions(workload) and not _has_inputs(workload)
+
+
+_IS_AFFECTED_BY: Final = {
+    ClientFlaw.ABORT_FOR_COMMIT: _has_transactions,
+    ClientFlaw.COMMIT_FOR_ABORT: _has_rollbacks,
+    ClientFlaw.COMMIT_HALF: _has_transactions,
+    ClientFlaw.FORGET_PROGRESS: _has_inputs,
+    ClientFlaw.SKIP_INPUT: _has_inputs,
 }
 
 
 def transaction_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each key that has no effect with the plan's workload."""
     load = plan.load
-    for flaw, workloads in WORKLOADS_OF_FLAW.items():
-        if flaw in plan.client_flaws and (load.pops or load.workload not in workloads):
-            words = f"client flaw {flaw} affects workload {' or '.join(workloads)} of a system file only"
+    for flaw, is_affected in _IS_AFFECTED_BY.items():
+        if flaw in plan.client_flaws and (load.pops or not is_affected(load.declared)):
+            words = f"client flaw {flaw} affects workload {workload_names(is_affected)} of a system file only"
             yield Mistake(words, ("client_flaws",), (WORKLOAD,))
-    if load.transaction_time.ns and load.workload not in TRANSACTIONAL:
-        words = f"load.transaction_time affects workload {' or '.join(TRANSACTIONAL)} only"
+    if load.transaction_time.ns and not load.traits.in_transactions:
+        words = f"load.transaction_time affects workload {workload_names(_has_transactions)} only"
         yield Mistake(words, ("load", "transaction_time"), (WORKLOAD,))

@@ -76,7 +76,7 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
             failover_s = max(claims.election_s, claims.recovery_s) + plan.load.route_poll.s + 2 * SERVING.s
     except (SetupError, NotSurveyedError):  # the check of the whole plan reports it, or surveys the compose file
         failover_s = FAILOVER_S
-    if given.get("load", {}).get("consumers") == 0 or plan.load.workload != "queue":
+    if given.get("load", {}).get("consumers") == 0 or not plan.load.declared.is_plain:
         load = {key: value for key, value in load.items() if key not in ("consumers", "handling", "consumer_lag")}
     elif from_start:
         calm = apply_options(calm, RunOptions(settings=tuple(f"{key}={value}" for key, value in from_start.items())))

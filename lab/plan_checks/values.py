@@ -125,16 +125,18 @@ def contradictory_clients(plan: Plan) -> Iterator[Mistake]:
             ("client_flaws",),
             (("load", "consume"), ("load", "workload"), ("load", "consumers")),
         )
-    pulls = load.workload == "queue" and load.consumers and not load.pushes and not load.pops
+    pulls = load.consumes and not load.pushes and not load.pops
     for flaw in (ClientFlaw.COMMIT_BEFORE_HANDLING, ClientFlaw.COMMIT_AT_END):
         if flaw in plan.client_flaws and not pulls:
             yield Mistake(f"client flaw {flaw} affects RocketMQ's pull consumers only", ("client_flaws",))
     yield from transaction_mistakes(plan)
     client, handling = ("load", "client"), ("load", "handling")
-    if load.handling is not None and load.workload == "log":
-        yield Mistake("load.handling is for consumers, and workload log has none", handling, (("load", "workload"),))
+    if load.handling is not None and not load.declared.has_consumers:
+        yield Mistake(
+            f"load.handling is for consumers, and workload {load.workload} has none", handling, (("load", "workload"),)
+        )
     if load.consumer_lag is not None and not (pulls and load.handling is not None):
-        mistake = "load.consumer_lag needs load.handling, and consumers that pull from the workload queue"
+        mistake = "load.consumer_lag needs load.handling, and consumers that pull"
         yield Mistake(mistake, ("load", "consumer_lag"), (handling, ("load", "consume")))
     if load.handling_s and load.pushes and load.client == "java":
         mistake = 'load.handling has no effect on the push consumers of client java: set load.consume = "pull"'
@@ -145,9 +147,9 @@ def contradictory_clients(plan: Plan) -> Iterator[Mistake]:
             ("load", "client_version"),
             (client,),
         )
-    if load.client == "java" and load.workload == "log" and load.retries:
+    if load.client == "java" and load.traits.senders_read and load.retries:
         yield Mistake(
-            "client java chooses another queue when it retries, and workload log asks for single queues: "
+            f"client java chooses another queue when it retries, and workload {load.workload} asks for single queues: "
             "set load.retries = 0",
             ("load", "retries"),
             (client, ("load", "workload")),

@@ -13,6 +13,7 @@ from typing import Annotated, Any
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
+from checkers.workload_traits import Traits
 from lab.plans.aging_table import Aging
 from lab.plans.drain_table import Drain as Drain
 from lab.plans.duration import Duration
@@ -32,6 +33,8 @@ from lab.plans.sites_table import Sites as Sites
 from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
 from lab.plans.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
 from lab.plans.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
+from lab.workload_catalogue.declaration import Workload
+from lab.workload_catalogue.lookup import DEFAULT_WORKLOAD, WORKLOADS, workload_named
 
 PLAN_NAME = re.compile(r"[^\W_][\w.-]{0,99}")  # it becomes the name of a folder
 MIN_TIME_LIMIT = Duration.seconds(10)
@@ -54,17 +57,8 @@ SYSTEM_FILE_DEFAULTS: dict[str, dict[str, Any]] = {
 }
 """The defaults for a system with a system file. An empty mode is the first one that it declares."""
 CONTROLLERS = 3  # unless the plan sets a number; the default of replicas, too
-TRANSACTIONS = "transactions"
-TIMERS = "timers"
-ORDERED = "ordered"
-PIPELINE = "pipeline"
-TRANSACTIONAL = (TRANSACTIONS, PIPELINE)
-WORKLOADS = ("queue", "log", TRANSACTIONS, TIMERS, ORDERED, PIPELINE)
 GRPC = "grpc"
-GRPC_WORKLOADS = {"queue": "NORMAL", TRANSACTIONS: "TRANSACTION", TIMERS: "DELAY", ORDERED: "FIFO"}
-"""The workloads of the gRPC client, each with the type of its topic."""
 INVISIBLE_S = 10  # of the messages that gRPC consumers receive; proxies accept no shorter time
-DELAY_S = 5  # of the messages of workload timers
 NOISE = "noise"
 BODIES = ("padded", NOISE)
 POP = "pop"
@@ -330,16 +324,9 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The clients and their operations. Sends begin at their planned times, and do not wait for earlier answers."""
 
-    workload: Annotated[
-        str,
-        key_doc(
-            "what clients do: queue (send and consume) or log (append, read, ask for ends); with client grpc also "
-            "transactions, timers or ordered, and the first two with consume pop; with a system file that has them "
-            "transactions, or pipeline (read, process and write in transactions)",
-            "log",
-            words=WORKLOADS,
-        ),
-    ] = "queue"
+    workload: Annotated[str, key_doc("[what the clients do](workloads.md)", "log", words=tuple(WORKLOADS))] = (
+        DEFAULT_WORKLOAD
+    )
     rate: Annotated[int, Meta(ge=1, le=100_000), key_doc("operations a second, of all clients together", 500)] = 200
     clients: Annotated[int, Meta(ge=1, le=256), key_doc("clients that send (workload log: all clients)", 8)] = 20
     consumers: Annotated[int, Meta(ge=0, le=64), key_doc("clients that consume (not in workload log)", 4)] = 2
@@ -465,9 +452,19 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     )
 
     @property
+    def declared(self) -> Workload:
+        """The declaration of the workload."""
+        return workload_named(self.workload)
+
+    @property
+    def traits(self) -> Traits:
+        """How the workload differs from plain sends."""
+        return self.declared.traits
+
+    @property
     def consumes(self) -> bool:
         """Whether the plan has a consumer group."""
-        return self.workload != "log" and self.consumers > 0
+        return self.declared.has_consumers and self.consumers > 0
 
     @property
     def handling_s(self) -> float:
@@ -492,7 +489,7 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     @property
     def pushes(self) -> bool:
         """Whether the plan has push consumers."""
-        return self.workload == "queue" and self.consumers > 0 and self.consume == "push"
+        return self.consumes and not self.pops and self.consume == "push"
 
 
 class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

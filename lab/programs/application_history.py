@@ -15,6 +15,7 @@ from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING
 from checkers.programs.observations import EVENTS, MissingKeys, Observation
 from checkers.programs.recording import event_value
 from checkers.programs.result import ProgramFinding
+from checkers.workload_traits import Traits
 from lab.recording.event import LAB, Event, event
 from lab.systems.interface.programs import ProgramGuide
 
@@ -97,6 +98,7 @@ def application_meta(
         **cluster_meta,
         "run": name,
         "workload": APPLICATION,
+        "traits": Traits(from_programs=True).to_json(),
         "client": ", ".join(programs),
         "programs": list(programs),
         "topics": {},

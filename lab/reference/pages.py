@@ -17,6 +17,7 @@ from lab.reference import (
     plan_keys,
     system_files,
     verdicts,
+    workloads,
 )
 from lab.reference.table import Section, Table
 
@@ -24,6 +25,7 @@ FOLDER: Final = Path(__file__).resolve().parents[2] / "docs" / "reference"
 MARK: Final = "<!-- Written by `make reference` from the code. Do not edit. -->"
 PAGES: Final[Mapping[str, tuple[str, Callable[[], Iterable[Table | Section]]]]] = {
     "plan-keys.md": ("Keys of a plan", plan_keys.tables),
+    "workloads.md": ("Workloads", workloads.tables),
     "faults.md": ("Faults", faults.tables),
     "checks.md": ("Checks and findings", checks.tables),
     "verdicts.md": ("Rules and keys of a verdict", verdicts.tables),

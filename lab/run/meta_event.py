@@ -10,6 +10,7 @@ from lab.generator.faults import fault_schedule
 from lab.generator.threads import Kind, threads_of
 from lab.plan_checks.demands import waived_by_load
 from lab.plan_checks.simulation import NOT_JUDGED
+from lab.plans.duration import NS_PER_S
 from lab.plans.plan import FAST_HEAL, Plan
 from lab.plans.topology import NAMESRV, site_latencies
 from lab.recording.event import FORMAT
@@ -23,6 +24,7 @@ LINUX_TCP: Final = "Downtimes include the back-off of Linux's own TCP, which may
 def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[str, Any]:
     """Return the value of the meta event for a cluster that has started. The plan's gates overrule the system's."""
     plan, topology, declaration = cluster.plan, cluster.topology, cluster.system.declaration
+    workload = plan.load.declared
     replicas = {group.name: cluster.roles.replicas(group) for group in topology.groups}
     fields = cluster.system.description(replicas)
     gates = {key: (int(value) if value >= 1 or value == 0 else value) for key, value in plan.judge.gates.items()}
@@ -42,6 +44,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         "format": FORMAT,
         "run": run,
         "workload": plan.load.workload,
+        "traits": workload.traits.to_json(),
         "system": declaration.name,
         "claims": claims.to_json(),
         "words": dataclasses.asdict(declaration.words),
@@ -60,6 +63,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         **({"zones": zones} if zones else {}),
         "operation_timeout_ns": plan.load.operation_timeout.ns,
         **({} if plan.load.handling is None else {"handling_ns": max(plan.load.handling.ns, plan.load.lag_ns)}),
+        **({"delay_ns": workload.longest_delay_s * NS_PER_S} if workload.longest_delay_s else {}),
         "rate": float(plan.load.rate),
         "time_limit_ns": plan.time_limit.ns,
         "bounds": bounds(plan),
@@ -68,8 +72,8 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         **({"skip_missed": True} if plan.nemesis.skip_missed and has_faults else {}),
         "flaws": [*plan.flaws, *plan.lever_flaws, *plan.client_flaws],
         **fields,
-        "gates": fields["gates"] | gates,
-        "required": [*plan.judge.add, *fields.get("required", ())],
+        "gates": {**fields["gates"], **workload.gates, **gates},
+        "required": [*plan.judge.add, *workload.checks, *fields.get("required", ())],
         "not_applicable": waived_by_load(plan)
         | fields["not_applicable"]
         | (dict(NOT_JUDGED) if plan.simulated else {}),

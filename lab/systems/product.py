@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from lab.systems.interface.modes import Mode, ModeChoice, mode_chosen_by, mode_named
 from lab.systems.interface.refusals import RefusalLines
+from lab.workload_catalogue.declaration import ClientNeed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -200,6 +201,10 @@ class PlanChecking(Protocol):
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
         """Yield the mistakes that show without a server and without executing a system file."""
+
+    def unmet_needs(self, plan: Plan) -> dict[ClientNeed, str]:
+        """Return what the plan's clients cannot do for a workload, each with the reason as a clause. This may execute a
+        system file, so `installed_review` reports it at the latest."""
 
     def refuse_fault(self, spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> None:
         """Raise PlanError for a fault that the plan alone rules out. ``fault_words`` are the words of its text."""

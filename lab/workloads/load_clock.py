@@ -2,11 +2,9 @@
 loop)."""
 
 import asyncio
-from collections.abc import Callable, Iterator
-from itertools import dropwhile
+from collections.abc import Callable
 from typing import Final
 
-from lab.generator.operations import Op
 from lab.infrastructure import MACHINE_CLOCK, Clock
 
 CATCH_UP_NS: Final = (
@@ -82,10 +80,6 @@ class LoadClock:
     async def rest(self, seconds: float) -> bool:
         """Pause; return False if the load is stopped meanwhile."""
         return await self.until(self.now() + int(seconds * 1e9))
-
-    def remaining(self, schedule: Iterator[Op]) -> Iterator[Op]:
-        """Return the part of a schedule that belongs to this worker."""
-        return dropwhile(lambda op: op.at_ns < self.joined_ns, schedule)
 
     def too_late(self, at_ns: int) -> bool:
         """Return whether an operation scheduled for this time is too late to be started."""

@@ -6,6 +6,7 @@ from lab.generator.operations import Op
 from lab.plans.topology import Queue
 from lab.workloads.client_process import ClientProcess
 from lab.workloads.load_clock import LoadClock
+from lab.workloads.pacing import due_operations
 from lab.workloads.reading import read_one, recorded
 from lab.workloads.sending import send_one
 from lab.workloads.values import value_of
@@ -14,14 +15,7 @@ from lab.workloads.values import value_of
 async def log_loop(process: ClientProcess, load_clock: LoadClock, schedule: Iterator[Op], intended_zero: int) -> None:
     """Carry out the operations of the schedule until it ends or the load is stopped."""
     ends: dict[Queue, int] = {}
-    for op in load_clock.remaining(schedule):
-        if load_clock.too_late(op.at_ns):
-            process.context.tally.skipped += 1
-            continue
-        if not await load_clock.until(op.at_ns):
-            return
-        if load_clock.is_idle:
-            continue
+    async for op in due_operations(load_clock, schedule, process.context.tally):
         if op.f == "append":
             value = value_of(process.context.run, process.thread, op.counter)
             completion = await send_one(process, "append", op.queue, value, intended=intended_zero + op.at_ns)

@@ -11,6 +11,7 @@ from lab.recording.event import fault_text
 from lab.workloads.client_process import ClientProcess, WorkerContext
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import Completion, broken
+from lab.workloads.pacing import due_operations
 from lab.workloads.values import body_of, value_of
 
 IDLE_POLL_S: Final = 0.1
@@ -19,14 +20,7 @@ IDLE_POLL_S: Final = 0.1
 async def send_loop(process: ClientProcess, load_clock: LoadClock, schedule: Iterator[Op], intended_zero: int) -> None:
     """Send the messages of the schedule until it ends or the load is stopped. ``intended_zero`` is the beginning of the
     load, in the run's time."""
-    for op in load_clock.remaining(schedule):
-        if load_clock.too_late(op.at_ns):
-            process.context.tally.skipped += 1
-            continue
-        if not await load_clock.until(op.at_ns):
-            return
-        if load_clock.is_idle:
-            continue
+    async for op in due_operations(load_clock, schedule, process.context.tally):
         value = value_of(process.context.run, process.thread, op.counter)
         await send_one(process, op.f, await process.routed_queue(op.queue), value, intended=intended_zero + op.at_ns)
 

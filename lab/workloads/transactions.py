@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol
 
 from lab.generator.operations import Op
-from lab.plans.plan import NOISE, PIPELINE, Plan
+from lab.plans.plan import NOISE, Plan
 from lab.plans.topology import Queue
 from lab.recording.event import LAB, fault_text
 from lab.recording.randomness import random_stream
@@ -21,6 +21,7 @@ from lab.workloads.client_process import ClientProcess
 from lab.workloads.flaws import FLAWED_EVERY, ClientFlaw
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import TIMEOUT, Completion
+from lab.workloads.pacing import due_operations
 from lab.workloads.sending import count_send
 from lab.workloads.values import body_of, value_of
 
@@ -141,14 +142,7 @@ class TransactionLoop:
             self._transactor.drop()
 
     async def _work(self, clock: LoadClock, schedule: Iterator[Op], zero_ns: int) -> None:
-        for op in clock.remaining(schedule):
-            if clock.too_late(op.at_ns):
-                self._context.tally.skipped += len(self._processes)
-                continue
-            if not await clock.until(op.at_ns):
-                return
-            if clock.is_idle:
-                continue
+        async for op in due_operations(clock, schedule, self._context.tally, len(self._processes)):
             try:
                 inputs = await self._prepared()
             except TimeoutError:
@@ -180,7 +174,7 @@ class TransactionLoop:
 
     async def _prepare(self) -> list[int] | None:
         await self._transactor.open()
-        return await self._inputs() if self._load.workload == PIPELINE else None
+        return await self._inputs() if self._load.traits.processes_inputs else None
 
     def _refuse(self, op: Op, zero_ns: int, error: Mapping[str, str]) -> None:
         """Record the messages of a transaction that could not begin as failed sends."""

@@ -88,7 +88,7 @@ def check_received(facts: Facts) -> Record:
     _report_missing(facts, consumption, findings)
     _report_lateness(facts, consumption, findings)
     _report_overlaps(facts, consumption, is_calm, findings)
-    if facts.history.meta.workload == "ordered":
+    if facts.history.meta.traits.is_ordered:
         _report_overtaking(facts, consumption, is_calm, findings)
     for text, count in consumption.failures.most_common(3):
         findings.found(Anomaly("ack-failed", Severity.NOTE, f"ack() failed {count} times: {text}"))

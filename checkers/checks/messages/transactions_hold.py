@@ -100,7 +100,7 @@ def _judge_whole_transactions(facts: Facts, findings: Findings) -> None:
     )
     if not whole:
         findings.doubt("no transaction of several messages was committed, so the run shows nothing of atomicity")
-    if history.meta.workload == "pipeline":
+    if history.meta.traits.processes_inputs:
         _judge_pipeline(facts, findings, transactions)
 
 

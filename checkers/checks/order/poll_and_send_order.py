@@ -245,7 +245,9 @@ def report_send_order(facts: Facts, findings: Findings) -> None:
     inside a batch. A message of a transaction or a timer gets its place only when it is committed or due."""
     history, logs = facts.history, facts.logs
     sends = history.sends
-    if not len(sends) or history.meta.workload in ("transactions", "timers"):
+    traits = history.meta.traits
+    is_placed_later = traits.is_delayed or (traits.in_transactions and not traits.processes_inputs)
+    if not len(sends) or is_placed_later:
         return
     # A send with an unknown outcome has an offset if somebody read its message; the first offset counts.
     rank_of = np.full(len(history.values), -1, dtype=np.int64)

@@ -14,7 +14,7 @@ import msgspec
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.facts.facts import Facts
-from checkers.history.meta import APPLICATION, PROGRAM_FINDING, PROGRAM_HANDLING
+from checkers.history.meta import PROGRAM_FINDING, PROGRAM_HANDLING
 from checkers.programs.judge import judge_programs
 from checkers.programs.keys import keys_text
 from checkers.programs.observations import EVENTS
@@ -59,7 +59,7 @@ def check_programs(facts: Facts) -> Record:
     if result.shared_topic:
         findings.doubt(result.shared_topic)
     counted = [flow for flow in result.flows if flow.acknowledged is not None]
-    is_beside_load = facts.history.meta.workload != APPLICATION
+    is_beside_load = not facts.history.meta.traits.from_programs
     if counted and is_beside_load:
         _add_losses(findings, counted)
     if consumed := [flow for flow in counted if flow.has_consumers]:
@@ -74,7 +74,7 @@ def _result_of(facts: Facts) -> ProgramsResult:
     recording = Recording(parse_observation(event.f, event.time, event.value) for event in events)
     meta = history.meta
     result = judge_programs(recording, meta.gates.get("faults_with_risk", 1))
-    if meta.workload == APPLICATION:
+    if meta.traits.from_programs:
         return result
     shared = shared_topic_text(
         recording,

@@ -25,7 +25,7 @@ from checkers.facts.serving_conditions import exits, merge_spans, restarts
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
 from checkers.history.columns import DRAIN, FAIL, INFO, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
 from checkers.history.event import SEND_OK, WEAK_STATUSES
-from checkers.history.meta import APPLICATION, GATE_NAMES
+from checkers.history.meta import GATE_NAMES
 from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -215,7 +215,7 @@ def _activity(facts: Facts, findings: Findings) -> None:
     )  # fmt: skip
     group_of = send_groups(facts)
     # A program's output does not say which group stored a message.
-    groups = () if history.meta.workload == APPLICATION else sorted(history.meta.groups)
+    groups = () if history.meta.traits.from_programs else sorted(history.meta.groups)
     for number, name in enumerate(groups):
         mine = int(np.count_nonzero(good & (group_of == number)))
         gate(

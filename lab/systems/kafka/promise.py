@@ -16,7 +16,6 @@ from lab.systems.kafka.settings import (
     PORTS,
     REPLICAS,
     TRANSACTION_VERSION,
-    TRANSACTIONAL_WORKLOADS,
     UNCLEAN,
     caps_min_in_sync,
     has_eligible_replicas,
@@ -27,6 +26,7 @@ from lab.systems.kafka.settings import (
 )
 from lab.systems.kafka.voters import election_ms, fencing_ms, voters_of
 from lab.systems.system_files.api import REPLICA, Promise, Remedy, Settings
+from lab.workload_catalogue.lookup import workload_named
 
 NEW_CONTROLLER_S = 15.0
 """For a broker to become the controller, read all metadata from ZooKeeper, and appoint the leaders."""
@@ -171,7 +171,7 @@ def _longest_takeover_s(values: Resolved) -> float:
 
 def is_transactional(settings: Settings) -> bool:
     """Return whether the load sends in transactions, which need idempotence."""
-    return settings.workload in TRANSACTIONAL_WORKLOADS
+    return workload_named(settings.workload).traits.in_transactions
 
 
 def to_be_atomic(settings: Settings) -> Remedy:

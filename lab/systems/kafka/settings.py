@@ -6,6 +6,7 @@ from typing import Any, Final
 from lab.settings.declared import ByVersion, Computed, Declarations, Deviation, Scope, Setting
 from lab.settings.resolved import Resolved
 from lab.systems.kafka.client_keys import ALIASES, SIDES, keys_of_sides, usual_key
+from lab.workload_catalogue.lookup import workload_named
 
 DEFAULT_VERSION: Final = (4, 1, 0)
 BROKER, CONTROLLER = "broker", "controller"
@@ -15,7 +16,6 @@ PORTS: Final = {BROKER: 9092, CONTROLLER: 9093}
 CONTROLLERS_ON_LOOPBACK: Final = "controllers-on-loopback"
 """In cluster.node_values: a broker with the number 1 looks for the controllers on its own loopback."""
 JAVA: Final = "java"
-TRANSACTIONAL_WORKLOADS: Final = ("transactions", "pipeline")
 
 FACTOR: Final = "default.replication.factor"
 REPLICAS: Final = "topic.replicas"  # the lab's name for a topic's replication factor, which Kafka has no setting for
@@ -231,7 +231,8 @@ def _default_idempotence(values: Resolved) -> str:
 
 
 def _idempotence_of_transactions(values: Resolved) -> str | None:
-    return "true" if values.context.workload in TRANSACTIONAL_WORKLOADS and not is_java(values) else None
+    has_transactions = workload_named(values.context.workload).traits.in_transactions
+    return "true" if has_transactions and not is_java(values) else None
 
 
 def _no_retries(values: Resolved) -> str | None:

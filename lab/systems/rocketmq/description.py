@@ -68,7 +68,7 @@ def description(plan: Plan, topology: Topology, nodes: SystemUnderTest) -> dict[
         "client": render_client(plan),
         "groups": {group.name: group_value(plan, group) for group in topology.groups},
         "topics": {load.topic: {group.name: load.queues for group in topology.groups}},
-        "consumer_groups": [load.group] if load.workload == "queue" and load.consumers else [],
+        "consumer_groups": [load.group] if load.consumes else [],
         "gates": {},
         "required": [],
         "not_applicable": dict(nodes.not_applicable),

@@ -3,8 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from lab.plans.duration import NS_PER_S
-from lab.plans.plan import DELAY_S, GRPC, TIMERS, TRANSACTIONS, Plan
+from lab.plans.plan import GRPC, Plan
 
 
 def with_grpc_load(meta: Mapping[str, Any], plan: Plan) -> dict[str, Any]:
@@ -14,8 +13,7 @@ def with_grpc_load(meta: Mapping[str, Any], plan: Plan) -> dict[str, Any]:
     offset, and of their gate.
     """
     load = plan.load
-    required = ["transactions-hold"] if load.workload == TRANSACTIONS else []
-    required += ["received-until-acknowledged"] if load.consumers else []
+    required = ["received-until-acknowledged"] if load.consumers else []
     official = f"RocketMQ's Python client {plan.versions.get('grpc-client', '')}, over gRPC"
     return {
         **meta,
@@ -24,5 +22,4 @@ def with_grpc_load(meta: Mapping[str, Any], plan: Plan) -> dict[str, Any]:
         "gates": {**meta["gates"], "deliveries": 0},
         "required": [*meta["required"], *required],
         "invisible_ns": load.invisible_for.ns,
-        "delay_ns": DELAY_S * NS_PER_S if load.workload == TIMERS else 0,
     }

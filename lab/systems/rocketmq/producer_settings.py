@@ -40,7 +40,7 @@ def producer_settings(plan: Plan) -> ProducerSettings:
 
 def can_choose_queues(plan: Plan) -> bool:
     """Return whether the plan's workload can leave the choice of the queue to a producer with these settings."""
-    return plan.load.workload == "queue" and not plan.load.pops
+    return plan.load.declared.is_plain and not plan.load.pops
 
 
 def can_limit_attempts(plan: Plan) -> bool:

@@ -12,6 +12,7 @@ from lab.systems.interface.modes import Mode, mode_chosen_by
 from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 from lab.systems.rocketmq.modes import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR
 from lab.systems.rocketmq.modes import MASTER_SLAVE_KEYS as MASTER_SLAVE_KEYS
+from lab.workload_catalogue.declaration import ClientNeed
 from nemesis.effects import Need
 
 if TYPE_CHECKING:
@@ -81,6 +82,11 @@ class RocketMQProduct(Product):
 
         for check in CHECKS.values():
             yield from check(plan)
+
+    def unmet_needs(self, plan: Plan) -> dict[ClientNeed, str]:
+        from lab.systems.rocketmq.plan_checks.client_needs import unmet_needs
+
+        return unmet_needs(plan)
 
     def refuse_fault(self, spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> None:
         from lab.systems.rocketmq.plan_checks.faults import refuse_fault

@@ -19,7 +19,7 @@ from lab.generator.fault_combinations import (
     combined_faults,
 )
 from lab.generator.tolerated_faults import Reach
-from lab.plans.plan import DLEDGER, MASTER_SLAVE, POP, SAME, SWITCH, TIMERS, TRANSACTIONS, Judge, Nemesis, Plan
+from lab.plans.plan import DLEDGER, MASTER_SLAVE, POP, SAME, SWITCH, Judge, Nemesis, Plan
 from lab.recording.randomness import random_stream
 from lab.systems import envelope_of
 from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
@@ -94,8 +94,8 @@ LOAD: Final[Choices] = {
 WORKLOADS: Final[Sequence[Choices]] = (
     *9 * ({},),
     {"consume": (POP,)},
-    {"consume": (POP,), "workload": (TRANSACTIONS,), "transaction_time": ("0s", "100ms")},
-    {"consume": (POP,), "workload": (TIMERS,)},
+    {"consume": (POP,), "workload": ("transactions",), "transaction_time": ("0s", "100ms")},
+    {"consume": (POP,), "workload": ("timers",)},
 )
 """Most seeds have plain sends, which cost half as much as the others."""
 POP_LOAD: Final[Choices] = {"queues": (1,), "retries": (0,), "invisible_for": ("2s", "2s", "4s")}

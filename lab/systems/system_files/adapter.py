@@ -17,7 +17,7 @@ from lab.cluster.networking.port_probe import probe_port
 from lab.errors import PlanError, SetupError
 from lab.generator.threads import threads_of
 from lab.infrastructure import Hosts, NodeSpec
-from lab.plans.plan import PIPELINE, SHIPPED_SYSTEMS, TRANSACTIONAL, Plan
+from lab.plans.plan import SHIPPED_SYSTEMS, Plan
 from lab.plans.planfile import without_consumers
 from lab.plans.system_names import untested_text
 from lab.plans.topology import Group, Queue, Topology, disk_of, partition_name
@@ -174,7 +174,7 @@ class SystemOfFile:
         if self.file.election_s is None and not self.file.has("promote"):
             await self._find_whether_a_node_leads(startup)
         await startup.until_ready()
-        if load.workload == PIPELINE:
+        if load.traits.processes_inputs:
             await self._write_inputs(startup)
         if self.file.has("version") and not OWN_VERSION.search(self._version):  # a server omits the checksum
             with contextlib.suppress(CallFailedError):  # the plan's version stays
@@ -248,7 +248,7 @@ class SystemOfFile:
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:
         """See `System`."""
         make = partial(FileClients, file=self.file, nodes=self._brokers_and_spares(), partitions=self._partitions)
-        if self._plan.load.workload in TRANSACTIONAL:
+        if self._plan.load.traits.in_transactions:
             threads = threads_of(self._plan, self._topology)
             transactional = partial(TransactionalClients, all_threads=threads, **make.keywords)
             return ClientsFactory(transactional, CONNECT_S + CLOSE_S + OPEN_S)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from checkers.claims import Abilities, Claims, ConsumerTimer, Limit, Remedy, Successor
 from checkers.remedy import RemedyTable
 from checkers.text.formatting import many
-from lab.plans.plan import TRANSACTIONAL, Plan
+from lab.plans.plan import Plan
 from lab.plans.topology import majority
 from lab.systems.system_files.api import Promise
 from lab.systems.system_files.system_file import SystemFile
@@ -79,7 +79,7 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         may_split=promise.may_split,
         followers_restart_empty=promise.followers_restart_empty,
         transactions="atomic" if promise.atomic else "not-atomic",
-        to_be_atomic=_table(promise.to_be_atomic if plan.load.workload in TRANSACTIONAL else {}),
+        to_be_atomic=_table(promise.to_be_atomic if plan.load.traits.in_transactions else {}),
         replication_port=promise.replication_port,
         lag_s=promise.lag_s,
         vendor_advice=_texts(promise.vendor_advice),

@@ -8,7 +8,6 @@ from typing import Final
 
 from lab.errors import SetupError
 from lab.generator.threads import Kind, Thread
-from lab.plans.plan import TRANSACTIONAL
 from lab.plans.topology import Queue
 from lab.recording.event import fault_text
 from lab.systems.system_files.api import Node, NotStored
@@ -165,7 +164,7 @@ class FileProcess(ClientProcess):
         elif began_ns - since_ns > STALE_NS:
             self.drop_client()
         # read() need not stop at an open transaction, so a message that it leaves out may be committed later
-        extras: dict[str, object] = {"filtered": True} if self.context.plan.load.workload in TRANSACTIONAL else {}
+        extras: dict[str, object] = {"filtered": True} if self.context.plan.load.traits.in_transactions else {}
         return Batch(self._values(entries), entries[-1][0] + 1 if entries else min(offset, end), end, extras)
 
     async def end(self, queue: Queue) -> int:
@@ -179,7 +178,7 @@ class FileProcess(ClientProcess):
         try:
             async with asyncio.timeout(max(1.0, (deadline_ns - self.context.journal.monotonic()) / 1e9)):
                 partition, size = self._partitions[sentinel.queue.group], self.context.plan.load.message_bytes
-                last = sentinel.offset if self.context.plan.load.workload in TRANSACTIONAL else None
+                last = sentinel.offset if self.context.plan.load.traits.in_transactions else None
                 entries = await connection.read_all(sentinel.queue.topic, partition, size, last)
         except (CallFailedError, TimeoutError) as failure:
             extras["error"] = fault_text(type(failure).__name__, "client", str(failure))

@@ -7,7 +7,7 @@ from checkers.claims import Claims
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_tables
 from lab.errors import PlanError
-from lab.plans.plan import TRANSACTIONAL, Plan
+from lab.plans.plan import Plan
 from lab.plans.topology import Topology, majority
 from lab.systems.system_files.api import REPLICA, Promise
 from lab.systems.system_files.claims import stall_s
@@ -46,7 +46,6 @@ def description(
         **({"consumer_groups": [settings.group]} if settings.group else {}),
         "gates": {"deliveries": min(1, plan.load.readers)} | _gates_per_partition(len(groups)),
         "not_applicable": _not_applicable(file, promise, is_emptied=claims.consuming_removes),
-        **({"required": ["transactions-hold"]} if plan.load.workload in TRANSACTIONAL else {}),
         "promise": f"{file.name} claims that acknowledged means {meaning}"
         + (f" ({shown_settings})" if deciding else ""),
         "settings": shown,

@@ -10,10 +10,11 @@ from msgspec.structs import replace
 
 from lab.errors import PlanError, SetupError
 from lab.plans.mistakes import SYSTEM, Mistake, Place, Source, value_at
-from lab.plans.plan import DIGEST_KEY, OWN_MONITOR, PIPELINE, POP, SYSTEM_FILE_DEFAULTS, TRANSACTIONAL, Plan
+from lab.plans.plan import DIGEST_KEY, OWN_MONITOR, POP, SYSTEM_FILE_DEFAULTS, Plan
 from lab.plans.planfile import plan_tables, value_text, with_located_system
 from lab.plans.synonyms import nearest
 from lab.plans.topology import Topology, topology_of
+from lab.plans.workload_needs import need_mistakes
 from lab.settings.assignments import ROLE_TABLES, key_of, role_and_key, slots_in
 from lab.settings.declared import Scope
 from lab.systems.interface.plan_settings import setting_tables
@@ -74,9 +75,6 @@ def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:
     if plan.load.consumers and plan.load.handling is None:
         words = f'load.consumers = {plan.load.consumers} needs load.handling, such as "5ms", with the system {name}'
         yield Mistake(words, ("load", "consumers"), (SYSTEM,))
-    if plan.load.workload not in ("queue", "log", *TRANSACTIONAL):
-        words = f"load.workload = {value_text(plan.load.workload)} is for RocketMQ; {name} has queue and log"
-        yield Mistake(words, ("load", "workload"), (SYSTEM,))
     if plan.load.consume == POP:
         words = f"load.consume = {value_text(POP)} is for RocketMQ; leave it out with the system {name}"
         yield Mistake(words, ("load", "consume"), (SYSTEM,))
@@ -93,7 +91,7 @@ def with_possible_readers(plan: Plan) -> Plan:
 
     file = system_file_of(plan)
     is_emptied = plan.load.consumes and file.promise(plan).consuming_removes
-    if file.has_positions and plan.load.workload != "log" and not is_emptied:
+    if file.has_positions and not plan.load.traits.senders_read and not is_emptied:
         return plan
     return replace(plan, load=replace(plan.load, readers=0))
 
@@ -103,6 +101,7 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
 
     Raises PlanError for a mistake in the file itself, and SetupError if its server is not on this machine.
     """
+    from lab.systems.system_files.client_needs import unmet_needs
     from lab.systems.system_files.programs import refused_faults
     from lab.systems.system_files.system_file import system_file_of
 
@@ -119,13 +118,12 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
     if plan.load.queues > 1 and not file.is_partitioned:
         is_known = False
         yield Mistake(f"load.queues = {plan.load.queues}: a topic of {file.name} has one partition", ("load", "queues"))
-    if plan.load.workload == "log" and not file.has_positions:
-        yield Mistake(f"workload log reads by position, and {file.name} has none", ("load", "workload"))
+    yield from need_mistakes(plan, unmet_needs(file))
     if plan.load.handling is not None and not file.has("consumer"):
         is_known = False
         header = "consumer(self, nodes, topic, group, name)"
         yield Mistake(f"load.handling needs consumers, and {file.name} has no method {header}", ("load", "handling"))
-    yield from _transaction_mistakes(plan, file)
+    yield from _transaction_mistakes(plan)
     if not is_known:
         return
     file.promise(plan)
@@ -164,20 +162,16 @@ def _setting_mistakes(plan: Plan, file: "SystemFile") -> Iterator[Mistake]:
                 yield Mistake(str(error), slot)
 
 
-def _transaction_mistakes(plan: Plan, file: "SystemFile") -> Iterator[Mistake]:
+def _transaction_mistakes(plan: Plan) -> Iterator[Mistake]:
     workload, place = plan.load.workload, ("load", "workload")
-    if workload in TRANSACTIONAL and not file.has("transactor"):
-        header = "transactor(self, nodes, name, timeout_s)"
-        yield Mistake(f"workload {workload} needs transactions, and {file.name} has no method {header}", place)
-    if workload == PIPELINE and not file.has_positions:
-        yield Mistake(f"workload {PIPELINE} reads by position, and {file.name} has none", place)
-    if workload == PIPELINE and (count := input_count(plan)) > INPUTS_MAX:
+    traits = plan.load.traits
+    if traits.processes_inputs and (count := input_count(plan)) > INPUTS_MAX:
         words = f"each stage of the pipeline would need {count:,} inputs, and the lab writes {INPUTS_MAX:,} at most"
         yield Mistake(f"{words}: lower load.rate, or raise load.clients", ("load", "rate"), (place,))
-    if workload in TRANSACTIONAL and plan.load.clients < MESSAGES * plan.load.hosts:
+    if traits.in_transactions and plan.load.clients < MESSAGES * plan.load.hosts:
         words = "each transaction takes two clients of one host, so load.clients must be twice load.hosts at least"
         yield Mistake(words, ("load", "clients"), (place, ("load", "hosts")))
-    if workload in TRANSACTIONAL and plan.load.consumers:
+    if traits.in_transactions and plan.load.consumers:
         words = f"workload {workload} of a system file has no consumer group; the final read judges it"
         yield Mistake(words, ("load", "handling"), (place, ("load", "consumers")))
 

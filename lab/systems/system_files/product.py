@@ -16,6 +16,7 @@ from lab.systems.interface.modes import Mode, mode_chosen_by
 from lab.systems.interface.plan_settings import context_of, setting_tables
 from lab.systems.product import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Product, Review
 from lab.systems.system_files.mode_plans import mode_mistakes, remove_other_modes, with_mode_defaults
+from lab.workload_catalogue.declaration import ClientNeed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -69,6 +70,12 @@ class FileProduct(Product):
         from lab.systems.system_files.plan_checks import rocketmq_only_keys
 
         return rocketmq_only_keys(plan)
+
+    def unmet_needs(self, plan: Plan) -> dict[ClientNeed, str]:
+        from lab.systems.system_files.client_needs import unmet_needs
+        from lab.systems.system_files.system_file import system_file_of
+
+        return unmet_needs(system_file_of(plan))
 
     def installed_review(self, plan: Plan) -> Review:
         from lab.systems.system_files.plan_checks import system_file_mistakes

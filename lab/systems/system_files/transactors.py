@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from lab.errors import SetupError
-from lab.plans.plan import PIPELINE, Plan
+from lab.plans.plan import Plan
 from lab.plans.topology import Queue
 from lab.recording.event import LAB
 from lab.systems.system_files.api import Node, NotStored
@@ -46,7 +46,7 @@ class FileTransactor:
         load, system = self._context.plan.load, self._file.system
         make = getattr(system, "transactor")  # noqa: B009 - it is optional
         self._own = await self._call(make, present_brokers(self._nodes), self.name, load.operation_timeout.s)
-        methods = {**TRANSACTOR_METHODS, **(PIPELINE_METHODS if load.workload == PIPELINE else {})}
+        methods = {**TRANSACTOR_METHODS, **(PIPELINE_METHODS if load.traits.processes_inputs else {})}
         if mistakes := self._file.method_mistakes(self._own, methods, {}):
             raise SetupError("; ".join(mistakes))
 
@@ -107,7 +107,7 @@ class FileTransactor:
         while True:
             try:
                 await self.open()
-                if self._context.plan.load.workload == PIPELINE:
+                if self._context.plan.load.traits.processes_inputs:
                     position, inputs = await self.progress(), await self.inputs(0)
                     while inputs and inputs[-1] + 1 < position and (further := await self.inputs(inputs[-1] + 1)):
                         inputs += further

@@ -8,7 +8,7 @@ from typing import Final
 
 from lab.generator.operations import send_schedule
 from lab.generator.threads import Kind, Thread
-from lab.plans.plan import GRPC, PINNED, TRANSACTIONS, Plan
+from lab.plans.plan import GRPC, PINNED, Plan
 from lab.plans.topology import groups_of_faults
 from lab.systems.rocketmq.clients.consumer_group_member import ConsumerGroupMember
 from lab.systems.rocketmq.clients.consuming import Consumer
@@ -143,7 +143,7 @@ class PopClients(OwnClients):
         senders = [thread for thread in self.threads if thread.kind is Kind.SEND]
         producing = self._producing(senders[0])
         await producing.start()
-        if plan.load.workload == TRANSACTIONS:
+        if plan.load.traits.in_transactions:
             self._spawn(producing.keep_reachable(clocks.consuming))
         loops = [
             producing.send_loop(

@@ -5,6 +5,8 @@ from typing import Final
 
 from lab.plans.mistakes import SYSTEM, Mistake
 from lab.plans.plan import BROKER, Plan
+from lab.plans.workload_needs import need_mistakes
+from lab.systems.rocketmq.plan_checks.client_needs import unmet_needs
 from lab.systems.rocketmq.plan_checks.groups import forgotten_brokers, impossible_groups, unknown_mode
 from lab.systems.rocketmq.plan_checks.grpc_load import grpc_load_mistakes
 from lab.systems.rocketmq.plan_checks.proxies import proxy_mistakes
@@ -30,6 +32,7 @@ CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
     "groups": impossible_groups,
     "producers": producer_mistakes,
     "proxies": proxy_mistakes,
+    "workload": lambda plan: need_mistakes(plan, unmet_needs(plan)),
     "gRPC load": grpc_load_mistakes,
 }
 """The most basic check comes first, as in `lab.plan_checks.checks`."""

@@ -80,7 +80,7 @@ def _changed_group(spec: FaultSpec, plan: Plan) -> None:
         raise PlanError(f"{spec.text} cannot be drawn; write it as a [[fault]]")
     if len(groups_of_faults(plan, Effect.ADDS_GROUP)) >= len(plan.cluster.nodes) or len(plan.cluster.nodes) < 2:
         raise PlanError(f"{spec.text}: another group must have the topic; raise cluster.groups")
-    if (load.workload, load.client, load.pops, load.readers, load.late_clients) != ("queue", "python", False, 0, 0):
+    if not load.declared.is_plain or load.client != "python" or load.pops or load.readers or load.late_clients:
         raise PlanError(
             f"{spec.text} needs the workload queue and the client python, without pop, readers or late ones"
         )

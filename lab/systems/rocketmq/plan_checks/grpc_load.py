@@ -11,27 +11,34 @@ from lab.plans.duration import Duration
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import (
     GRPC,
-    GRPC_WORKLOADS,
     INVISIBLE_S,
-    ORDERED,
-    PIPELINE,
     POP,
-    TIMERS,
-    TRANSACTIONS,
     ClusterTable,
     Load,
     Plan,
 )
+from lab.plans.workload_needs import WORKLOAD
 from lab.systems.rocketmq.setting_values import values_of
+from lab.workload_catalogue.declaration import ClientNeed
+from lab.workload_catalogue.lookup import workload_names
 from lab.workloads.flaws import ClientFlaw
 from nodes.proxy import INSTALL_ADVICE
 
 CLIENT: Final = ("load", "client")
-WORKLOAD: Final = ("load", "workload")
 CHECK_BACKS: Final = {"transactionCheckInterval": 2000, "transactionCheckMax": 100_000}
 """Brokers ask often, so that the drain is short, and never give up: that would be no broken promise, and yet a loss."""
 CONSUME_WITHIN: Final = Duration.seconds(6 * INVISIBLE_S)
 """Long enough for a message to come again, and then for the silence that proves a missing one."""
+NEED_OF_FLAW: Final = {
+    ClientFlaw.CONTRARY_CHECK_BACK: ClientNeed.TRANSACTIONS,
+    ClientFlaw.LATE_TIMER: ClientNeed.DELAYS,
+}
+TOPIC_TYPES: Final = {
+    ClientNeed.TRANSACTIONS: "TRANSACTION",
+    ClientNeed.DELAYS: "DELAY",
+    ClientNeed.ORDERING_KEYS: "FIFO",
+}
+"""A proxy accepts such messages only for a topic of their type."""
 POP_KEYS: Final = ("reconsume_times", "invisible_for")
 UNUSED_KEYS: Final = {
     "consume": "its simple consumers receive and acknowledge",
@@ -49,18 +56,12 @@ UNUSED_WITH_POP: Final = {
 
 
 def grpc_load_mistakes(plan: Plan) -> Iterator[Mistake]:
-    """Yield mistakes about workloads that need the gRPC client, and about keys that it cannot follow."""
+    """Yield mistakes about flaws and keys that have no effect with a POP load, or without one."""
     load = plan.load
-    for flaw, workload in ((ClientFlaw.CONTRARY_CHECK_BACK, TRANSACTIONS), (ClientFlaw.LATE_TIMER, TIMERS)):
-        if flaw in plan.client_flaws and load.workload != workload:
-            yield Mistake(f"client flaw {flaw} affects workload {workload} only", ("client_flaws",), (WORKLOAD,))
-    if load.workload == PIPELINE:
-        yield Mistake(f"workload {PIPELINE} needs a system file with transactions, such as Kafka's", WORKLOAD)
-    is_grpc = load.client == GRPC
-    if not is_grpc and (load.workload == ORDERED or (load.workload in (TRANSACTIONS, TIMERS) and not load.pops)):
-        other = "" if load.workload == ORDERED else f', or load.consume = "{POP}"'
-        mistake = f"workload {load.workload} needs RocketMQ 5's client: --client {GRPC}{other}"
-        yield Mistake(mistake, WORKLOAD, (CLIENT,))
+    for flaw, need in NEED_OF_FLAW.items():
+        if flaw in plan.client_flaws and need not in load.declared.needs:
+            text = f"client flaw {flaw} affects workload {_names_with(need)} only"
+            yield Mistake(text, ("client_flaws",), (WORKLOAD,))
     if load.pops:
         yield from _mistakes_with_pop(plan)
         return
@@ -69,11 +70,13 @@ def grpc_load_mistakes(plan: Plan) -> Iterator[Mistake]:
             yield Mistake(f'load.{key} needs load.consume = "{POP}"', ("load", key), (("load", "consume"),))
 
 
+def _names_with(need: ClientNeed) -> str:
+    return workload_names(lambda workload: need in workload.needs)
+
+
 def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
     load, is_grpc = plan.load, plan.load.client == GRPC
     client, place = (f"client {GRPC}", CLIENT) if is_grpc else (f'consume = "{POP}"', ("load", "consume"))
-    if load.workload == "log":
-        yield Mistake(f"{client} cannot read by offset, which workload log does", WORKLOAD, (place,))
     if load.handling_s > load.invisible_for.s / 2:
         mistake = f"load.handling = {load.handling}: at most {load.invisible_for.s / 2:g}s with {client}"
         yield Mistake(mistake, ("load", "handling"), (place,))
@@ -87,7 +90,7 @@ def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
     if len(plan.cluster.nodes) > 1 or load.queues not in (1, Load().queues):
         mistake = f"{client} does not learn which queue a message went to, so there is one group with one queue"
         yield Mistake(mistake, place, (("cluster", "groups"), ("cluster", "sizes"), ("load", "queues")))
-    if load.workload == TRANSACTIONS:
+    if load.traits.in_transactions:
         settings = {key: str(value) for key, value in CHECK_BACKS.items()} | values_of(plan)
         interval_ms, checks = (settings[key] for key in CHECK_BACKS)
         needed_s = plan.time_limit.s + 2 * plan.drain.recover_within.s
@@ -103,17 +106,18 @@ def with_grpc_needs(plan: Plan) -> Plan:
     """Return the plan with the proxy, the topic and the settings that its POP load needs. Other plans
     are returned as they are."""
     load, cluster = plan.load, plan.cluster
-    if not load.pops or load.workload not in GRPC_WORKLOADS:
+    if not load.pops:
         return plan
-    ordered_groups = (*cluster.ordered_groups, *([load.group] if load.workload == ORDERED else []))
+    ordered_groups = (*cluster.ordered_groups, *([load.group] if load.traits.is_ordered else []))
     if load.client == GRPC:
+        topic_type = next((TOPIC_TYPES[need] for need in load.declared.needs if need in TOPIC_TYPES), "NORMAL")
         cluster = replace(
             cluster,
             proxies=cluster.proxies or 1,
-            topic_types={**cluster.topic_types, load.topic: GRPC_WORKLOADS[load.workload]},
+            topic_types={**cluster.topic_types, load.topic: topic_type},
             ordered_groups=tuple(dict.fromkeys(ordered_groups)),
         )
-    broker = {**CHECK_BACKS, **plan.broker} if load.workload == TRANSACTIONS else plan.broker
+    broker = {**CHECK_BACKS, **plan.broker} if load.traits.in_transactions else plan.broker
     drain = replace(plan.drain, consume_within=max(plan.drain.consume_within, CONSUME_WITHIN))
     load = replace(load, queues=1) if load.queues == Load().queues else load
     return replace(plan, load=load, cluster=cluster, broker=broker, drain=drain)

@@ -21,7 +21,7 @@ def test_a_file_with_a_transactor_has_transactions_and_readers(tmp_path):
         (TRANSACTOR, {"workload": "transactions", "clients": 3}, "takes two clients"),
         (TRANSACTOR, {"workload": "pipeline", "rate": 9000}, "inputs, and the lab writes"),
         (TRANSACTOR, {"workload": "transactions", "client_flaws": ("skip-input",)}, "affects workload pipeline"),
-        (TRANSACTOR, {"plan": '[load]\ntransaction_time = "1s"'}, "affects workload transactions or pipeline"),
+        (TRANSACTOR, {"plan": '[load]\ntransaction_time = "1s"'}, "affects workload pipeline or transactions"),
     ],
 )
 def test_a_mistake_is_refused(changes, options, words, tmp_path):

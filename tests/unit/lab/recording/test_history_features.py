@@ -51,6 +51,8 @@ CASES = [
     ([noted("drain-step", rule="D10", ok=True), noted("drain-step", rule="D4", ok=False)], CLEANUP, []),
     ([noted("drain-step", rule="D10", ok=False)], {}, []),
     ([noted(AGING, lacking="a second segment")], {}, ["incomplete-aging"]),
+    ([], {"workload": "timers", "traits": {"is_delayed": True}}, []),
+    ([], {"workload": "reminders", "traits": {"is_delayed": True}}, ["workload-traits"]),
     ([noted(AGING, lacking="")], {}, []),
 ]
 

@@ -15,14 +15,16 @@ from itertools import takewhile, tee
 from typing import Final
 
 from lab.generator.operations import Op
-from lab.plans.plan import DELAY_S, NOISE, ORDERED, TIMERS, TRANSACTIONS
+from lab.plans.plan import NOISE
 from lab.recording.event import LAB
 from lab.recording.randomness import random_stream
 from lab.systems.rocketmq.clients.classify import UNKNOWN_BROKER, Completion
 from lab.systems.rocketmq.clients.grpc.shared_state import Mark, SharedState
+from lab.workload_catalogue.declaration import SendOptions
 from lab.workloads.client_process import ClientProcess, WorkerContext
 from lab.workloads.flaws import TIMER_EXCESS_S, ClientFlaw
 from lab.workloads.load_clock import LoadClock
+from lab.workloads.pacing import due_operations
 from lab.workloads.sending import count_send
 from lab.workloads.values import body_of, value_in, value_of
 
@@ -98,16 +100,9 @@ class PopProducing(ABC):
         earlier, schedule = tee(schedule)
         self._roll_back_abandoned(process.thread, takewhile(lambda op: op.at_ns < clock.joined_ns, earlier))
         del earlier  # it would keep every later operation in memory
-        for op in clock.remaining(schedule):
-            if clock.too_late(op.at_ns):
-                context.tally.skipped += 1
-                continue
-            if not await clock.until(op.at_ns):
-                return
-            if clock.is_idle:
-                continue
+        async for op in due_operations(clock, schedule, context.tally):
             value = value_of(context.run, process.thread, op.counter)
-            is_transaction = self._load.workload == TRANSACTIONS
+            is_transaction = self._load.traits.in_transactions
             f = "rollback" if is_transaction and rng.random() < ROLLBACK_SHARE else "send"
             process.invoke(f, value, queue=str(op.queue), intended=zero_ns + op.at_ns)
             with self._operation():
@@ -115,7 +110,7 @@ class PopProducing(ABC):
                     is_silent = rng.random() < SILENT_SHARE
                     completion = await self._transact(value, commits=f == "send", is_silent=is_silent)
                 else:
-                    completion = await self._send(value, process.thread)
+                    completion = await self._send(value, op.options)
             process.complete(f, value, completion, queue=str(op.queue), attempts=self.attempts)
             if f == "send":
                 count_send(context, completion, op.queue)
@@ -123,26 +118,26 @@ class PopProducing(ABC):
     def _roll_back_abandoned(self, thread: int, ops: Iterable[Op]) -> None:
         """Roll back the local transactions that a killed worker may have left open in these operations, as an
         application's database would. Otherwise no producer could ever answer their check-backs."""
-        for op in ops if self._load.workload == TRANSACTIONS else ():
+        for op in ops if self._load.traits.in_transactions else ():
             value = value_of(self._context.run, thread, op.counter)
             if not self._state.has(Mark.PROMISED, value) and not self._state.has(Mark.ROLLED_BACK, value):
                 self._state.add(Mark.ROLLED_BACK, value)
 
-    async def _send(self, value: str, thread: int) -> Completion:
-        message_group, due_s = f"sender-{thread}" if self._load.workload == ORDERED else "", None
-        if self._load.workload == TIMERS:  # the official client takes whole seconds
-            due_s = math.ceil(self._context.journal.clock.time() + DELAY_S)
+    async def _send(self, value: str, options: SendOptions) -> Completion:
+        due_s = None
+        if options.delay_s:  # the official client takes whole seconds
+            due_s = math.ceil(self._context.journal.clock.time() + options.delay_s)
             if ClientFlaw.LATE_TIMER in self._context.plan.client_flaws:  # planted: LATE_TIMER
                 due_s += TIMER_EXCESS_S
         try:
-            offset = await self._store(self._body(value), message_group, due_s)
+            offset = await self._store(self._body(value), options.ordering_key, due_s)
         except Exception as error:
             if status := self._weak_status(error):
                 return Completion("ok", {"status": status, "ack": "weak", "flushed": False})
             return Completion("info", {"error": self._error_of(error)}, self._is_refusal(error))
         self._state.add(Mark.PROMISED, value)
         completion = self._promised()
-        if self._load.workload != TIMERS:  # a delayed message gets its offset only when it is due
+        if not options.delay_s:  # a delayed message gets its offset only when it is due
             completion.extras["offset"] = offset
         return completion
 

@@ -1,0 +1,19 @@
+"""The traits of the workloads in histories up to release 0.6.0, which record only the workload's name."""
+
+from typing import Final
+
+from checkers.workload_traits import Traits
+
+_TRAITS: Final = {
+    "application": Traits(from_programs=True),
+    "log": Traits(senders_read=True),
+    "transactions": Traits(in_transactions=True),
+    "pipeline": Traits(in_transactions=True, processes_inputs=True),
+    "timers": Traits(is_delayed=True),
+    "ordered": Traits(is_ordered=True),
+}
+
+
+def traits_by_name(workload: str) -> Traits:
+    """Return the traits that those releases infer from a name. They take any other name for plain sends."""
+    return _TRAITS.get(workload, Traits())

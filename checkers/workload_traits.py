@@ -1,0 +1,41 @@
+"""What the checks must know about a workload. A history's meta event carries it, so no check compares a name."""
+
+from typing import Any
+
+import msgspec
+
+
+class ModelTraits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """How the operations of a workload without messages are judged."""
+
+    name: str
+    """A model of `lab check`, such as "cas-register"; with `is_own`, the name of the user's class."""
+    is_own: bool = False
+    """The model is the user's code. A history never supplies it, so whoever judges the history must pass it."""
+    reads: tuple[str, ...] = ()
+    """The names of the operations that change nothing."""
+    disclaimer: str = ""
+    """A sentence for an invalid run, if the vendor does not promise linearizability with the run's settings."""
+
+
+class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """How a workload differs from plain sends by the lab's own clients."""
+
+    from_programs: bool = False
+    """A user's own programs sent the messages. Their output says which were acknowledged."""
+    senders_read: bool = False
+    """The clients that send also read by position, and ask for the ends of the queues."""
+    in_transactions: bool = False
+    """Messages are sent in transactions."""
+    processes_inputs: bool = False
+    """Each transaction also commits how far its client has processed another topic."""
+    is_delayed: bool = False
+    """The broker holds each message back until it is due."""
+    is_ordered: bool = False
+    """Consumers must get the messages of each sender in the order of their sends."""
+    model: ModelTraits | None = None
+    """Set if the clients send no messages, and call operations that this model judges."""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the value of the key `traits` in a meta event."""
+        return msgspec.json.decode(msgspec.json.encode(self), type=dict[str, Any])

@@ -1,0 +1,35 @@
+"""The tables of the workloads: what each does, and on which systems it runs."""
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from lab.plans.plan import GRPC, POP, ROCKETMQ, ClusterTable, Load, Plan
+from lab.plans.system_names import OWN_NODES, SHIPPED_SYSTEMS
+from lab.reference.table import Table, code, codes
+from lab.systems.registry import product_of
+from lab.workload_catalogue.declaration import Workload
+from lab.workload_catalogue.lookup import WORKLOADS
+
+_PLAN_OF_COLUMN: Final[Mapping[str, Plan]] = {
+    "RocketMQ, classic protocol": Plan(cluster=ClusterTable(system=ROCKETMQ)),
+    "RocketMQ, gRPC": Plan(cluster=ClusterTable(system=ROCKETMQ), load=Load(client=GRPC)),
+    "own nodes, POP": Plan(cluster=ClusterTable(system=OWN_NODES), load=Load(consume=POP)),
+    **{system: Plan(cluster=ClusterTable(system=system, mode="")) for system in SHIPPED_SYSTEMS},
+}
+
+
+def tables() -> Iterator[Table]:
+    """Yield the table of the declarations, and that of the workloads by system."""
+    workloads = WORKLOADS.values()
+    declarations = [(code(workload.name), workload.says, codes(workload.checks)) for workload in workloads]
+    yield Table("What the clients do", ("`load.workload`", "clients", "additional checks"), declarations)
+    yield Table("Workloads by system", ("workload", *_PLAN_OF_COLUMN), [_row(workload) for workload in workloads])
+
+
+def _row(workload: Workload) -> list[str]:
+    """Return a workload's name, and for each column whether it runs there with the default settings."""
+    cells = [code(workload.name)]
+    for plan in _PLAN_OF_COLUMN.values():
+        unmet = product_of(plan).unmet_needs(plan)
+        cells.append("yes" if unmet.keys().isdisjoint(workload.needs) else "no")
+    return cells

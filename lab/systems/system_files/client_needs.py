@@ -1,0 +1,16 @@
+"""Says which needs of workloads the clients of a system file cannot meet."""
+
+from lab.systems.system_files.system_file import SystemFile
+from lab.workload_catalogue.declaration import ClientNeed
+
+
+def unmet_needs(file: SystemFile) -> dict[ClientNeed, str]:
+    """See `Product.unmet_needs`."""
+    only_bodies = f"{file.name} sends only bodies; RocketMQ has this workload"
+    unmet = dict.fromkeys((ClientNeed.DELAYS, ClientNeed.ORDERING_KEYS), only_bodies)
+    if not file.has_positions:
+        unmet[ClientNeed.POSITIONS] = f"{file.name} has none"
+    if not file.has("transactor"):
+        no_transactor = f"{file.name} has no method transactor(self, nodes, name, timeout_s)"
+        unmet |= dict.fromkeys((ClientNeed.TRANSACTIONS, ClientNeed.PROGRESS_IN_TRANSACTIONS), no_transactor)
+    return unmet

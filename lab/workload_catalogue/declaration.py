@@ -1,0 +1,58 @@
+"""How a workload declares itself. The rest of the lab reads these fields, and never compares a workload's name."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from enum import Enum
+from random import Random
+from typing import Final
+
+from checkers.workload_traits import Traits
+
+
+class ClientNeed(Enum):
+    """What a workload needs of a system's client beside plain sends. The value follows "workload NAME" in a refusal."""
+
+    POSITIONS = "reads by position"
+    TRANSACTIONS = "needs transactions"
+    PROGRESS_IN_TRANSACTIONS = "commits a consumer's progress in transactions"
+    DELAYS = "sends messages with a delay"
+    ORDERING_KEYS = "sends messages with an ordering key"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SendOptions:
+    """What one message carries beside its body."""
+
+    ordering_key: str = ""
+    delay_s: int = 0
+
+
+NO_OPTIONS: Final = SendOptions()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Workload:
+    """What the clients of a run do, what they need for it, and what judges them."""
+
+    name: str
+    says: str
+    """What the clients do, for help texts and the reference."""
+    needs: tuple[ClientNeed, ...] = ()
+    traits: Traits = field(default_factory=Traits)
+    has_consumers: bool = True
+    """Whether `load.consumers` clients consume the messages."""
+    next_operation: Callable[[Random], str] | None = None
+    """Draws "append", "read" or "end" for a client that also reads by position. Without it, clients only send."""
+    send_options: Callable[[int, int], SendOptions] = lambda _thread, _counter: NO_OPTIONS
+    """Returns the options of a message, given the number of its client and its number among that client's messages."""
+    longest_delay_s: int = 0
+    """The largest `SendOptions.delay_s` of its messages."""
+    checks: tuple[str, ...] = ()
+    """The checks without which no run of it is valid, beside those that every run needs."""
+    gates: Mapping[str, float] = field(default_factory=dict)
+    """The minimum activity of a valid run, where it differs from the system's. A plan's own gates override it."""
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether its clients only send and consume ordinary messages, which every client library can do."""
+        return self.has_consumers and not self.needs
