@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import resource
 import sys
-import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from pathlib import Path
 from time import perf_counter_ns
 from typing import Final
 
 from checkers.facts.facts import Facts
 from checkers.reasons import Reason, ReasonKind
+from checkers.text.crashes import crash_text
 from checkers.verdict import Cost, Record, Validity
 
 
@@ -56,9 +55,3 @@ def _exceeded_limits(cost: Cost, budget: Budget) -> list[str]:
 def _peak_mb() -> float:
     units_per_mb = 2**20 if sys.platform == "darwin" else 1024  # macOS counts bytes, Linux kilobytes
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / units_per_mb
-
-
-def crash_text(error: Exception) -> str:
-    """Return the type and message of an exception, with the file and line that raised it."""
-    last = traceback.extract_tb(error.__traceback__)[-1]
-    return f"{type(error).__name__}: {error} ({Path(last.filename).name}:{last.lineno})"

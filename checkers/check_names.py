@@ -32,6 +32,7 @@ class CheckCode:
     CONSUMER_OFFSETS_KEPT: Final = "C11"
     NO_DIRTY_READS: Final = "C12"
     REGISTERS_LINEARIZABLE: Final = "C13"
+    OPERATIONS_LINEARIZABLE: Final = "C27"
     RECOVERY_TIME: Final = "C14"
     PROGRESS_WITH_QUORUM: Final = "C15"
     LOSS_PER_FAULT: Final = "C16"

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from functools import partial, reduce
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from checkers.check_budget import DEFAULT_BUDGET, record_within_budget
 from checkers.check_budget import Budget as Budget
 from checkers.check_catalogue import CHECKERS as CHECKERS
-from checkers.check_names import NAMES, code_of, known_words
+from checkers.check_names import NAMES, CheckCode, code_of, known_words
 from checkers.checks.declaration import AfterRestart
 from checkers.checks.declaration import Checker as Checker
 from checkers.checks.noted_excuses import noted_excuses
@@ -44,14 +44,41 @@ REQUIRED: Final = tuple(checker.name for checker in _BY_NUMBER if checker.is_req
 ALWAYS: Final = tuple(checker.name for checker in _BY_NUMBER if not checker.can_be_waived)
 """Those that are required even if a run declares them as not applicable."""
 
+_WITHOUT_MESSAGES: Final = frozenset(
+    {
+        CheckCode.HISTORY_SOUND,
+        CheckCode.FAULTS_PROVEN,
+        CheckCode.OPERATIONS_LINEARIZABLE,
+        CheckCode.INVARIANTS_HOLD,
+        CheckCode.ONE_LEADER_PER_TERM,
+        CheckCode.RECOVERY_TIME,
+        CheckCode.PROGRESS_WITH_QUORUM,
+        CheckCode.LATENCY,
+        CheckCode.ROUTES_LEAD_TO_LEADERS,
+        CheckCode.PROCESSES_HEALTHY,
+        CheckCode.MONITORING_NOTICES,
+        CheckCode.NODES_STAY_STEADY,
+        CheckCode.PROGRAMS_GO_ON,
+    }
+)
+"""The checks that can judge a workload without messages."""
+
+
+def _waived_checkers(history: History) -> set[str]:
+    """Return the codes of the checks that do not apply to a run, by its own word or by its workload."""
+    declared = not_applicable(history).keys() - ALWAYS
+    if history.meta.traits.model is None:
+        return declared
+    return (declared - {CheckCode.OPERATIONS_LINEARIZABLE}) | (NAMES.keys() - _WITHOUT_MESSAGES)
+
 
 def required_checkers(history: History) -> tuple[str, ...]:
     """Return the codes of the checkers without which a run cannot be valid."""
     names = list(REQUIRED)
     names += [checker.name for checker in _BY_NUMBER if checker.required_if(history.meta)]
     names += [code_of(word) for word in history.meta.required]
-    waived = not_applicable(history)
-    return tuple(name for name in dict.fromkeys(names) if name in ALWAYS or name not in waived)
+    waived = _waived_checkers(history)
+    return tuple(name for name in dict.fromkeys(names) if name not in waived)
 
 
 def _applies(checker: Checker, facts: Facts) -> bool:
@@ -94,6 +121,7 @@ def judge(
     without: Sequence[str] = (),
     budget: Budget = DEFAULT_BUDGET,
     recognize: Recognizer | None = None,
+    model: Any = None,
 ) -> Verdict:
     """Judge a run.
 
@@ -102,7 +130,8 @@ def judge(
     the verdict is unknown, unless another check finds a violation. Raises `HistoryError` for a file that is not a
     history, `KeyError` for a check that does not exist, and `OSError` if a file cannot be opened.
 
-    `recognize` names the known defects of the tested system that the evidence of a loss matches.
+    `recognize` names the known defects of the tested system that the evidence of a loss matches. `model` judges the
+    operations of a workload without messages; a run whose workload has a model of its own is unknown without it.
     """
     only_codes = None if only is None else _codes_of(only)
     without_codes = _codes_of(without)
@@ -113,7 +142,7 @@ def judge(
     elif not isinstance(history, History):
         history = build_history(history)
     try:
-        facts = gather(history, folder)
+        facts = gather(history, folder, model)
     except Exception as error:
         return unreadable_verdict(history, required_checkers(history), error)
     selected = _selected_checkers(facts, only_codes, without_codes)
@@ -137,7 +166,7 @@ def _selected_checkers(facts: Facts, only: Sequence[str] | None, without: Sequen
         wanted = [checker for checker in CHECKERS if _applies(checker, facts) or checker.name in required]
     else:
         wanted = [checker for checker in CHECKERS if checker.name in only]
-    waived = not_applicable(facts.history).keys() - ALWAYS
+    waived = _waived_checkers(facts.history)
     wanted = [checker for checker in wanted if checker.name not in waived]
     is_left_out = all(checker.name != NO_HANG.name for checker in wanted)
     if is_left_out and (only is None or NO_HANG.name in only) and _applies(NO_HANG, facts.before_restart or facts):

@@ -9,7 +9,6 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.check_budget import crash_text
 from checkers.check_names import CheckCode, code_of, name_of
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
 from checkers.checks.soundness.history_sound import is_broken
@@ -26,6 +25,7 @@ from checkers.history.columns import History
 from checkers.history.meta import ODD_SETTING
 from checkers.programs.result import parse_programs_result
 from checkers.reasons import Sentence, SentenceKind, check_sentence, distinct_sentences
+from checkers.text.crashes import crash_text
 from checkers.verdict import Record, Validity, Verdict, worst
 from checkers.words import Words
 

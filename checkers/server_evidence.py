@@ -9,7 +9,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from checkers.check_budget import crash_text
 from checkers.explanation.crash_reports import crash_findings, crash_report
 from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
@@ -24,6 +23,7 @@ from checkers.node_logs.unusual import unusual_lines
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.report.run_description import secrets_of_run, start_of
 from checkers.summary import Cause, LoggedKind
+from checkers.text.crashes import crash_text
 from checkers.text.escaping import clipped, printable
 from checkers.text.formatting import between
 from checkers.text.passwords import masked_text

@@ -8,6 +8,7 @@ from dataclasses import asdict, dataclass, field
 from enum import IntEnum
 from typing import TYPE_CHECKING, Any, Final
 
+from checkers.call_results import CallResult
 from checkers.reasons import Sentence, SentenceKind, json_of
 
 if TYPE_CHECKING:
@@ -264,6 +265,10 @@ class Summary:
     it. The weakest comes first."""
     new_clients: tuple[NewClient, ...] = ()
     """For each client of `load.late_clients`: `started_s`, `has_sent`, and its `error`."""
+    operations: CallResult | None = None
+    """For a workload without messages: its `model` and number of `keys`, and how many operations `succeeded`, were
+    `rejected`, `failed` or are `unknown`. A violation adds its `anomaly`, its `key`, and an `example` whose operations
+    have `text`, `process`, `node`, `begin_s`, `end_s` and `faults`."""
 
     def __post_init__(self) -> None:
         """Keep `sentences` in step with `why`, which a caller may give or replace alone."""
@@ -317,6 +322,7 @@ class Summary:
             **({"logged": [asdict(line) for line in self.logged]} if self.logged else {}),
             **({"crashes": [asdict(report) for report in self.crashes]} if self.crashes else {}),
             **({"ways": [asdict(way) for way in self.ways]} if self.ways else {}),
+            **({"operations": asdict(self.operations)} if self.operations else {}),
             "lost_undelivered": self.lost_undelivered,
             "weaker_promises": [asdict(promise) for promise in self.weaker_promises],
             "new_clients": [asdict(client) for client in self.new_clients],

@@ -16,6 +16,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
+from checkers.call_results import CallResult
 from checkers.check_names import code_of, name_of
 from checkers.excuses import Excuse
 from checkers.reasons import Reason, ReasonKind, Sentence, json_of, texts_of
@@ -221,6 +222,13 @@ def excuses_of(records: Iterable[Record]) -> tuple[Excuse, ...]:
     return tuple(dict.fromkeys(chain.from_iterable(record.excuses for record in records)))
 
 
+def call_result_of(record: Record | None) -> CallResult | None:
+    """Return the result in a record of operations-linearizable; None if that check did not run to its end."""
+    if record is None or "result" not in record.details:
+        return None
+    return msgspec.convert(record.details["result"], CallResult)
+
+
 class Findings:
     """Collects the anomalies of one check and builds its record.
 
@@ -414,6 +422,7 @@ class Verdict:
             lost_undelivered=None if self._total("lost keys") else self._total("lost and never delivered"),
             weaker_promises=self._listed("acknowledgement-levels-hold", "weaker promises", WeakerPromise),
             new_clients=self._listed("recovery-time", "new clients", NewClient),
+            operations=call_result_of(self.record("operations-linearizable")),
             redelivered=self._total("redelivered"),
             consumer_rto_s=stall if isinstance(stall, tuple) else worst_recovery(self.faults, "consumer rto"),
             consumer_standstill_s=tuple(standstill["seconds"]) if standstill else None,

@@ -12,6 +12,8 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.order.operations_linearizable import NOT_LINEARIZABLE
+from checkers.explanation.call_explanations import call_sentences
 from checkers.explanation.command_explanations import excused_text
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS, explain_unhandled, redeliveries_text
 from checkers.explanation.counted_losses import counted_loss, proven_lost_count
@@ -60,6 +62,7 @@ from checkers.summary import Cause, Way
 from checkers.text.formatting import joined, listed, many
 from checkers.text.passwords import MASK
 from checkers.verdict import Record, Severity, Validity, excuses_of
+from checkers.workload_traits import ModelTraits
 
 LOSSES_EXPLAINED: Final = 3
 """How many losses are explained in sentences; the report shows the others."""
@@ -98,6 +101,8 @@ def explain(
 
     `missing` are the codes of required checks that did not run; `folder` is the run's, whose plan the advice may name.
     """
+    if (model := facts.history.meta.traits.model) is not None:
+        return _explain_calls(facts, model, records, valid, missing)
     explained = (
         explained_losses(facts) if any(record.checker == CheckCode.ACKNOWLEDGED_SURVIVE for record in records) else []
     )
@@ -172,6 +177,31 @@ def explain(
     causes = totals(facts, causes_of_lost(facts), "lost") if explained else []
     causes += totals(facts, unhandled.messages, "never handled")
     return Explanation(distinct_sentences(why), advice, edits, tuple(causes), ways, undecided_checks)
+
+
+def _explain_calls(
+    facts: Facts, model: ModelTraits, records: Sequence[Record], valid: Validity, missing: Sequence[str]
+) -> Explanation:
+    """Explain the verdict on a workload without messages."""
+    reasons = []
+    for record in records:
+        reasons += [(record, reason) for reason in record.typed_reasons if reason.finding != NOT_LINEARIZABLE]
+    shortfall = None if _has_stalled_group(records) else shortfall_of(facts)
+    why: list[Sentence | str] = [
+        *call_sentences(model, records, valid),
+        *differences_of(facts.history),
+        Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
+        *lost_leader_sentences(facts),
+        Sentence(SentenceKind.NOT_RECOVERED, operator_restart_text(facts)),
+        *roll_texts(facts, failures_found(facts, records)),
+        *(excuse.text for excuse in excuses_of(records) if not excuse.holds),
+        _planted_flaws_text(facts),
+        Sentence(SentenceKind.OVERLOAD, shortfall.sentences if shortfall else ""),
+        _machine_pause_text(facts),
+        Sentence(SentenceKind.CPU_WAIT, _processor_wait_text(records)),
+        *_sentences_of_checks(facts, records, valid, missing, reasons),
+    ]
+    return Explanation(distinct_sentences(why), undecided_checks=names_of_undecided(reasons))
 
 
 def _has_own_explanation(record: Record, reason: Reason) -> bool:

@@ -16,6 +16,8 @@ from checkers.text.formatting import joined
 def weakest_promise_text(facts: Facts) -> str:
     """Return the weakest promise that was in force. If a step weakened it, the text says since when, how to avoid
     that, and what held before."""
+    if facts.history.meta.traits.model is not None:
+        return promise_text(facts.history)
     promise = _promise_with_fewest_copies(facts)
     change = next((change for change in changed_settings(facts.history) if change.dropped), None)
     if change is None:
@@ -47,6 +49,8 @@ def _promise_with_fewest_copies(facts: Facts) -> str:
 def promise_text(history: History) -> str:
     """Return what an acknowledgement promised with the run's settings, followed by the warnings about it."""
     meta = history.meta
+    if meta.traits.model is not None:
+        return f"the operations on each key fit the model {meta.traits.model.name}{_warnings(meta)}"
     return (meta.promise or _promise_of_all_groups(meta)) + _warnings(meta)
 
 

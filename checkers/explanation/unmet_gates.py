@@ -43,6 +43,16 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
 }
 """What each gate counts."""
 
+CALL_GATES: Final[Mapping[str, str]] = {
+    "send_ok": "successful writes",
+    "deliveries": "successful reads",
+    "warm_send_ok": "successful writes before the first fault",
+    "recovered_send_ok": "successful writes after the last fault",
+    "ok_per_fault": "successful writes during",
+    "attempts_per_fault": "attempted writes during",
+}
+"""What they count in a workload without messages."""
+
 
 def unmet_gate_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     """Yield a text for each kind of gate that is not met: what is missing, and what would decide the next run."""
@@ -57,7 +67,9 @@ def unmet_gate_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[str]
         if name == "recovered_send_ok" and scope in without_leader:
             continue  # a longer run would not help, and another sentence says why
         reported.add(name)
-        if name == "deliveries" and not gate["actual"] and not (facts.history.reads.kind != DRAIN).any():
+        if facts.history.meta.traits.model is not None and name in CALL_GATES:
+            yield _call_gate_text(facts, gate)
+        elif name == "deliveries" and not gate["actual"] and not (facts.history.reads.kind != DRAIN).any():
             readers = "consumers" if facts.history.meta.abilities.consumers_read_in_order else "readers"
             remedy = f"A load with {readers} decides: load.{readers}."
             yield f"The load had no {readers}, so no delivery was checked. {remedy}"
@@ -68,6 +80,22 @@ def unmet_gate_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[str]
             yield from (missing, f"{cause} {remedy}") if cause else (f"{missing} {remedy}",)
         elif name == "info_ratio":
             yield from _unanswered_reasons(facts, gate)
+
+
+def _call_gate_text(facts: Facts, gate: Gate) -> str:
+    """Return what a workload without messages lacks at a gate, and the commonest error if nearly all writes failed."""
+    name, _, scope = str(gate["gate"]).partition(" ")
+    counted = CALL_GATES[name]
+    span = (0, facts.span.load_end)
+    if fault := next((window for window in facts.windows if window.id == scope), None):
+        counted += f" {fault.title} ({at(fault.inject_begin)})"
+        span = (fault.inject_end, fault.heal_begin)
+    elif name == "recovered_send_ok":
+        span = (last_change(facts) or 0, facts.span.load_end)
+    missing = f"The run needs {gate['required']:g} {counted}, and had {gate['actual']:g}."
+    if name == "deliveries":
+        return f"{missing} The history has the errors of the others."
+    return f"{missing} {_usual_outcome(facts, '', span, gate['required']) or 'More load or more time decides.'}"
 
 
 def _advice(facts: Facts, gate: str, scope: str, required: float) -> tuple[str, str]:
@@ -120,7 +148,7 @@ def _usual_outcome(facts: Facts, group: str, span: Span, required: float) -> str
         for row in rows
     )
     ((name, count),) = Counter(names).most_common(1)
-    return f"{count:,} of {many(total, 'send')} ended with {name}."
+    return f"{count:,} of {many(total, history.meta.send_word)} ended with {name}."
 
 
 def _name(names: Sequence[str], number: int) -> str:

@@ -18,8 +18,8 @@ from checkers.history.columns import OK, Int
 
 SECOND: Final = 1_000_000_000
 
-SENDING: Final = frozenset({"send", "append", "rollback"})
-"""The operations that carry a message to a broker."""
+SENDING: Final = frozenset({"send", "append", "rollback", "call"})
+"""The operations that carry a message or a call to a broker."""
 
 
 class ClientWaits:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 
@@ -86,6 +87,9 @@ def _losses(
     promised: Mask,
     handed_over: Mask,
 ) -> Lost:
+    if history.meta.traits.model is not None:  # its writes are no messages
+        none = np.zeros(0, dtype=np.int64)
+        return Lost(lost=none, vanished=none, undecided=none, weak=none, weak_undecided=none, removed=none)
     sends = history.sends
     by_replicas = _decidable_by_replicas(history, drain, replicas)
     seen = logs.seen[sends.value]
@@ -201,15 +205,15 @@ def _offset_keys(queue: Int, offset: Int) -> Int:
     return queue * 2**40 + offset
 
 
-def gather(history: History, dumps: Path | None = None) -> Facts:
-    """Work out the facts of a history. `dumps` is the folder of its replica dump files."""
-    facts = _gathered(history, dumps)
+def gather(history: History, dumps: Path | None = None, model: Any = None) -> Facts:
+    """Work out the facts of a history. `dumps` is the folder of its replica dump files; `model` judges its calls."""
+    facts = _gathered(history, dumps, model)
     if not (hangs := tuple(recorded_hangs(history))):
         return facts
-    return facts_with_restart(_gathered(history_before(history, hangs[0].index), dumps), facts, hangs)
+    return facts_with_restart(_gathered(history_before(history, hangs[0].index), dumps, model), facts, hangs)
 
 
-def _gathered(history: History, dumps: Path | None) -> Facts:
+def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
     span = phases(history)
     faults = windows(history, span)
     load_end = span.load_end if "load-end" in span.seen else 0
@@ -244,4 +248,5 @@ def _gathered(history: History, dumps: Path | None) -> Facts:
         lost=lost,
         observed=observed,
         retention=retention,
+        model=model,
     )

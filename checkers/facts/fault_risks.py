@@ -29,6 +29,8 @@ def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
     The result is empty if messages are missing, since any fault may have taken one that was under way. It is also empty
     for a user's programs, whose history does not say what their consumers did.
     """
+    if facts.history.meta.traits.model is not None:  # a gate counts its writes during each fault instead
+        return {}
     lost = facts.lost
     if facts.history.meta.traits.from_programs or not facts.windows or len(lost.lost) or len(lost.vanished):
         return {}

@@ -77,6 +77,7 @@ class Facts:
     retention: Retention = _NOT_GIVEN  # programs of earlier releases do not give it; it is derived then
     restart: OperatorRestart | None = None  # of a cluster that did not recover
     before_restart: Facts | None = None  # None if these facts have nothing from after a restart
+    model: Any = None  # the one that the caller gave for a workload without messages
     answers: NodeAnswers = field(init=False)
     cluster_windows: tuple[Window, ...] = field(init=False)  # without the faults that only take clients away
     idle: IdleTime = field(init=False)

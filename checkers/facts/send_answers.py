@@ -11,6 +11,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.facts import Facts
+from checkers.facts.served_writes import served_writes
 from checkers.history.columns import FAIL, OK, Int, Mask
 
 PROMISED: Final = 0
@@ -27,6 +28,7 @@ def answers_of(outcome: Int) -> Int:
 def send_answers(facts: Facts) -> Int:
     """Return the answer to each send, in the order of the rows of `Sends`."""
     answers = answers_of(facts.history.sends.type)
+    answers[served_writes(facts)] = PROMISED
     answers[facts.weak] = WEAKER
     for group in groups_without_promises(facts):
         answers[facts.weak & sends_to(facts, group)] = PROMISED

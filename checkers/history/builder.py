@@ -18,6 +18,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
+from checkers.history.calls import CALL, has_call_shape
 from checkers.history.columns import (
     DRAIN,
     FAIL,
@@ -242,6 +243,8 @@ class HistoryBuilder:
         """Record an operation whose invocation never got a completion: its outcome is unknown."""
         if event.f == "send" or event.f == "append":
             self._complete_send(event, -1, INFO, (index, event))
+        elif event.f == CALL:
+            self._add_call(event, -1, (index, event))
         elif event.f not in _READ_KIND and event.f != "end":
             event.index = index
             self._other_events.setdefault(event.f, []).append(event)
@@ -250,7 +253,9 @@ class HistoryBuilder:
         """Record an operation that is no send, with its completion `event` and its indexed `invocation`."""
         f = event.f
         invoked_index, invoked = invocation
-        if f == "read" and invoked.key is not None:
+        if f == CALL:
+            self._add_call(event, index, invocation)
+        elif f == "read" and invoked.key is not None:
             self._add_rare_operation(REGISTER_READ, index, event, invocation)
         elif f == "read" and isinstance(event.value, list):
             self._add_rare_operation(SET_READ, index, event, invocation)
@@ -264,6 +269,22 @@ class HistoryBuilder:
                 self._ends.add((queue, int(event.value), invoked_index, index, node))
         else:
             self._add_rare_operation(f, index, event, invocation)
+
+    def _add_call(self, event: Event, index: int, invocation: tuple[int, Event]) -> None:
+        """Keep the events of a call, and give a write its row in `Sends`. `index` is -1 without a completion."""
+        invoked_index, invoked = invocation
+        if not has_call_shape(invoked) or (event.type == "ok" and not has_call_shape(event)):
+            self._breach(RULE_PAIRED, invoked_index, f"the call at event {invoked_index} lacks [name, value]")
+            return
+        if index < 0:
+            invoked.index = invoked_index
+            self._other_events.setdefault(CALL, []).append(invoked)
+        else:
+            self._add_rare_operation(CALL, index, event, invocation)
+        model = self.meta.traits.model
+        if model is not None and invoked.value[0] not in model.reads:
+            kind = INFO if index < 0 else _TYPE[event.type]
+            self._add_send_row(event, index, kind, invocation, f"{invoked.value[0]} #{invoked_index}", None, 0)
 
     def _add_rare_operation(self, name: str, index: int, event: Event, invocation: tuple[int, Event]) -> None:
         """Keep the invocation and the completion of an operation that has no columns, one after the other."""

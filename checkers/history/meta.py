@@ -282,6 +282,11 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
         return self.why_claims_are_guessed
 
     @property
+    def send_word(self) -> str:
+        """The noun for a row of `Sends`: a workload without messages has writes."""
+        return "send" if self.traits.model is None else "write"
+
+    @property
     def client_resends(self) -> bool:
         """Whether any send may have had several attempts, although it names one."""
         return self.claims.resends

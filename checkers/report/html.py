@@ -254,13 +254,16 @@ def _fault(fault: Mapping[str, Any], words: Words, folder: Path | None) -> dict[
     }
 
 
-def render_html(verdict: Verdict, history: History, folder: Path | None = None, *, changed: str | None = None) -> str:
+def render_html(
+    verdict: Verdict, history: History, folder: Path | None = None, *, changed: str | None = None, model: Any = None
+) -> str:
     """Return the page for a verdict.
 
     `folder` is that of the run; the page shows its plan, and the logs and dumps of its nodes. `changed` describes the
     settings in which the run differs from its named plan; without it all settings of the nodes are shown.
+    `model` is the one that `judge` got.
     """
-    facts = gather(history, folder)
+    facts = gather(history, folder, model)
     description = describe_run(history, folder)
     downtime = longest_downtime(verdict.faults)
     data = _page_data(verdict, facts, folder, description.start)
@@ -298,11 +301,11 @@ def render_html(verdict: Verdict, history: History, folder: Path | None = None, 
 
 
 def write_report(
-    verdict: Verdict, history: History | Path | str, path: Path | str, *, changed: str | None = None
+    verdict: Verdict, history: History | Path | str, path: Path | str, *, changed: str | None = None, model: Any = None
 ) -> None:
     """Write the page to `path`, which should lie in the folder of the run, and replace an older page there.
 
-    `history` is a loaded history or its file. `changed` is as for `render_html`. Raises what `load_history` raises.
+    `history` is a loaded history or its file. The options are as for `render_html`. Raises what `load_history` raises.
     """
     loaded = history if isinstance(history, History) else load_history(history)
-    replace_file(Path(path), render_html(verdict, loaded, Path(path).parent, changed=changed).encode())
+    replace_file(Path(path), render_html(verdict, loaded, Path(path).parent, changed=changed, model=model).encode())

@@ -34,6 +34,7 @@ from checkers.facts.load_shortfall import shortfall_text
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, subtract_spans, total_seconds
 from checkers.facts.processor_waits import starved
 from checkers.facts.send_answers import groups_without_promises, has_slave
+from checkers.facts.served_writes import served_writes
 from checkers.facts.serving_conditions import (
     MAX_VOTERS,
     Span,
@@ -237,7 +238,7 @@ def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligatio
                 stalls.append(Stall(group, "send", begin, high, len(asked), has_ended=has_ended, onset=onset))
             else:
                 stalls.append(Stall(group, "idle", low, begin))
-    for readers in readers_of(facts, _queues_of(facts, group)):
+    for readers in () if facts.history.meta.traits.model else readers_of(facts, _queues_of(facts, group)):
         stalls += _delivery_stalls(facts, group, readers, window + readers.usual_ns)
     reported = sorted((stall for stall in stalls if stall.what != "idle"), key=lambda s: s.begin - s.end)
     pauses = machine_pauses(facts) if reported else ()
@@ -296,7 +297,7 @@ def _sends(facts: Facts, group: str) -> tuple[Int, Int]:
     sends, time = facts.history.sends, facts.history.events.time
     mine = _queues_of(facts, group)[facts.send_queue]
     alone = not has_slave(facts, group) and group in groups_without_promises(facts)
-    progress = facts.promised | facts.weak if alone else facts.promised
+    progress = facts.promised | facts.weak if alone else served_writes(facts)
     good = np.flatnonzero(progress & mine & (sends.returned >= 0))
     begun = time[sends.invoked]
     is_absent = disturbed(facts.history, facts.windows, sends.process, begun, begun) & ~progress
@@ -305,8 +306,9 @@ def _sends(facts: Facts, group: str) -> tuple[Int, Int]:
 
 
 def _queues_of(facts: Facts, group: str) -> Mask:
-    """Mark the queues of a group; the last place is that of no queue."""
-    return np.array([facts.group_of(number) == group for number in range(len(facts.history.queues))] + [False])
+    """Mark the queues of a group; the last place is that of no queue, which the writes of calls have."""
+    has_calls = facts.history.meta.traits.model is not None
+    return np.array([facts.group_of(number) == group for number in range(len(facts.history.queues))] + [has_calls])
 
 
 def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findings) -> None:
@@ -321,7 +323,7 @@ def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findin
         (
             f"{stall.group} answered none of {stall.count} sends with {name}"
             if (name := facts.history.meta.words.acknowledgement)
-            else f"{stall.group} acknowledged none of {stall.count} sends"
+            else f"{stall.group} acknowledged none of {stall.count} {facts.history.meta.send_word}s"
         )
         if stall.what == "send"
         else f"nothing was delivered from {stall.group}{receiver} although {stall.count} acknowledged messages waited"

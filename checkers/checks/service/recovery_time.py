@@ -54,6 +54,7 @@ from checkers.facts.outages import (
 )
 from checkers.facts.processor_waits import longest_processor_wait
 from checkers.facts.send_answers import (
+    PROMISED,
     REFUSED,
     UNANSWERED,
     WEAKER,
@@ -63,6 +64,7 @@ from checkers.facts.send_answers import (
     send_answers,
     sends_to,
 )
+from checkers.facts.served_writes import failed_beside_service
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import HANDLE, INFO, NEVER, OK, POLL, READ, Int, Mask
 from checkers.summary import RECOVERY_VERSION, RecoveryState, outage_text
@@ -108,6 +110,8 @@ def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
         is_cut = is_hit & (begin < left) & (end > left)
         load &= ~(is_hit & (begin >= left) & (begin <= window.heal_end)) & ~(is_cut & (left - begin < WAIT_NS))
         end, answer = np.where(is_cut, left, end), np.where(is_cut, UNANSWERED, answer)
+    if facts.history.meta.traits.model is not None:
+        load &= ~failed_beside_service(begin, end, answer == PROMISED)
     return load, begin, end, answer
 
 

@@ -18,16 +18,19 @@ from checkers.facts.client_waits import ClientWaits
 from checkers.facts.command_effects import disturbing_steps
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.fault_windows import wanted_faults
+from checkers.facts.fault_windows import Window, wanted_faults
 from checkers.facts.group_changes import added_at, is_removed
 from checkers.facts.registrations import registered_at
+from checkers.facts.served_writes import FaultSuccesses
 from checkers.facts.serving_conditions import exits, merge_spans, restarts
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
+from checkers.history.calls import CALL
 from checkers.history.columns import DRAIN, FAIL, INFO, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
 from checkers.history.event import SEND_OK, WEAK_STATUSES
 from checkers.history.meta import GATE_NAMES
 from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Findings, Record, Severity
+from checkers.workload_traits import ModelTraits
 
 NAME: Final = CheckCode.HISTORY_SOUND
 TITLE: Final = "history and activity"
@@ -68,7 +71,8 @@ def is_broken(history: History) -> bool:
 def unknown_operations(history: History) -> list[str]:
     """Return the operations of clients that no check knows. They may explain what a check takes for a defect."""
     count = np.bincount(history.events.f[history.events.process >= 0], minlength=len(history.functions))
-    return [name for name, times in zip(history.functions, count, strict=True) if times and name not in OPERATIONS]
+    known = OPERATIONS if history.meta.traits.model is None else {CALL}
+    return [name for name, times in zip(history.functions, count, strict=True) if times and name not in known]
 
 
 def check_history_sound(facts: Facts) -> Record:
@@ -199,30 +203,11 @@ def _activity(facts: Facts, findings: Findings) -> None:
         if not met:
             findings.found(Anomaly(IDLE, Severity.UNDECIDED, message))
 
-    sends = history.sends
-    good = facts.promised & (sends.sentinel == 0)
-    total = int(np.count_nonzero(good))
-    gate(
-        "send_ok",
-        total,
-        gates.send_ok,
-        message=f"only {total} sends were {history.meta.words.acknowledged}; {gates.send_ok:g} are needed",
-    )
-    delivered = _deliveries(history)
-    gate(
-        "deliveries", delivered, gates.deliveries,
-        message=f"only {delivered} messages were delivered to readers; {gates.deliveries:g} are needed",
-    )  # fmt: skip
-    group_of = send_groups(facts)
-    # A program's output does not say which group stored a message.
-    groups = () if history.meta.traits.from_programs else sorted(history.meta.groups)
-    for number, name in enumerate(groups):
-        mine = int(np.count_nonzero(good & (group_of == number)))
-        gate(
-            f"send_ok {name}", mine, min(1, gates.send_ok),
-            message=f"no send to {name} was {history.meta.words.acknowledged}, so the run shows nothing of it",
-        )  # fmt: skip
-    _around_faults(facts, good, gate)
+    if history.meta.traits.model is None:
+        _message_gates(facts, gate)
+    else:
+        _call_gates(facts, history.meta.traits.model, gate)
+    _attempt_gates(facts, gate)
     unanswered, normal = unanswered_outside_faults(facts)
     unknown = len(unanswered)
     ratio = unknown / normal if normal else 0.0
@@ -338,8 +323,37 @@ class _Gate(Protocol):
     def __call__(self, name: str, actual: float, required: float, *, at_most: bool = False, message: str) -> None: ...
 
 
+def _message_gates(facts: Facts, gate: _Gate) -> None:
+    """Apply the gates on acknowledged and delivered messages."""
+    history = facts.history
+    gates = history.meta.gate_values()
+    good = facts.promised & (history.sends.sentinel == 0)
+    total = int(np.count_nonzero(good))
+    gate(
+        "send_ok",
+        total,
+        gates.send_ok,
+        message=f"only {total} sends were {history.meta.words.acknowledged}; {gates.send_ok:g} are needed",
+    )
+    delivered = _deliveries(history)
+    gate(
+        "deliveries", delivered, gates.deliveries,
+        message=f"only {delivered} messages were delivered to readers; {gates.deliveries:g} are needed",
+    )  # fmt: skip
+    group_of = send_groups(facts)
+    # A program's output does not say which group stored a message.
+    groups = () if history.meta.traits.from_programs else sorted(history.meta.groups)
+    for number, name in enumerate(groups):
+        mine = int(np.count_nonzero(good & (group_of == number)))
+        gate(
+            f"send_ok {name}", mine, min(1, gates.send_ok),
+            message=f"no send to {name} was {history.meta.words.acknowledged}, so the run shows nothing of it",
+        )  # fmt: skip
+    _around_faults(facts, good, gate)
+
+
 def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
-    """Apply the gates before the first fault, inside each, and after the last heal, unless the load was idle then."""
+    """Apply the gates before the first fault and after the last heal, unless the load was idle then."""
     if not facts.windows:
         return
     history, gates = facts.history, facts.history.meta.gate_values()
@@ -365,16 +379,55 @@ def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
                 message=f"after the last fault was over only {after} sends to {name} were "
                 f"{history.meta.words.acknowledged}; {gates.recovered_send_ok:g} are needed",
             )  # fmt: skip
+
+
+def _call_gates(facts: Facts, model: ModelTraits, gate: _Gate) -> None:
+    """Apply the gates of a workload without messages. Neither reads nor rejections count as successful writes."""
+    history = facts.history
+    gates = history.meta.gate_values()
+
+    def require(name: str, actual: int, required: float, what: str) -> None:
+        gate(name, actual, required, message=f"only {actual} {what}; {required:g} are needed")
+
+    begun = history.events.time[history.sends.invoked[facts.promised]]
+    require("send_ok", len(begun), gates.send_ok, "writes succeeded")
+    of_load = (event for event in history.lab(CALL) if event.type == "invoke" and not event.round)
+    if reads := [event.index for event in of_load if event.value[0] in model.reads]:
+        completions = history.events.partner[reads]
+        answered = int(np.count_nonzero(history.events.type[completions[completions >= 0]] == OK))
+        require("deliveries", answered, min(gates.deliveries, len(reads) // 2), "reads succeeded")
+    if not facts.windows:
+        return
+    before = int(np.count_nonzero(begun < warm_up_end(facts)))
+    require("warm_send_ok", before, gates.warm_send_ok, "writes succeeded before the first fault")
+    successes = FaultSuccesses(facts)
+    for window in _faults_under_load(facts):
+        what = f"writes succeeded during {window.kind} ({window.id})"
+        require(f"ok_per_fault {window.id}", successes.during(window), gates.attempts_per_fault // 2, what)
+    if (last := last_change(facts)) is not None and not recovers_while_idle(facts):
+        after = int(np.count_nonzero(begun > last))
+        require("recovered_send_ok", after, gates.recovered_send_ok, "writes succeeded after the last fault")
+
+
+def _faults_under_load(facts: Facts) -> list[Window]:
+    """Return the faults that the load must have met. A command may be over in an instant."""
+    return [window for window in facts.cluster_windows if not facts.idle.contains(window) and not window.is_command]
+
+
+def _attempt_gates(facts: Facts, gate: _Gate) -> None:
+    """Apply the gate on the sends that were tried during each fault."""
+    if not facts.windows:
+        return
+    meta = facts.history.meta
+    gates = meta.gate_values()
     waits = ClientWaits(facts)
-    for window in facts.cluster_windows:
-        if facts.idle.contains(window) or window.is_command:  # a command may be over in an instant
-            continue
+    for window in _faults_under_load(facts):
         inside = waits.under_way(window)
         if inside < gates.attempts_per_fault:
             inside = max(inside, waits.held_back(window))
         gate(
             f"attempts_per_fault {window.id}", inside, gates.attempts_per_fault,
-            message=f"only {inside} sends were attempted while {window.kind} ({window.id}) lasted; "
+            message=f"only {inside} {meta.send_word}s were attempted while {window.kind} ({window.id}) lasted; "
             f"{gates.attempts_per_fault:g} are needed",
         )  # fmt: skip
 

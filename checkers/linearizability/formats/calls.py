@@ -56,6 +56,7 @@ class Call:
     """See `Operation`."""
     refused: bool = False
     """Whether it failed by the answer `false`, after which it certainly took no effect."""
+    node: str | None = None
 
 
 def as_refused(call: Call) -> Call:

@@ -473,5 +473,5 @@ def _operation(raw_history: RawHistory, call: Call, shape: Shape) -> Operation |
         returned=call.completed if call.completed >= 0 and outcome != "info" else None,
         outcome=outcome, argument=argument, result=result, key=call.key, invoked_line=call.line,  # type: ignore[arg-type]
         returned_line=call.completed_line, invoked_time=call.time if clock else None,
-        returned_time=call.completed_time if clock else None, sparse=call.sparse,
+        returned_time=call.completed_time if clock else None, sparse=call.sparse, node=call.node,
     )  # fmt: skip

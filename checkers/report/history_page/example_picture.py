@@ -46,14 +46,14 @@ class ExamplePicture:
     anomaly: str
 
 
-def example_picture(example: CounterExample, model: str | None) -> ExamplePicture:
+def example_picture(example: CounterExample, model: str | None, rows_max: int = ROWS_MAX) -> ExamplePicture:
     """Lay out an example, or of a long one the most telling operations."""
     finding = example.finding
     roles = dict.fromkeys(map(identity, finding.cited), "cited")
     if finding.culprit is not None:
         roles[identity(finding.culprit)] = "culprit"
     names = {identity(op): f"T{number}" for number, op in enumerate(finding.cited, 1)} if finding.edges else {}
-    drawn = example.most_telling(ROWS_MAX)
+    drawn = example.most_telling(rows_max)
     events = sorted(
         {*((op.invoked, 0) for op in drawn), *((op.returned or 0, 1) for op in drawn if not is_pending(op))}
     )

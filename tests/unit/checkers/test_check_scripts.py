@@ -30,7 +30,8 @@ from checkers.history.event import Event
 from checkers.judgement import CHECKERS, judge
 from checkers.reasons import texts_of
 from checkers.verdict import Anomaly, Record, Severity
-from tests.unit.checkers.phrases import Teller, split_fields, split_outside_quotes
+from tests.unit.checkers.call_phrases import CallTeller
+from tests.unit.checkers.phrases import split_fields, split_outside_quotes
 from tests.unit.checkers.raft import THREE, RaftStory, declared_story
 from tests.unit.checkers.story import GROUP, NODES, Story
 from tests.unit.scripts import check_script, scripts_in
@@ -63,7 +64,7 @@ class Script:
     def __init__(self, folder: Path, usual_check: str) -> None:
         self.folder = folder
         self.usual_check = usual_check
-        self.teller = Teller(Story(), folder)
+        self.teller = CallTeller(Story(), folder)
         self.judged = False
         self.record: Record | None = None
         self.named: dict[str, str] = {}
@@ -92,7 +93,7 @@ class Script:
             return lines
         if command == "run" or self.judged:
             words, settings = split_fields(rest if command == "run" else "")
-            self.teller, self.judged = Teller(story_of(" ".join(words)), self.folder), False
+            self.teller, self.judged = CallTeller(story_of(" ".join(words)), self.folder), False
             self.teller.do_set([], [], settings)
         if command != "run":
             self.teller.tell(phrase)

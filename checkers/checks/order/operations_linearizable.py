@@ -1,0 +1,206 @@
+"""C27, operations-linearizable: do the calls of a workload without messages fit its model?
+
+The engine of `lab check --model` decides. This check adds what only a run knows: whether each key was read after the
+faults, and the nodes and faults of a counter-example.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+import msgspec
+
+from checkers import api
+from checkers.call_results import CallResult, ExampleOperation
+from checkers.check_names import CheckCode
+from checkers.checks.declaration import AfterRestart, Checker
+from checkers.drain_rules import DrainRule
+from checkers.facts.facts import Facts
+from checkers.linearizability.formats.calls import Call
+from checkers.linearizability.formats.lab_calls import model_by_key, model_operations, name_in_model, recorded_calls
+from checkers.linearizability.formats.recording import FAIL, INFO, OK
+from checkers.linearizability.formats.semantics import STORING
+from checkers.linearizability.garbage_collection import garbage_collection_paused
+from checkers.linearizability.models import NAMES
+from checkers.reasons import ReasonKind
+from checkers.report.history_page.checked import CheckedHistory, identity
+from checkers.report.history_page.counter_example import counter_example
+from checkers.report.history_page.example_picture import example_picture
+from checkers.report.history_page.labels import label
+from checkers.text.crashes import crash_text
+from checkers.text.formatting import joined, many
+from checkers.verdict import Anomaly, Findings, Record, Severity, Validity
+from checkers.workload_traits import ModelTraits
+
+NAME: Final = CheckCode.OPERATIONS_LINEARIZABLE
+TITLE: Final = "operations are linearizable"
+
+NOT_LINEARIZABLE: Final = "not-linearizable"
+UNREAD_KEY: Final = "unread-key"
+MODEL_MISSING: Final = "model-missing"
+MODEL_MISMATCH: Final = "model-mismatch"
+VACUOUS: Final = "vacuous"
+
+BUDGET: Final = api.Budget(wall_ms=45_000)
+OPERATIONS_SHOWN: Final = 6
+
+
+def check_operations(facts: Facts) -> Record:
+    """Run C27. `facts.model` takes the place of the model that the history names."""
+    findings = Findings(NAME, TITLE)
+    traits = facts.history.meta.traits.model
+    if traits is None:
+        findings.doubt("the workload of this run has no model")
+        return findings.record()
+    with garbage_collection_paused():
+        calls = recorded_calls(facts.history)
+    model = model_of(facts)
+    result = _counted(calls, traits.name if model is None else _model_name(model))
+    if model is None:
+        text = f"the model {traits.name} is not a part of the run; name its file with --model"
+        findings.found(Anomaly(MODEL_MISSING, Severity.UNDECIDED, text))
+    elif (checked := _checked(calls, model, findings)) and checked.decision.validity is Validity.INVALID:
+        result = _with_counter_example(result, checked, facts, findings)
+    _doubt_unread_keys(facts, calls, traits, findings)
+    _doubt_drain(facts, findings)
+    findings.mode = result.model
+    findings.counts.update(operations=len(calls), succeeded=result.succeeded, keys=result.keys)
+    findings.details["result"] = msgspec.to_builtins(result)
+    return findings.record()
+
+
+def model_of(facts: Facts) -> Any:
+    """Return the model that judges the calls of a run; None if it is the user's, and was not given."""
+    if facts.model is not None:
+        return model_by_key(facts.model)
+    traits = facts.history.meta.traits.model
+    return traits.name if traits and not traits.is_own and traits.name in NAMES else None
+
+
+def _model_name(model: Any) -> str:
+    return model if isinstance(model, str) else type(model).__name__
+
+
+def _counted(calls: Sequence[Call], model: str) -> CallResult:
+    outcomes = Counter(call.kind for call in calls)
+    rejected = sum(call.kind == FAIL and call.error is None for call in calls)
+    keys = len({call.key for call in calls})
+    return CallResult(model, outcomes[OK], rejected, outcomes[FAIL] - rejected, outcomes[INFO], keys)
+
+
+def _checked(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHistory | None:
+    """Decide the calls, and add what keeps them from being valid. Returns None if the model cannot judge them."""
+    try:
+        with garbage_collection_paused():
+            converted = model_operations(calls, model if isinstance(model, str) else None)
+        history = api.History(converted.operations)
+        decision = api.check(history, model, budget=BUDGET)
+    except (api.FormatError, api.HistoryError) as error:
+        findings.found(Anomaly(MODEL_MISMATCH, Severity.UNDECIDED, str(error).splitlines()[0]))
+        return None
+    except Exception as error:
+        if isinstance(model, str):
+            raise
+        findings.found(Anomaly(MODEL_MISMATCH, Severity.UNDECIDED, f"the model raised {crash_text(error)}"))
+        return None
+    findings.details["method"] = decision.method
+    for doubt in converted.doubts:
+        findings.doubt(doubt)
+    if decision.validity is Validity.UNKNOWN:
+        findings.doubt(f"the operations were not decided: {'; '.join(decision.reasons[:3])}")
+    if decision.is_vacuous:
+        findings.found(Anomaly(VACUOUS, Severity.UNDECIDED, "no operation showed what was stored"))
+    return CheckedHistory(history, model, decision, {"budget": BUDGET})
+
+
+def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Facts, findings: Findings) -> CallResult:
+    """Add the violation to the findings, and return the result with its counter-example."""
+    example = counter_example(checked)
+    if example is None or not example.operations:
+        findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, "No order of the operations fits the model."))
+        return replace(result, anomaly="no legal order")
+    culprit = example.finding.culprit or example.operations[-1]
+    shown = example.most_telling(OPERATIONS_SHOWN)
+    lines = {operation.invoked_line for operation in shown} | {operation.returned_line for operation in shown}
+    events = tuple(sorted(line - 1 for line in lines if line is not None))
+    sentence = re.sub(r" \(line \d+\)", "", example.finding.sentence)  # the example has times instead
+    findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, sentence, example.key or "*", ops=events, core=events))
+    findings.details["picture"] = msgspec.to_builtins(example_picture(example, checked.model_name, OPERATIONS_SHOWN))
+    operations = tuple(_example_operation(facts, operation, checked.model_name, culprit) for operation in shown)
+    size = len(example.operations)
+    return replace(result, anomaly=example.finding.name, key=example.key, example=operations, example_size=size)
+
+
+def _example_operation(
+    facts: Facts, operation: api.Operation, model: str | None, culprit: api.Operation
+) -> ExampleOperation:
+    begin = operation.invoked_time or 0
+    end = operation.returned_time or begin
+    faults = [fault for fault in facts.windows if fault.inject_begin <= end and begin <= fault.heal_end]
+    remark = {"ok": "", "fail": " failed", "info": " with unknown outcome"}[operation.outcome]
+    return ExampleOperation(
+        text=label(operation, model) + remark,
+        process=operation.process,
+        node=operation.node or "an unknown node",
+        begin_s=begin / 1e9,
+        end_s=None if operation.outcome == "info" else end / 1e9,
+        line=operation.invoked_line or 0,
+        faults=tuple(fault.title for fault in faults if fault.injected.holds),
+        is_impossible=identity(operation) == identity(culprit),
+    )
+
+
+def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits, findings: Findings) -> None:
+    """Doubt the written keys that were not read after the load and all faults.
+
+    If the workload has no reads, each key needs an answer that depends on its state, at any time.
+    """
+    writes = [call for call in calls if call.kind == OK and call.f not in traits.reads]
+    if traits.reads:
+        fault_ends = [fault.heal_end if fault.heal_seen else fault.inject_end for fault in facts.windows]
+        last_change = max([0, *fault_ends, *(call.completed_time or 0 for call in writes)])
+        reads = [call for call in calls if call.kind == OK and call.f in traits.reads]
+        read_keys = {call.key for call in reads if (call.time or 0) >= last_change}
+    elif traits.is_own:
+        return
+    else:
+        names = {name: name_in_model(name, traits.name) for name in {call.f for call in calls}}
+        read_keys = {call.key for call in writes if names[call.f] not in STORING}
+        read_keys |= {call.key for call in calls if names[call.f] == "cas" and call.kind != INFO and not call.error}
+    if unread := sorted(key or "(no key)" for key in {call.key for call in writes} - read_keys):
+        text = f"no read shows the final state of {many(len(unread), 'key')}: {joined(unread, 3)}"
+        findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(unread[:32])))
+
+
+def _doubt_drain(facts: Facts, findings: Findings) -> None:
+    """Doubt a run whose cluster was not healed, running and ready for the final reads."""
+    for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING, DrainRule.READY):
+        steps = [step for step in facts.drain.steps.values() if step.rule == rule]
+        failures = [step.detail or f"{rule} failed" for step in steps if not step.ok]
+        if failures or not steps:
+            detail = failures[0] if failures else f"{rule} was never reported"
+            findings.doubt(f"the cluster had not recovered when the run ended ({detail})", ReasonKind.NOT_READ_BACK)
+            return
+
+
+CHECKER: Final = Checker(
+    name=NAME,
+    title=TITLE,
+    check=check_operations,
+    question="Can the operations on each key be ordered so that the workload's model allows all answers?",
+    runs="required with a workload without messages",
+    applies=lambda facts: facts.history.meta.traits.model is not None,
+    required_if=lambda meta: meta.traits.model is not None,
+    after_restart=AfterRestart.ALWAYS,
+    findings={
+        NOT_LINEARIZABLE: "No such order exists, for example after a stale read or with two holders of a lock.",
+        UNREAD_KEY: "Undecided: a key was written, and not read after the load and the faults.",
+        MODEL_MISSING: "Undecided: the model is your own, and `--model` did not name it.",
+        MODEL_MISMATCH: "Undecided: the model does not know an operation or its values, or raised an exception.",
+        VACUOUS: "Undecided: no answer depended on what was stored.",
+    },
+)

@@ -1,0 +1,77 @@
+"""When a cluster served the writes of a workload without messages.
+
+Each client stays with one node, so some clients fail while the cluster as a whole serves. Reads do not count, since an
+isolated node may answer them.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import numpy as np
+
+from checkers.facts.fault_windows import Window
+from checkers.facts.run_facts import Facts
+from checkers.history.calls import CALL, is_rejection
+from checkers.history.columns import NEVER, History, Int, Mask
+
+SILENCE_NS: Final = 500_000_000
+"""The cluster is down if no node serves a write for this long."""
+
+ANSWERING_NS: Final = 2_000_000_000
+RECOVERY_NS: Final = 5_000_000_000
+"""If nodes answered for no more than ANSWERING_NS of a fault, the first RECOVERY_NS of service after it count, too."""
+
+
+def rejected_writes(history: History) -> Mask:
+    """Mark the rows of `Sends` that a server has answered with no."""
+    return np.isin(history.sends.returned, [event.index for event in history.lab(CALL) if is_rejection(event)])
+
+
+def served_writes(facts: Facts) -> Mask:
+    """Mark the rows of `Sends` that show service: those that succeeded, and rejections by a node that could write.
+
+    An isolated node may reject from its old state. So a rejection does not count if, rejections aside, the node's
+    previous and next write have both failed.
+    """
+    served = facts.promised.copy()
+    is_rejected = rejected_writes(facts.history)
+    nodes = facts.history.sends.node
+    for node in np.unique(nodes[is_rejected]):
+        rejections = np.flatnonzero(is_rejected & (nodes == node))
+        others = np.flatnonzero(~is_rejected & (nodes == node))
+        has_succeeded = np.concatenate([[not len(others)], facts.promised[others], [False]])
+        previous = np.searchsorted(others, rejections)
+        served[rejections] = has_succeeded[previous] | has_succeeded[previous + 1]
+    return served
+
+
+def failed_beside_service(begin: Int, end: Int, is_served: Mask) -> Mask:
+    """Mark the writes that were not served while other nodes served theirs. `begin` and `end` are their times."""
+    if not is_served.any():
+        return np.zeros(len(begin), dtype=bool)
+    served_at = np.sort(end[is_served])
+    edges = np.concatenate([[begin.min()], served_at, [begin.max()]])
+    silence = np.diff(edges)[np.searchsorted(served_at, begin, side="right")]
+    is_beside: Mask = ~is_served & (silence < SILENCE_NS)
+    return is_beside
+
+
+class FaultSuccesses:
+    """Counts the writes that succeeded during each fault."""
+
+    def __init__(self, facts: Facts) -> None:
+        history = facts.history
+        ended = history.events.time[history.sends.returned]
+        self._succeeded_at = np.sort(ended[facts.promised])
+        self._answered_at = np.sort(ended[facts.promised | rejected_writes(history)])
+
+    def during(self, fault: Window) -> int:
+        """Return the count for one fault. If it was brief or kept the cluster down, that includes the recovery."""
+        end = fault.heal_begin
+        first, last = np.searchsorted(self._answered_at, [fault.inject_end, end]).tolist()
+        intervals_with_answers = np.unique((self._answered_at[first:last] - fault.inject_end) // SILENCE_NS)
+        if len(intervals_with_answers) * SILENCE_NS <= ANSWERING_NS:
+            end = int(self._answered_at[last]) + RECOVERY_NS if last < len(self._answered_at) else int(NEVER)
+        before, until_end = np.searchsorted(self._succeeded_at, [fault.inject_end, end]).tolist()
+        return int(until_end - before)

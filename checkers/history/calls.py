@@ -1,0 +1,26 @@
+"""The events of a workload without messages: calls, whose value is `[name, argument or result]`.
+
+A *write* is a call that the workload does not declare as a read. Each write also has a row in `Sends`, without a queue,
+so that gates, downtime and latency are measured in the same way for all workloads.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from checkers.history.event import Event
+
+CALL: Final = "call"
+
+REJECTED: Final = "REJECTED"
+"""The error code of a call that the server answered with no, such as a failed comparison."""
+
+
+def has_call_shape(event: Event) -> bool:
+    """Tell whether the value of an event is a name with one further value."""
+    return isinstance(event.value, list) and len(event.value) == 2 and isinstance(event.value[0], str)
+
+
+def is_rejection(event: Event) -> bool:
+    """Tell whether an event completes a call that the server has rejected."""
+    return event.type == "fail" and isinstance(event.error, dict) and event.error.get("code") == REJECTED

@@ -1,0 +1,112 @@
+"""Reads the calls of a run as operations of a model, by the rules that apply to the calls of any history file.
+
+A rejected `cas` has observed that the register had another value. Any other failed call has observed nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass
+from operator import attrgetter
+from typing import Any, Final
+
+from checkers.history.calls import CALL, REJECTED, is_rejection
+from checkers.history.columns import History
+from checkers.history.rare_operations import operations_of
+from checkers.linearizability.formats.calls import Call, RawHistory
+from checkers.linearizability.formats.fields import normalized
+from checkers.linearizability.formats.recording import FAIL, OK
+from checkers.linearizability.formats.semantics import Semantics, operation_synonyms
+from checkers.linearizability.formats.shapes import functions
+from checkers.linearizability.operations import Operation
+
+_RESOLUTIONS: Final = {"failed-cas": "observed", "keyed": False, "key": "", "failed-dequeue": "dropped"}
+"""What a run's history means where the file of another tool would be ambiguous."""
+
+_CONVERTED: Final = {"counter": ("decrement", "decr", "dec"), "fifo-queue": ("drain",), "kv": ("txn",)}
+"""The operations that `Semantics` converts into others of a model."""
+
+
+@dataclass(frozen=True, slots=True)
+class ModelOperations:
+    """The operations for a model. With `doubts`, they allow more than the calls do."""
+
+    operations: list[Operation]
+    doubts: tuple[str, ...]
+
+
+def recorded_calls(history: History) -> list[Call]:
+    """Return the calls of a run in the order of their invocations. Lines count the events from 1."""
+    calls = []
+    for recorded in operations_of(history, CALL):
+        invoked = recorded.invoked
+        name, argument = invoked.value
+        call = Call(name, recorded.process, recorded.begin, invoked.index + 1, argument)
+        call.key = invoked.key
+        call.time = invoked.time
+        call.node = recorded.field("node")
+        calls.append(call)
+        if (returned := recorded.returned) is None:
+            continue
+        call.completed_line = returned.index + 1
+        call.completed_time = returned.time
+        if returned.type == "ok":
+            call.kind = OK
+            call.completed = recorded.end
+            call.result = returned.value[1]
+        elif returned.type == "fail":
+            call.kind = FAIL
+            call.completed = recorded.end
+            call.error = None if is_rejection(returned) else f"not {REJECTED}"
+    return sorted(calls, key=attrgetter("invoked"))
+
+
+def name_in_model(name: str, model: str) -> str:
+    """Return a built-in model's own name for an operation, such as `write` for `put`."""
+    return operation_synonyms(model).get(normalized(name), normalized(name))
+
+
+def model_operations(calls: Sequence[Call], model: str | None, path: str = "the history") -> ModelOperations:
+    """Return calls as the operations of a built-in model, or of a user's own (None).
+
+    Raises `FormatError` for a call that the model does not have, or whose values do not fit it.
+    """
+    raw_history = RawHistory(path, list(calls), clock=True, indexed=True)
+    if model is not None:
+        _refuse_unknown_names(raw_history, model)
+    semantics = Semantics(raw_history, model, "jsonl", dict(_RESOLUTIONS))
+    operations = semantics.prepare({}, ())
+    return ModelOperations(operations, semantics.doubts)
+
+
+def _refuse_unknown_names(raw_history: RawHistory, model: str) -> None:
+    known = functions(model)
+    first_lines = {call.f: call.line for call in reversed(raw_history.calls)}
+    for name, line in first_lines.items():
+        if name_in_model(name, model) not in (*known, *_CONVERTED.get(model, ())):
+            raw_history.problems.add(line, f"{name!r} is not an operation of {model}, which has {', '.join(known)}")
+    raw_history.raise_problems()
+
+
+class _ModelByKey:
+    """A user's model that judges each key as an object of its own."""
+
+    def __init__(self, model: Any) -> None:
+        self._model = model
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._model, name)
+
+    def partition(self, operation: Operation) -> Hashable:
+        """Return the key of an operation."""
+        key: Hashable = operation.key
+        return key
+
+
+def model_by_key(model: Any) -> Any:
+    """Return a model that judges keys separately, as built-in ones do. One with its own `partition` is unchanged."""
+    instance = model() if isinstance(model, type) else model
+    if isinstance(instance, str) or hasattr(instance, "partition"):
+        return instance
+    named_like_model = type(type(instance).__name__, (_ModelByKey,), {})  # results name the class of their model
+    return named_like_model(instance)
