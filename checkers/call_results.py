@@ -2,7 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Final
+
+CALL_GATES: Final[Mapping[str, str]] = {
+    "send_ok": "successful writes",
+    "deliveries": "successful reads",
+    "warm_send_ok": "successful writes before the first fault",
+    "recovered_send_ok": "successful writes after the last fault",
+    "ok_per_fault": "successful writes during",
+    "attempts_per_fault": "attempted writes during",
+}
+"""What the gates count in a workload without messages."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,10 +38,14 @@ class ExampleOperation:
         """Return from when to when it ran."""
         return f"{self.begin_s:.3f} s on" if self.end_s is None else f"{self.begin_s:.3f}–{self.end_s:.3f} s"
 
+    @property
+    def faults_text(self) -> str:
+        """Return a clause with the faults at that time; empty without any."""
+        return f", during {' and '.join(self.faults)}" if self.faults else ""
+
     def render(self) -> str:
         """Return it as one line of text."""
-        during = f", during {' and '.join(self.faults)}" if self.faults else ""
-        return f"{self.time_text}  process {self.process} at {self.node}: {self.text}{during}"
+        return f"{self.time_text}  process {self.process} at {self.node}: {self.text}{self.faults_text}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,3 +66,8 @@ class CallResult:
     key: str = ""
     example: tuple[ExampleOperation, ...] = ()
     example_size: int = 0
+
+    def other_outcomes(self) -> dict[str, int]:
+        """Return the number of operations for each outcome that occurred, except success."""
+        counts = {"rejected": self.rejected, "failed": self.failed, "of unknown outcome": self.unknown}
+        return {outcome: count for outcome, count in counts.items() if count}

@@ -26,7 +26,7 @@ from checkers.history.columns import History
 from checkers.history.event import Event
 from checkers.node_logs.traces import Recognizer
 from checkers.run_verdict import INTERRUPTED as INTERRUPTED
-from checkers.run_verdict import not_applicable, unreadable_verdict, verdict_of
+from checkers.run_verdict import message_checks, not_applicable, unreadable_verdict, verdict_of
 from checkers.server_evidence import with_server_evidence
 from checkers.verdict import Record, Validity, Verdict
 
@@ -44,32 +44,11 @@ REQUIRED: Final = tuple(checker.name for checker in _BY_NUMBER if checker.is_req
 ALWAYS: Final = tuple(checker.name for checker in _BY_NUMBER if not checker.can_be_waived)
 """Those that are required even if a run declares them as not applicable."""
 
-_WITHOUT_MESSAGES: Final = frozenset(
-    {
-        CheckCode.HISTORY_SOUND,
-        CheckCode.FAULTS_PROVEN,
-        CheckCode.OPERATIONS_LINEARIZABLE,
-        CheckCode.INVARIANTS_HOLD,
-        CheckCode.ONE_LEADER_PER_TERM,
-        CheckCode.RECOVERY_TIME,
-        CheckCode.PROGRESS_WITH_QUORUM,
-        CheckCode.LATENCY,
-        CheckCode.ROUTES_LEAD_TO_LEADERS,
-        CheckCode.PROCESSES_HEALTHY,
-        CheckCode.MONITORING_NOTICES,
-        CheckCode.NODES_STAY_STEADY,
-        CheckCode.PROGRAMS_GO_ON,
-    }
-)
-"""The checks that can judge a workload without messages."""
-
 
 def _waived_checkers(history: History) -> set[str]:
     """Return the codes of the checks that do not apply to a run, by its own word or by its workload."""
     declared = not_applicable(history).keys() - ALWAYS
-    if history.meta.traits.model is None:
-        return declared
-    return (declared - {CheckCode.OPERATIONS_LINEARIZABLE}) | (NAMES.keys() - _WITHOUT_MESSAGES)
+    return (declared - {CheckCode.OPERATIONS_LINEARIZABLE}) | message_checks(history)
 
 
 def required_checkers(history: History) -> tuple[str, ...]:

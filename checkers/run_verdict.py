@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.check_names import CheckCode, code_of, name_of
+from checkers.check_names import NAMES, CheckCode, code_of, name_of
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.explanation.explain_verdict import Explanation, about_system, differences_of, explain, names_of_undecided
@@ -32,10 +32,34 @@ from checkers.words import Words
 INTERRUPTED: Final = "the run was interrupted; what there was until then is judged"
 """The reason that is added to the verdict if the run was interrupted."""
 
+_WITHOUT_MESSAGES: Final = frozenset(
+    {
+        CheckCode.HISTORY_SOUND,
+        CheckCode.FAULTS_PROVEN,
+        CheckCode.OPERATIONS_LINEARIZABLE,
+        CheckCode.INVARIANTS_HOLD,
+        CheckCode.ONE_LEADER_PER_TERM,
+        CheckCode.RECOVERY_TIME,
+        CheckCode.PROGRESS_WITH_QUORUM,
+        CheckCode.LATENCY,
+        CheckCode.ROUTES_LEAD_TO_LEADERS,
+        CheckCode.PROCESSES_HEALTHY,
+        CheckCode.MONITORING_NOTICES,
+        CheckCode.NODES_STAY_STEADY,
+        CheckCode.PROGRAMS_GO_ON,
+    }
+)
+"""The checks that can judge a workload without messages."""
+
 
 def not_applicable(history: History) -> dict[str, str]:
     """Return the checks that do not apply to a run, by their codes, each with the reason."""
     return {code_of(word): reason for word, reason in history.meta.not_applicable.items()}
+
+
+def message_checks(history: History) -> set[str]:
+    """Return the codes of the checks that do not apply to a run because its workload has no messages."""
+    return set() if history.meta.traits.model is None else NAMES.keys() - _WITHOUT_MESSAGES
 
 
 def odd_settings(history: History) -> list[str]:
@@ -79,7 +103,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         not_applicable={
             code: why
             for code, why in not_applicable(history).items()
-            if code != CheckCode.PROGRESS_WITH_QUORUM or code not in ran
+            if (code != CheckCode.PROGRESS_WITH_QUORUM or code not in ran) and code not in message_checks(history)
         },
         **about_system(history.meta),
         told=() if is_unreliable else explanation.why,
@@ -206,7 +230,8 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
     consumers = {row["fault"]: row for row in recovery.get("recoveries", ()) if row["scope"] == "delivery"}
     losses = {row["fault"]: row for row in _details_of(records, CheckCode.LOSS_PER_FAULT).get("losses", ())}
     notices = {row["fault"]: row for row in _details_of(records, CheckCode.MONITORING_NOTICES).get("notices", ())}
-    waiting = backlogs(facts) if facts.history.meta.claims.consuming_removes else {}
+    meta = facts.history.meta
+    waiting = backlogs(facts) if meta.claims.consuming_removes and meta.traits.model is None else {}
     met = fault_sends(facts)
     gaps = {fault: risk.gap.value for fault, risk in fault_risks(facts).items() if risk.gap}
     if facts.history.meta.traits.from_programs:

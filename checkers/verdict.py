@@ -378,6 +378,11 @@ class Verdict:
         return exit_code([self.valid])
 
     @property
+    def has_messages(self) -> bool:
+        """Tell whether the workload sent messages. Any other one calls operations that a model judges."""
+        return code_of("operations-linearizable") not in self.required
+
+    @property
     def excuses(self) -> tuple[Excuse, ...]:
         """Return what the checks have not counted as violations, and why. One that does not hold rules out *valid*."""
         return excuses_of(self.records)

@@ -22,10 +22,14 @@ AFTERMATH_NS: Final = 1_000_000_000
 def deciding_moment(verdict: Verdict, facts: Facts, cluster: ClusterHistory) -> int:
     """Return the instant of a run that best shows the reason for its verdict.
 
-    The first of these that exists is taken: an instant during the faults that caused the loss, the last acknowledgement
-    of a lost message, the first violation, an instant during the fault with the longest outage, and the middle of the
-    load.
+    The first of these that exists is taken: the impossible answer of a counter-example, an instant during the faults
+    that caused the loss, the last acknowledgement of a lost message, the first violation, an instant during the fault
+    with the longest outage, and the middle of the load.
     """
+    calls = verdict.summary.operations
+    example = calls.example if calls else ()
+    if impossible := next((one for one in example if one.is_impossible), None):
+        return round((impossible.end_s or impossible.begin_s) * 1e9)
     history = facts.history
     lost = np.concatenate([facts.lost.lost, facts.lost.vanished])
     lost_times: list[int] = np.sort(history.events.time[history.sends.returned[lost]]).tolist()

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from checkers.call_results import CALL_GATES
 from checkers.check_names import CheckCode
 from checkers.checks.soundness.history_sound import last_change, send_groups, unanswered_outside_faults, warm_up_end
 from checkers.facts.client_waits import SECOND, ClientWaits
@@ -42,16 +43,6 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
     "attempts_per_fault": "sends must be tried during a fault",
 }
 """What each gate counts."""
-
-CALL_GATES: Final[Mapping[str, str]] = {
-    "send_ok": "successful writes",
-    "deliveries": "successful reads",
-    "warm_send_ok": "successful writes before the first fault",
-    "recovered_send_ok": "successful writes after the last fault",
-    "ok_per_fault": "successful writes during",
-    "attempts_per_fault": "attempted writes during",
-}
-"""What they count in a workload without messages."""
 
 
 def unmet_gate_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
@@ -90,6 +81,8 @@ def _call_gate_text(facts: Facts, gate: Gate) -> str:
     if fault := next((window for window in facts.windows if window.id == scope), None):
         counted += f" {fault.title} ({at(fault.inject_begin)})"
         span = (fault.inject_end, fault.heal_begin)
+    elif name == "warm_send_ok":
+        span = (0, warm_up_end(facts))
     elif name == "recovered_send_ok":
         span = (last_change(facts) or 0, facts.span.load_end)
     missing = f"The run needs {gate['required']:g} {counted}, and had {gate['actual']:g}."

@@ -21,6 +21,7 @@ class Affected(StrEnum):
     TOPIC = "topic"  # for most of the outage, no send was acknowledged
     GROUPS = "groups"  # some groups were down, while others acknowledged sends
     SOME_SENDS = "some-sends"  # sends failed between acknowledged ones, for example those of one client
+    SOME_WRITES = "some-writes"  # the same in a workload without messages
 
 
 class Downtime(msgspec.Struct, frozen=True):
@@ -44,6 +45,8 @@ class Downtime(msgspec.Struct, frozen=True):
         """Return the words that accompany the length of the outage; none for a topic with a single group."""
         if self.affected is Affected.SOME_SENDS:
             return "some sends"
+        if self.affected is Affected.SOME_WRITES:
+            return "some writes"
         if self.affected is Affected.TOPIC:
             return f"whole {words.topic}" if self.group_count > 1 else ""
         return f"only {joined(self.groups, GROUPS_NAMED)}"

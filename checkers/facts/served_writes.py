@@ -25,7 +25,8 @@ RECOVERY_NS: Final = 5_000_000_000
 
 def rejected_writes(history: History) -> Mask:
     """Mark the rows of `Sends` that a server has answered with no."""
-    return np.isin(history.sends.returned, [event.index for event in history.lab(CALL) if is_rejection(event)])
+    failures = (event for event in history.lab(CALL) if event.type == "fail")
+    return np.isin(history.sends.returned, [event.index for event in failures if is_rejection(event)])
 
 
 def served_writes(facts: Facts) -> Mask:

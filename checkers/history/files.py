@@ -22,6 +22,9 @@ It is called with a block of lines and the byte to begin at, reads up to the fir
 how many lines it read and the byte at which that line begins.
 """
 
+LEFT_IN_A_ROW_MAX = 200
+"""If `take` leaves so many lines in a row, the rest of their block is decoded at once, which is faster."""
+
 
 def read_lines(
     path: Path, decoder: msgspec.json.Decoder[Line], take: Take | None = None, folder: Path | None = None
@@ -80,9 +83,11 @@ def decode_block(
     lines before it were yielded.
     """
     count = at = 0
-    while take is not None:
+    left_in_a_row = 0
+    while take is not None and left_in_a_row < LEFT_IN_A_ROW_MAX:
         taken, at = take(block, at)
         count += taken
+        left_in_a_row = 0 if taken else left_in_a_row + 1
         if at == len(block):
             return count
         end = block.index(b"\n", at) + 1

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Any
+
+import msgspec
 
 from checkers.history.columns import NEVER, History
 from checkers.history.event import Event
 
 
-@dataclass(frozen=True, slots=True)
-class Operation:
+class Operation(msgspec.Struct, frozen=True, gc=False):
     """One operation of a client, with the events of its invocation and of its completion.
 
     `begin` and `end` are their positions in the history; `end` is NEVER if the outcome is unknown. `type` is that of

@@ -69,6 +69,10 @@ def _paragraphs(sentences: Iterable[str]) -> Iterator[str]:
 
 def _figures(summary: Summary, affected: str) -> Iterator[tuple[str, str, bool]]:
     """Yield the figures that apply to the run."""
+    if (operations := summary.operations) is not None:
+        yield f"{operations.succeeded:,}", "operations succeeded", False
+        for outcome, count in operations.other_outcomes().items():
+            yield f"{count:,}", outcome, False
     if summary.acknowledged is not None:
         yield f"{summary.acknowledged:,}", "acknowledged", False
     is_counted_elsewhere = any(result.finding for result in summary.sentences_of(SentenceKind.RESULT))

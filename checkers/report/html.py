@@ -13,6 +13,7 @@ from typing import Any, Final
 import msgspec
 import numpy as np
 
+from checkers.call_results import CALL_GATES
 from checkers.check_names import CheckCode, name_of
 from checkers.facts.downtime import longest_downtime
 from checkers.facts.drain import excluded_nodes
@@ -25,6 +26,7 @@ from checkers.report.assets import assets, pack_data, templates
 from checkers.report.charts import timeline
 from checkers.report.cluster_data import cluster_data
 from checkers.report.first_screen import first_screen
+from checkers.report.history_page.run_calls import call_section, example_of_run
 from checkers.report.history_page.run_queues import queue_section
 from checkers.report.leaders_and_faults import faults, leaders
 from checkers.report.log_lines import log_lines
@@ -176,6 +178,9 @@ def _group_rows(meta: Meta, verdict: Verdict) -> Iterator[tuple[str, str]]:
     claimed_by = verdict.claimed_by
     weaker = {promise.group: promise for promise in verdict.summary.weaker_promises}
     for name, group in meta.groups.items():
+        if not verdict.has_messages:
+            yield name, ", ".join(group.nodes)
+            continue
         copies = "one copy" if group.copies == 1 else f"{group.copies} copies"
         promise = f"{meta.words.an_acknowledgement} means {copies}, {'synced' if group.is_synced else 'not synced'}"
         promise = f"{claimed_by} claims that {promise}" if claimed_by else promise
@@ -193,15 +198,17 @@ _COUNTED: Final[Mapping[str, str]] = {
     "info_ratio": "at most: share of sends without an answer outside of faults",
     "fault": "faults that came:",
 }
+_UNANSWERED_CALLS: Final = "at most: share of operations without an answer outside of faults"
 
 
 def _gates(verdict: Verdict) -> Iterator[Mapping[str, Any]]:
     """Yield the gates: the activity that a run needs before it may be valid, each with a text and its name in plans."""
     record = verdict.record(CheckCode.HISTORY_SOUND)
     names = fault_names(verdict)
+    counted = _COUNTED if verdict.has_messages else {**_COUNTED, **CALL_GATES, "info_ratio": _UNANSWERED_CALLS}
     for gate in record.details.get("gates", ()) if record is not None else ():
         name, _, scope = str(gate["gate"]).partition(" ")
-        label = f"{_COUNTED.get(name, '')}{' ' if scope in names or name == 'fault' else ', '}{names.get(scope, scope)}"
+        label = f"{counted.get(name, '')}{' ' if scope in names or name == 'fault' else ', '}{names.get(scope, scope)}"
         figures = {key: _gate_figure_text(gate[key]) for key in ("actual", "required")}
         yield {**gate, **figures, "what": label.strip(", "), "name": name}
 
@@ -214,12 +221,13 @@ def _page_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Start
     """Return the data for the scripts of the page: all operations, the faults, the states of the cluster, and the
     nodes' log lines."""
     span = facts.span
+    calls = verdict.summary.operations
     begin, end = span.load_begin / 1e9, max(span.end / 1e9, 0.001)
     return {
         "begin": max(0.0, begin - RIM * (end - begin)),
         "end": end,
         "drained": (span.load_end if "load-end" in span.seen else span.end) / 1e9,
-        "operations": operations(facts),
+        "operations": operations(facts, [one.line for one in calls.example] if calls else ()),
         "faults": faults(facts),
         "outages": outage_bands(verdict),
         "idle": idle_spans_s(facts.history, span),
@@ -288,8 +296,9 @@ def render_html(
             plan=description,
             gates=list(_gates(verdict)),
             waived=[(name_of(code), reason) for code, reason in verdict.not_applicable.items()],
-            queues=queue_views(verdict, facts),
-            linearizability=queue_section(facts),
+            queues=queue_views(verdict, facts) if verdict.has_messages else [],
+            linearizability=queue_section(facts) if verdict.has_messages else call_section(verdict, facts),
+            example=example_of_run(verdict),
             tables=tables(verdict),
             chart=timeline(read_series(history, np.concatenate([facts.lost.lost, facts.lost.vanished]))),
             page={

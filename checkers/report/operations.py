@@ -6,7 +6,7 @@ browser reads them fast. `page/run.js` unpacks them.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any, Final
 
 import numpy as np
@@ -15,6 +15,7 @@ from checkers.explanation.loss_faults import blames
 from checkers.facts.facts import Facts
 from checkers.history.columns import FAIL, INFO, INVOKE, OK, History, Int, Mask
 from checkers.history.rare_operations import operations_of
+from checkers.report.call_columns import call_columns
 from checkers.text.escaping import clipped
 
 OPERATIONS_MAX: Final = 250_000
@@ -233,11 +234,15 @@ def _commits(history: History, place: Int) -> dict[str, Any]:
     return {"operation": _differences(operation), "queue": queue.tolist(), "offset": _steps_within(queue, offset)}
 
 
-def operations(facts: Facts) -> dict[str, Any]:
-    """Return the columns of a run's operations; `left_out` tells how many are not among them."""
+def operations(facts: Facts, example_lines: Collection[int] = ()) -> dict[str, Any]:
+    """Return the columns of a run's operations; `left_out` tells how many are not among them.
+
+    `example_lines` are the lines of the calls in a counter-example.
+    """
     history, events = facts.history, facts.history.events
     fate = fates(facts)
     chosen = _on_page(history, fate)
+    chosen[[line - 1 for line in example_lines]] = True
     invocations = np.flatnonzero(chosen)
     invocations = invocations[np.argsort(events.position[invocations], kind="stable")]
     place = np.full(len(events.time) + 1, -1, dtype=np.int64)  # the last one answers for -1: no event
@@ -248,7 +253,8 @@ def operations(facts: Facts) -> dict[str, Any]:
     took = np.where(answer >= 0, events.time[answer] // 1000 - begun, -1)
     outcome = np.where(answer >= 0, events.type[answer], INFO)
     total = int(np.count_nonzero((events.type == INVOKE) & (events.process >= 0)))
-    return {
+    has_calls = history.meta.traits.model is not None
+    columns = {
         "count": len(invocations),
         "left_out": total - len(invocations),
         "time": _differences(begun),
@@ -259,7 +265,7 @@ def operations(facts: Facts) -> dict[str, Any]:
         "functions": list(history.functions),
         "fates": list(FATES),
         "fate_counts": np.bincount(fate, minlength=len(FATES)).tolist(),
-        "values": _numbered(history.values),
+        "values": _numbered(() if has_calls else history.values),
         "queues": [clipped(name) for name in history.queues],
         "statuses": [clipped(name) for name in history.statuses],
         "errors": [clipped(name) for name in history.errors],
@@ -271,3 +277,4 @@ def operations(facts: Facts) -> dict[str, Any]:
         "receipts": _receipts(history, place),
         "commits": _commits(history, place),
     }
+    return columns | call_columns(history, place, example_lines, LATE_NS) if has_calls else columns

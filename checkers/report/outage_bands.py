@@ -51,4 +51,4 @@ def _bands_of(rto: Mapping[str, Any]) -> Iterator[OutageBand]:
 def _sentence(downtime: Downtime) -> str:
     if downtime.affected is Affected.GROUPS:
         return f"Sends to {clipped(joined(downtime.groups))} fail or wait, while other groups serve."
-    return "Some sends fail or wait."
+    return "Some writes fail or wait." if downtime.affected is Affected.SOME_WRITES else "Some sends fail or wait."

@@ -190,6 +190,9 @@ def _latency(verdict: Verdict) -> Table:
         for row in _details(verdict, CheckCode.LATENCY).get("quantiles ms", ())
     ]  # fmt: skip
     head = ("latency, ms", "phase", "count", *LATENCY_COLUMNS, "never arrived")
+    if not verdict.has_messages:
+        of_writes = tuple(("write" if row[0] == "send" else row[0], *row[1:-1]) for row in table_rows)
+        return Table("Latency", head[:-1], of_writes, (2, 3, 4, 5, 6, 7))
     return Table("Latency", head, tuple(table_rows), (2, 3, 4, 5, 6, 7, 8))
 
 
@@ -266,7 +269,13 @@ def _outages(verdict: Verdict) -> Table:
         for fault, row in _details(verdict, CheckCode.RECOVERY_TIME).get("service", {}).items()
         if row.get("certain")
     ]  # fmt: skip
-    head = ("fault", verdict.words.queue, "certainly down", "possibly down", "outage")
+    head = (
+        "fault",
+        verdict.words.queue if verdict.has_messages else "writes",
+        "certainly down",
+        "possibly down",
+        "outage",
+    )
     note = "An outage that overlaps several faults stands beside each of them, so the rows do not add up."
     return Table("Longest outage of each fault", head, tuple(table_rows), note=note)
 
@@ -279,6 +288,9 @@ def _failed_sends(verdict: Verdict) -> Table:
         for row in _details(verdict, CheckCode.RECOVERY_TIME).get("recoveries", ())
         if row["scope"] == "send" and row["failing"] and "weaker" in row
     ]
+    if not verdict.has_messages:
+        of_writes = tuple((row[0], *row[2:]) for row in table_rows)
+        return Table("Writes while no node served", ("fault", "refused", "no answer"), of_writes, (1, 2))
     answer = verdict.words.an_acknowledgement
     note = f"From each fault until the next one. A weaker answer than {answer} promises nothing."
     head = ("fault", "weaker answer", "refused", "no answer")

@@ -6,6 +6,7 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from checkers.call_results import CallResult
 from checkers.check_names import CheckCode, name_of
 from checkers.excuses import Excuse
 from checkers.facts.downtime import downtime_of
@@ -14,7 +15,7 @@ from checkers.risk import NO_RISK_CELL
 from checkers.summary import IDLE_CELL, RecoveryState, idle_suffix, outage_text, time_away
 from checkers.text.escaping import visible_line
 from checkers.text.tables import column_widths, render_columns
-from checkers.verdict import Metric, Record, Severity, Validity, Verdict
+from checkers.verdict import Metric, Record, Severity, Validity, Verdict, call_result_of
 from checkers.words import Words
 
 WIDTH: Final = 100
@@ -26,6 +27,7 @@ EXAMPLES_SHOWN: Final = 5
 FAULT_CHECKS: Final = (CheckCode.RECOVERY_TIME, CheckCode.LOSS_PER_FAULT, CheckCode.FAULTS_PROVEN)
 """Checks whose results are in the table of faults."""
 
+_CALL_COUNTS: Final = ("call ok", "call info", "call fail")
 _MARK: Final = {Validity.VALID: "✓", Validity.UNKNOWN: "?", Validity.INVALID: "✗"}
 JUDGED_NOTHING: Final = "not exercised"
 
@@ -92,7 +94,8 @@ def claims_text(verdict: Verdict) -> str:
     """Return which statements of a result rest on the system file alone; empty without such a file."""
     file = verdict.claimed_by
     about = "" if verdict.system in ("", file, file.removesuffix(".py")) else f" of {verdict.system}"
-    return f"copies, syncing and who leads are only what {file} says{about}" if file else ""
+    claimed = "copies, syncing and who leads are" if verdict.has_messages else "who leads is"
+    return f"{claimed} only what {file} says{about}" if file else ""
 
 
 def recovery_text(row: Mapping[str, Any] | None) -> str:
@@ -165,7 +168,18 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
                 NO_RISK_CELL if "no_risk" in fault else loss_text(fault["rpo"], verdict.words),
             ]
         )
-    return ["Faults", *_render_table(["fault", "on", "when", "proof", "outage (RTO)", "lost"], rows), ""]
+    head = ["fault", "on", "when", "proof", "outage (RTO)", *(["lost"] if verdict.has_messages else [])]
+    return ["Faults", *_render_table(head, [row[: len(head)] for row in rows]), ""]
+
+
+def example_lines(result: CallResult | None) -> list[str]:
+    """Return a line for each operation of a counter-example. A cross marks the one whose answer is impossible."""
+    if result is None:
+        return []
+    lines = [f"{'✗' if one.is_impossible else ' '} {visible_line(one.render())}" for one in result.example]
+    if hidden := result.example_size - len(result.example):
+        lines.append(f"  and {hidden:,} more")
+    return lines
 
 
 def _render_crashes(verdict: Verdict, width: int) -> list[str]:
@@ -224,6 +238,8 @@ def render_check(verdict: Verdict, record: Record, meanings: Mapping[str, str], 
         if count > EXAMPLES_SHOWN:
             lines.append(f"  and {count - EXAMPLES_SHOWN:,} more")
         lines.append("")
+    if record.checker == CheckCode.OPERATIONS_LINEARIZABLE and (example := example_lines(call_result_of(record))):
+        lines += [*example, ""]
     finding_labels = {
         f"{kind}{'' if severity is Severity.VIOLATION else f' ({severity.value})'}" for kind, severity in kinds
     }
@@ -254,7 +270,7 @@ def _figure_text(value: Metric) -> str:
 def _counts_text(record: Record, words: Words) -> str:
     """Return the most important counts of a record as one line."""
     wanted: dict[str, tuple[str, ...]] = {
-        CheckCode.HISTORY_SOUND: ("send ok", "send info", "send fail", "poll ok", "handle ok"),
+        CheckCode.HISTORY_SOUND: ("send ok", "send info", "send fail", "poll ok", "handle ok", *_CALL_COUNTS),
         CheckCode.ACKNOWLEDGED_SURVIVE: (
             "SEND_OK",
             "lost",

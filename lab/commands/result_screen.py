@@ -23,7 +23,15 @@ from checkers.facts.earlier_faults import effects_by_name
 from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.facts.restarts import FAILED_START
 from checkers.reasons import SentenceKind, texts_of
-from checkers.report.terminal import JUDGED_NOTHING, claims_text, count_label, own_nodes_text, render_check, render_text
+from checkers.report.terminal import (
+    JUDGED_NOTHING,
+    claims_text,
+    count_label,
+    example_lines,
+    own_nodes_text,
+    render_check,
+    render_text,
+)
 from checkers.risk import NO_RISK_CELL
 from checkers.summary import IDLE_CELL, RecoveryState, Summary, idle_suffix, outage_text, time_away, undelivered_text
 from checkers.text.escaping import visible, visible_line
@@ -122,14 +130,16 @@ def render_screen(
     heading = "Then try:" if summary.edits else "Try:"
     advice += [line for command in summary.advice for line in (heading, *_command_lines(screen, command))]
     footer = list(_footer(verdict, summary, screen, expected, complete=complete))
+    example = example_lines(summary.operations) if verdict.valid is Validity.INVALID else []
     if complete:
         reasons = [line for sentence in why for line in screen.wrapped(sentence)]
-        return "\n\n".join("\n".join(part) for part in (head, reasons, advice, footer) if part)
+        return "\n\n".join("\n".join(part) for part in (head, reasons, example, advice, footer) if part)
     defects = texts_of(summary.sentences_of(SentenceKind.KNOWN_DEFECT))
     # Among the reasons, the causes of a loss would leave no room to say that the cluster is still down.
     outage = texts_of(summary.sentences_of(SentenceKind.NOT_RECOVERED))[:1] if summary.lost else ()
     why = [sentence for sentence in why if sentence not in (*defects, *outage)]
     evidence = [*(screen.wrapped(" ".join(defects)) if defects else ()), *_quoted_lines(summary, screen)]
+    evidence += example
     evidence += _crash_lines(summary, screen)
     evidence += screen.wrapped(outage[0]) if outage else []
     free = ROWS - PROMPT - sum(screen.rows(part) + 1 for part in (head, evidence, advice, footer) if part) + 1
@@ -138,9 +148,12 @@ def render_screen(
     least = max(WHY_LEAST, causes * SENTENCE_ROWS + 1)  # each cause is shown, whatever else must go
     if causes == 1:
         least = max(least, sum(len(_shorten_reason(text, screen)) for text in why[:SENTENCES_OF_LOSS]) + 1)
+    if example:  # its description and the vendor's disclaimer
+        least = max(least, sum(len(_shorten_reason(text, screen)) for text in why[:2]) + 1)
     reasons = list(_reason_lines(why, screen, max(min(WHY_ROWS, free - 1 - table), least)))
     with_losses = _faults_with_losses(verdict)
-    faults = _fault_table([_fault_row(fault, with_losses, verdict.words) for fault in verdict.faults], screen)
+    fault_rows = [_fault_row(fault, with_losses, verdict.words) for fault in verdict.faults]
+    faults = _fault_table(fault_rows, screen, "lost" if verdict.has_messages else "")
     return "\n\n".join("\n".join(part) for part in (head, reasons, evidence, advice, faults, footer) if part)
 
 
@@ -227,7 +240,7 @@ def _faults_with_losses(verdict: Verdict) -> set[str]:
     return {fault["id"] for fault in verdict.faults if (fault["rpo"] or {}).get("proven", fault["id"] in likely)}
 
 
-def _fault_table(rows: Sequence["_FaultRow"], screen: Screen) -> list[str]:
+def _fault_table(rows: Sequence["_FaultRow"], screen: Screen, lost_heading: str) -> list[str]:
     """Render the faults in the order of time. Of more than FAULTS_SHOWN, those with the greatest weight remain.
 
     The nodes of a fault follow its title, or stand below it if the line would be too long.
@@ -235,7 +248,8 @@ def _fault_table(rows: Sequence["_FaultRow"], screen: Screen) -> list[str]:
     if not rows:
         return []
     heaviest = sorted(range(len(rows)), key=lambda number: rows[number].weight, reverse=True)[:FAULTS_SHOWN]
-    shown = [_FaultRow(("when", "broken", "downtime", "lost"), "", ()), *(rows[number] for number in sorted(heaviest))]
+    heading = _FaultRow(("when", "broken", "downtime", lost_heading), "", ())
+    shown = [heading, *(rows[number] for number in sorted(heaviest))]
     when_width, _, downtime_width, lost_width = column_widths([row.cells for row in shown])
     downtime_width = max(downtime_width, *(len(row.affected) for row in shown))
     room = max(screen.columns - when_width - downtime_width - lost_width - 6, 12)
@@ -331,6 +345,7 @@ def _footer(verdict: Verdict, summary: Summary, screen: Screen, expected: str, *
     rows["system"] = verdict.system if OWN_VERSION.search(verdict.system) else own_nodes_text(verdict) or None
     rows["assumed"] = claims_text(verdict) or None
     rows["sends"] = _answers_text(verdict)
+    rows["calls"] = _calls_text(summary)
     rows["reading"] = _consumers_text(summary)
     if summary.timer_lateness_s is not None:
         rows["timers"] = f"the latest came {outage_text(summary.timer_lateness_s, digits=1)} after its time"
@@ -360,6 +375,14 @@ def _skipped_text(verdict: Verdict) -> str | None:
     record = verdict.record("faults-proven")
     skipped = 0 if record is None else record.counts.get("skipped", 0)
     return f"{many(skipped, 'fault')} without a target or a moment (lab show faults-proven)" if skipped else None
+
+
+def _calls_text(summary: Summary) -> str | None:
+    """Render how the operations of a workload without messages ended."""
+    if (operations := summary.operations) is None:
+        return None
+    counts = {"succeeded": operations.succeeded, **operations.other_outcomes()}
+    return ", ".join(f"{count:,} {outcome}" for outcome, count in counts.items())
 
 
 def _consumers_text(summary: Summary) -> str | None:

@@ -21,11 +21,10 @@ from checkers.checks.declaration import AfterRestart, Checker
 from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
 from checkers.linearizability.formats.calls import Call
-from checkers.linearizability.formats.lab_calls import model_by_key, model_operations, name_in_model, recorded_calls
+from checkers.linearizability.formats.lab_calls import model_of_run, model_operations, name_in_model, recorded_calls
 from checkers.linearizability.formats.recording import FAIL, INFO, OK
 from checkers.linearizability.formats.semantics import STORING
 from checkers.linearizability.garbage_collection import garbage_collection_paused
-from checkers.linearizability.models import NAMES
 from checkers.reasons import ReasonKind
 from checkers.report.history_page.checked import CheckedHistory, identity
 from checkers.report.history_page.counter_example import counter_example
@@ -58,7 +57,7 @@ def check_operations(facts: Facts) -> Record:
         return findings.record()
     with garbage_collection_paused():
         calls = recorded_calls(facts.history)
-    model = model_of(facts)
+    model = model_of_run(facts.history, facts.model)
     result = _counted(calls, traits.name if model is None else _model_name(model))
     if model is None:
         text = f"the model {traits.name} is not a part of the run; name its file with --model"
@@ -71,14 +70,6 @@ def check_operations(facts: Facts) -> Record:
     findings.counts.update(operations=len(calls), succeeded=result.succeeded, keys=result.keys)
     findings.details["result"] = msgspec.to_builtins(result)
     return findings.record()
-
-
-def model_of(facts: Facts) -> Any:
-    """Return the model that judges the calls of a run; None if it is the user's, and was not given."""
-    if facts.model is not None:
-        return model_by_key(facts.model)
-    traits = facts.history.meta.traits.model
-    return traits.name if traits and not traits.is_own and traits.name in NAMES else None
 
 
 def _model_name(model: Any) -> str:
@@ -141,7 +132,7 @@ def _example_operation(
     begin = operation.invoked_time or 0
     end = operation.returned_time or begin
     faults = [fault for fault in facts.windows if fault.inject_begin <= end and begin <= fault.heal_end]
-    remark = {"ok": "", "fail": " failed", "info": " with unknown outcome"}[operation.outcome]
+    remark = {"ok": "", "fail": " failed", "info": " without an answer"}[operation.outcome]
     return ExampleOperation(
         text=label(operation, model) + remark,
         process=operation.process,

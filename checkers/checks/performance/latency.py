@@ -70,10 +70,12 @@ def check_latency(facts: Facts) -> Record:
     findings.details["quantiles ms"] = rows
     findings.details["queues ms"] = _by_queue(facts, good, took)
     findings.details["histogram ms"] = _histogram(took[good])
-    findings.counts["sends measured"] = int(good.sum())
+    findings.counts[f"{history.meta.send_word}s measured"] = int(good.sum())
     findings.counts["weaker answer, left out"] = int(others["weaker answer"].sum())
     findings.counts["unknown outcome, left out"] = int(others["no answer"].sum())
     findings.counts["never delivered"] = int(promised.sum() - seen.sum())
+    if history.meta.traits.model is not None:
+        del findings.counts["weaker answer, left out"], findings.counts["never delivered"]
     for row in rows:
         if row["phase"] == "all" and row["what"] not in others:
             for name in ("p50", "p99", "max"):

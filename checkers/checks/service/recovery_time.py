@@ -31,6 +31,7 @@ from checkers.checks.service.other_groups import drop_outages_of_other_groups
 from checkers.checks.service.recovery import Recovery, span_seconds
 from checkers.checks.service.scaled_groups import limit_to_service_periods, service_periods
 from checkers.facts.client_absences import absences
+from checkers.facts.downtime import Affected, Downtime
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -361,7 +362,7 @@ def check_recovery_time(facts: Facts) -> Record:
             service_rows[window.id] = service.to_json() | {"shared_with": _sharing_faults(service, services.values())}
             service_rows[window.id] |= _processor_wait(facts, service)
             if downtime := classify_downtime(service, failing, named[ALL_SENDS], by_group):
-                service_rows[window.id]["down"] = downtime.to_json()
+                service_rows[window.id]["down"] = _named_for_workload(downtime, facts).to_json()
             if groups_down.get(window.id):
                 service_rows[window.id]["groups_down"] = msgspec.to_builtins(groups_down[window.id])
             if spread := _spread_of_queues(rows):
@@ -377,6 +378,13 @@ def check_recovery_time(facts: Facts) -> Record:
         if (listed := longest_listing(deregistration, window.id)) is not None:
             findings.metrics[f"listed after {window.id} s"] = (round(listed[0], 3), round(listed[1], 3))
     return replace(findings.record(), version=RECOVERY_VERSION)
+
+
+def _named_for_workload(downtime: Downtime, facts: Facts) -> Downtime:
+    """Return a downtime that speaks of writes if the workload has no messages."""
+    if facts.history.meta.traits.model is None or downtime.affected is not Affected.SOME_SENDS:
+        return downtime
+    return msgspec.structs.replace(downtime, affected=Affected.SOME_WRITES)
 
 
 def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:

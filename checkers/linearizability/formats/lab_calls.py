@@ -5,8 +5,8 @@ A rejected `cas` has observed that the register had another value. Any other fai
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Hashable, Sequence
+from dataclasses import dataclass, replace
 from operator import attrgetter
 from typing import Any, Final
 
@@ -18,6 +18,7 @@ from checkers.linearizability.formats.fields import normalized
 from checkers.linearizability.formats.recording import FAIL, OK
 from checkers.linearizability.formats.semantics import Semantics, operation_synonyms
 from checkers.linearizability.formats.shapes import functions
+from checkers.linearizability.models import NAMES
 from checkers.linearizability.operations import Operation
 
 _RESOLUTIONS: Final = {"failed-cas": "observed", "keyed": False, "key": "", "failed-dequeue": "dropped"}
@@ -35,8 +36,10 @@ class ModelOperations:
     doubts: tuple[str, ...]
 
 
-def recorded_calls(history: History) -> list[Call]:
-    """Return the calls of a run in the order of their invocations. Lines count the events from 1."""
+def recorded_calls(history: History, keys: Collection[str | None] | None = None) -> list[Call]:
+    """Return the calls of a run, or those on some `keys`, in the order of their invocations. Lines count from 1."""
+    if keys is not None:
+        history = replace(history, other_events={CALL: [event for event in history.lab(CALL) if event.key in keys]})
     calls = []
     for recorded in operations_of(history, CALL):
         invoked = recorded.invoked
@@ -101,6 +104,14 @@ class _ModelByKey:
         """Return the key of an operation."""
         key: Hashable = operation.key
         return key
+
+
+def model_of_run(history: History, given: Any) -> Any:
+    """Return the model for the calls of a run: the `given` one, or else the built-in one that it names, or None."""
+    if given is not None:
+        return model_by_key(given)
+    traits = history.meta.traits.model
+    return traits.name if traits and not traits.is_own and traits.name in NAMES else None
 
 
 def model_by_key(model: Any) -> Any:

@@ -35,6 +35,8 @@ VIEWS_MAX: Final = 16
 OPERATIONS_IN_VIEWS: Final = 4000
 """About how many operations all views have together."""
 
+HEADLINES: Final = {"valid": "linearizable", "invalid": "not linearizable", "unknown": "not decided"}
+
 TRIES: Final = 300
 EARLIER: Final = "an earlier message"
 
@@ -93,8 +95,7 @@ class _Queue:
     def result(self) -> QueueResult:
         """Return the verdict without a view."""
         verdict = self.decision.verdict
-        headline = {"valid": "linearizable", "invalid": "not linearizable", "unknown": "not decided"}[verdict]
-        return QueueResult(self.name, verdict, len(self.rows), headline, "; ".join(self.decision.reasons))
+        return QueueResult(self.name, verdict, len(self.rows), HEADLINES[verdict], "; ".join(self.decision.reasons))
 
     def with_view(self, facts: Facts, size: int) -> QueueResult:
         """Return the verdict with a view of about `size` operations."""

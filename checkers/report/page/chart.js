@@ -76,7 +76,7 @@ class Charts {
     const words = [];
     if (bin >= 0 && bin < bins) {
       bars.forEach((bar, kind) => bar[bin] && words.unshift(`${KINDS[kind].label} ${counted(Math.round(bar[bin]))}`));
-      words.push(`delivered ${counted(Math.round(delivered[bin]))}`);
+      if (this.run.hasMessages) words.push(`delivered ${counted(Math.round(delivered[bin]))}`);
       words.unshift(`${Number(((first + bin) * step).toFixed(6))} s`);
     }
     this.elements.readout.textContent = words.length ? `a second, at ${words.join(" · ")}` : "a second, by their fate";
@@ -222,7 +222,7 @@ class Charts {
     ctx.lineWidth = 1.5 * devicePixelRatio;
     ctx.beginPath();
     for (let bin = 0; bin < bins; bin++) ctx.lineTo(x(bin + 0.5), y(delivered[bin]));
-    ctx.stroke();
+    if (this.run.hasMessages) ctx.stroke();
     ctx.restore();
   }
 

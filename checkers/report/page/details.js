@@ -164,6 +164,16 @@ class OperationDetails {
     return [{ at: Infinity, kind: holders.length ? "final" : "gone", text: `at the end ${words.join(", ")}` }];
   }
 
+  // --- a call of a workload without messages
+
+  call(row) {
+    const { run } = this;
+    const operation = run.sends.operation[row];
+    const around = this.around(run.time[operation] - RIM_S, endOf(run, operation) + RIM_S, this.sending(row));
+    const sentence = `By client ${run.process[operation]} at ${run.operations.nodes[run.sends.node[row]]}.`;
+    this.show(run.names[run.sends.value[row]], make("span.chip.note", KINDS[run.sends.kind[row]].label), sentence, around);
+  }
+
   // --- any other operation
 
   operation(operation) {

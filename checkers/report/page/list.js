@@ -103,7 +103,7 @@ class List {
     const { filters, rows, more, note } = this.elements;
     const choices = [
       ...KINDS.map((kind, place) => [place, kind.label, counts[place], kind.key]).filter(([place, , count]) => count || place === this.filter).reverse(),
-      [READS, "reads that returned something", matches.reads.length, "delivered"],
+      ...(this.run.hasMessages ? [[READS, "reads that returned something", matches.reads.length, "delivered"]] : []),
       [OTHERS, "every operation", matches.all.length, ""],
     ];
     filters.replaceChildren(...choices.map(([value, label, count, key]) =>
@@ -142,6 +142,7 @@ class List {
     const offset = sends.offset[row] >= 0 ? ` ${counted(sends.offset[row])}` : "";
     const status = sends.status[row] >= 0 ? operations.statuses[sends.status[row]] : sends.error[row] >= 0 ? operations.errors[sends.error[row]] : OUTCOME_WORDS[run.outcome[operation]];
     const kind = KINDS[sends.kind[row]];
-    return make("tr", ...cells, make("td", make(`i.dot.${kind.key}`, { title: kind.label }), open), make("td.soft", `${queue}${offset} ${status}`), make("td.num.late", took));
+    const place = run.hasMessages ? `${queue}${offset}` : operations.nodes[sends.node[row]];
+    return make("tr", ...cells, make("td", make(`i.dot.${kind.key}`, { title: kind.label }), open), make("td.soft", `${place} ${status}`), make("td.num.late", took));
   }
 }

@@ -32,7 +32,7 @@ function legend(run, charts) {
     return entry;
   }).reverse();
   const delivered = run.operations.consumer_groups.length ? "consumed" : "delivered";
-  element("legend").replaceChildren(...entries, make("span.filter", make("i.dot.delivered"), delivered));
+  element("legend").replaceChildren(...entries, run.hasMessages ? make("span.filter", make("i.dot.delivered"), delivered) : "");
 }
 
 // Shows what the address names: a part of the run, an instant, a message, or a section of the page, which may be folded.
@@ -72,9 +72,10 @@ async function start() {
   const details = new OperationDetails(run, element("details"));
   const pick = (row) => {
     list.opened = { operation: run.sends.operation[row], row };
-    view.choose(run.names[run.sends.value[row]]);
+    if (run.hasMessages) view.choose(run.names[run.sends.value[row]]); // the text of a call is not unique
     charts.choose(row);
-    details.message(row);
+    if (run.hasMessages) details.message(row);
+    else details.call(row);
   };
   const charts = new Charts(run, view, { rate: element("rate"), answers: element("answers"), readout: element("readout") }, pick);
   charts.listen();

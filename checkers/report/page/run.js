@@ -17,6 +17,9 @@ const KINDS = [
 const KIND_OF_FATE = [];
 KINDS.forEach((kind, place) => kind.fates.forEach((fate) => (KIND_OF_FATE[fate] = place)));
 
+// What the kinds stand for in a workload without messages; see call_columns.py.
+const CALL_LABELS = { kept: "written", unpromised: "read", found: "rejected", failed: "failed", weak: "outcome unknown", lost: "cannot be ordered" };
+
 function named({ heads, head, step }) {
   const next = heads.map(() => 0);
   return head.map((place, i) => {
@@ -72,9 +75,11 @@ function returned(sends, reads) {
 function readRun(raw) {
   const { operations, sends, reads, receipts, commits } = { ...raw, ...raw.operations };
   const time = summed(operations.time).map((micros) => micros / 1e6);
+  if (operations.calls) for (const kind of KINDS) kind.label = CALL_LABELS[kind.key];
   const run = {
     ...raw,
-    names: named(operations.values),
+    hasMessages: !operations.calls,
+    names: operations.calls ?? named(operations.values),
     count: operations.count,
     time,
     took: Float64Array.from(operations.took, (micros) => (micros < 0 ? -1 : micros / 1e6)),

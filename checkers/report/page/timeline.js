@@ -2,7 +2,7 @@
 
 const measure = document.createElement("canvas").getContext("2d");
 const LABEL_PX = 10;
-const NO_SEND = "No send is acknowledged.";
+const silenceText = (run) => (run.hasMessages ? "No send is acknowledged." : "No write succeeds.");
 
 function widthOf(text, weight = 600) {
   measure.font = `${weight} 12px system-ui`;
@@ -92,7 +92,7 @@ class Timeline {
     const parts = inView.map(({ span, length, sentence, silence }) => {
       const width = x(span[1]) - x(span[0]);
       const text = widthOf(length, 500) <= width ? length : "";
-      const tip = `Outage of ${length}. ${silence ? NO_SEND : sentence}`;
+      const tip = `Outage of ${length}. ${silence ? silenceText(this.run) : sentence}`;
       return this.part(silence ? "outage" : "outage.partial", text, tip, x(span[0]), width, span);
     });
     return this.run.outages.length ? [this.row("outages", parts)] : [];

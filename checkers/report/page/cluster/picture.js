@@ -57,7 +57,7 @@ class ClusterPicture {
     const sentences = cluster.zones.filter((zone) => cluster.isZoneDown(zone, time)).map((zone) => `${zone.name} is down.`);
     const outages = cluster.run.outages.filter(({ span }) => covers(span));
     const isSilent = outages.some(({ silence }) => covers(silence));
-    sentences.push(...(isSilent ? [NO_SEND] : new Set(outages.map(({ sentence }) => sentence))));
+    sentences.push(...(isSilent ? [silenceText(this.cluster.run)] : new Set(outages.map(({ sentence }) => sentence))));
     return sentences.length ? [make(isSilent ? "p.outage-now" : "p.outage-now.partial", sentences.join(" "))] : [];
   }
 
