@@ -4,6 +4,8 @@ from typing import Any
 
 import msgspec
 
+from checkers.workload_routes import Routes
+
 
 class ModelTraits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How the operations of a workload without messages are judged."""
@@ -35,6 +37,8 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Consumers must get the messages of each sender in the order of their sends."""
     model: ModelTraits | None = None
     """Set if the clients send no messages, and call operations that this model judges."""
+    routes: Routes | None = None
+    """Set in the history of a load with several topics or consumer groups."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the value of the key `traits` in a meta event."""

@@ -85,6 +85,8 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
             causes.append(
                 MessageCause(message.row, history.values[history.sends.value[message.row]], name, ids, change)
             )
+    if meta.traits.routes is not None:  # a message that several groups have missed counts once
+        causes = list({cause.row: cause for cause in causes}.values())
     if not early_change and any(cause.name == SKIPPED and cause.settings for cause in causes):
         # What a killed consumer held was not acknowledged, so only the group's new position has passed it.
         return [replace(one, settings=progress_change) if one.name == _NAMES[KILLED] else one for one in causes]

@@ -17,6 +17,7 @@ from checkers.facts.fault_sends import fault_sends, untested_windows
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import occurrences
 from checkers.facts.outages import WAIT_NS
+from checkers.facts.subscriptions import unsubscribed_values
 from checkers.history.columns import HANDLE, NEVER, Int
 from checkers.risk import FaultRisk, Hit, RiskGap
 
@@ -168,6 +169,9 @@ class _Run:
     def _last_handled_ns(self) -> Int:
         """By value: when its last handling ended; NEVER if some group has not handled it."""
         history = self._history
-        last = [occurrences(history, group, HANDLE).last_events(history) for group in self._meta.consumer_groups]
-        times: Int = np.max([np.where(events >= 0, history.events.time[events], NEVER) for events in last], axis=0)
+        times = np.zeros(len(history.values), dtype=np.int64)
+        for group in self._meta.consumer_groups:
+            events = occurrences(history, group, HANDLE).last_events(history)
+            handled = np.where(events >= 0, history.events.time[events], NEVER)
+            np.maximum(times, handled, out=times, where=~unsubscribed_values(history, group))
         return times

@@ -38,15 +38,17 @@ class Members:
         ] or [end - begin]
 
 
-def members_of(history: History) -> Members:
-    """Return the members of the run's consumer groups. Push consumers are left out, since they poll while they
-    handle."""
+def members_of(history: History, threads: frozenset[int] | None = None) -> Members:
+    """Return the members of the run's consumer groups, or those with these threads. Push consumers are left out, since
+    they poll while they handle."""
     events, reads = history.events, history.reads
     if "poll" not in history.functions:
         return Members()
     thread = events.process % history.meta.threads if history.meta.threads else events.process
     polls = np.flatnonzero((events.f == history.functions.index("poll")) & (events.type == INVOKE))
     polls = polls[events.partner[polls] >= 0]
+    if threads is not None:
+        polls = polls[np.isin(thread[polls], list(threads))]
     empty_polls = np.setdiff1d(polls[events.type[events.partner[polls]] == OK], reads.invoked[reads.stop > reads.start])
     handlings = reads.invoked[(reads.kind == HANDLE) & (reads.type != INFO)]
     vain_polls = np.setdiff1d(polls[events.type[events.partner[polls]] == OK], _polls_with_older_messages(history))

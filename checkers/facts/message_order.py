@@ -6,6 +6,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.facts.subscriptions import subscribed_sends
 from checkers.history.columns import HANDLE, NEVER, OK, POLL, READ, History, Int
 
 IN_FLIGHT_NS: Final = 1_000_000_000
@@ -53,6 +54,13 @@ def receipts(history: History, group: str | None = None) -> tuple[Int, Int]:
 
 def passed_by_consumers(history: History, queue: Int, rows: Int, group: str | None = None) -> Int:
     """Return for each send when a consumer group, or any, first got a later message of its queue; NEVER if never."""
+    routes = history.meta.traits.routes
+    if group is None and routes is not None:  # a group shows nothing about the messages that its filter rejects
+        first = np.full(len(rows), NEVER, dtype=np.int64)
+        for name in routes.groups:
+            passed = passed_by_consumers(history, queue, rows, name)
+            np.minimum(first, passed, out=first, where=subscribed_sends(history, name)[rows])
+        return first
     sent, read = receipts(history, group)
     return first_of_later(history, queue, rows, sent, history.events.time[history.reads.returned[read]])
 

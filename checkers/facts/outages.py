@@ -24,6 +24,7 @@ overlap it. All times are nanoseconds. docs/reference/verdicts.md publishes thes
 * If a send is in flight when a fault is injected or the load ends, its waiting time counts, but its failure does not.
 * If only the last send or transaction fails, after the recovery from all faults, it does not count.
 * The wait of a send in the window before a fault counts from that fault.
+* The outage of a nearly idle topic ends half a second after its last unserved send, and not with its next message.
 * For consumers, a read with a new message takes the place of an acknowledgement, and a read that waits is not unserved.
 * With a system file, with `load.handling` and with faults of clients, consumers instead count as stalled if a message
   waits for half a second while nothing in its queue is handled. With gRPC, all queues count as one. Such a stall
@@ -65,7 +66,7 @@ class Scope:
     the operations show all need for the service, so that there is no outage while none is under way. `due` has
     the time for which each operation was planned, or -1; the sends of one transaction or batch share it. `harmless` has
     the ids of the faults that cannot begin an outage of this scope. `idle` is the time in which nobody asked for the
-    service, which is no part of any length."""
+    service, which is no part of any length. `members` has the threads of the consumers that serve it, unless all do."""
 
     name: str
     begin: Int
@@ -76,6 +77,7 @@ class Scope:
     due: Int | None = None
     harmless: frozenset[str] = frozenset()
     idle: IdleTime = field(default_factory=IdleTime)
+    members: frozenset[int] | None = None
 
     def __len__(self) -> int:
         return len(self.begin)

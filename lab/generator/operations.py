@@ -4,13 +4,16 @@ The times are nanoseconds since the load began, and never depend on answers. Val
 unique in the history, and show if a store contains data of another run.
 """
 
+import zlib
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import count
 from random import Random
 from typing import Final
 
 from lab.generator.threads import Thread
 from lab.plans.duration import NS_PER_S
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import Queue
 from lab.recording.randomness import random_stream
@@ -34,14 +37,32 @@ class Op:
 
 
 def send_schedule(plan: Plan, seed: int, thread: Thread, overtime_ns: int = 0) -> Iterator[Op]:
-    """Yield the sends of one thread: its part of the plan's rate, over all queues in random turns."""
+    """Yield the sends of one thread: its part of the plan's rate, over all queues in turns."""
     rng = random_stream(seed, "send", thread.number)
     send_options = plan.load.declared.send_options
-    remaining: list[Queue] = []
+    has_one_topic = len(routes_of(plan.load).topics) == 1
+    queues = _random_turns(thread, rng) if has_one_topic else _weighted_turns(plan, thread)
     for counter, at_ns in enumerate(_times(plan, thread, rng, overtime_ns)):
-        if not remaining:
-            remaining = rng.sample(thread.queues, len(thread.queues))
-        yield Op(at_ns, "send", remaining.pop(), counter, options=send_options(thread.number, counter))
+        yield Op(at_ns, "send", next(queues), counter, options=send_options(thread.number, counter))
+
+
+def _random_turns(thread: Thread, rng: Random) -> Iterator[Queue]:
+    while True:
+        yield from reversed(rng.sample(thread.queues, len(thread.queues)))
+
+
+def _weighted_turns(plan: Plan, thread: Thread) -> Iterator[Queue]:
+    """Yield the queues of a thread's sends. All threads together follow one cycle, in which each queue occurs as often
+    as its topic's weight, at even distances. So a nearly idle topic gets its messages regularly, from the start on."""
+    places: list[tuple[float, Queue]] = []
+    for topic in routes_of(plan.load).topics:
+        turns = [queue for queue in thread.queues if queue.topic == topic.name] * topic.weight
+        places += ((number / len(turns), queue) for number, queue in enumerate(turns))
+    cycle = [queue for _, queue in sorted(places, key=lambda place: place[0])]
+    clients = plan.load.clients
+    for counter in count():
+        shift = zlib.crc32(str(counter).encode())  # the same for all threads, so that none keeps to one topic
+        yield cycle[(counter * clients + (thread.number + shift) % clients) % len(cycle)]
 
 
 def log_schedule(plan: Plan, seed: int, thread: Thread, overtime_ns: int = 0) -> Iterator[Op]:
@@ -64,8 +85,8 @@ def _times(plan: Plan, thread: Thread, rng: Random, overtime_ns: int) -> Iterato
     start = interval * (thread.number % plan.load.clients) / plan.load.clients
     aging_ns = plan.aging.within.ns if plan.aging.is_wanted else 0
     limit = aging_ns + plan.time_limit.ns + overtime_ns + (OPEN_END_NS if plan.is_open_ended else 0)
-    for count in range(int(limit / interval) + 1):
-        at_ns = int(start + count * interval + rng.uniform(0, JITTER) * interval)
+    for number in range(int(limit / interval) + 1):
+        at_ns = int(start + number * interval + rng.uniform(0, JITTER) * interval)
         if at_ns >= limit:
             return
         yield at_ns

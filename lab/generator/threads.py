@@ -7,6 +7,8 @@ Thread ``j`` of ``n`` starts as process ``j`` of the history. After an unknown o
 from dataclasses import dataclass
 from enum import Enum
 
+from checkers.workload_routes import Subscription
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import Queue, Topology
 from nemesis.targets import CONSUMER, PRODUCER
@@ -34,6 +36,7 @@ class Thread:
     kind: Kind
     host: str
     queues: tuple[Queue, ...]
+    subscriptions: tuple[Subscription, ...] = ()  # of a consumer; all are of one group
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,19 +63,24 @@ def threads_of(plan: Plan, topology: Topology) -> Threads:
     load = plan.load
     threads: list[Thread] = []
 
-    def add(kind: Kind, index: int, queues: tuple[Queue, ...]) -> None:
-        threads.append(Thread(len(threads), kind, topology.clients[index % len(topology.clients)], queues))
+    def add(kind: Kind, index: int, queues: tuple[Queue, ...], subscriptions: tuple[Subscription, ...] = ()) -> None:
+        host = topology.clients[index % len(topology.clients)]
+        threads.append(Thread(len(threads), kind, host, queues, subscriptions))
 
     kind = Kind.SEND if load.declared.next_operation is None else Kind.LOG
     for index in range(load.clients):
         add(kind, index, topology.queues)
-    if load.consumes:
+    for subscriptions in _subscriptions_of_members(plan):
+        subscribed = _subscribed(topology.queues, subscriptions)
         for index in range(load.consumers):
             if load.consume == "push":
-                add(Kind.PUSH, index, topology.queues)
-                add(Kind.HANDLE, index, topology.queues)
+                add(Kind.PUSH, index, subscribed, subscriptions)
+                add(Kind.HANDLE, index, subscribed, subscriptions)
+            elif load.pops or plan.cluster.has_system_file:
+                add(Kind.PULL, index, subscribed, subscriptions)
             else:
-                add(Kind.PULL, index, topology.queues if load.pops else _share(topology, index, load.consumers))
+                share = _share(topology, index, load.consumers)
+                add(Kind.PULL, index, _subscribed(share, subscriptions), subscriptions)
     for index in range(load.late_clients):
         add(Kind.LATE, index, topology.queues)
     for index, queue in enumerate(topology.queues * load.readers):
@@ -80,6 +88,20 @@ def threads_of(plan: Plan, topology: Topology) -> Threads:
     for index, queue in enumerate(topology.queues):
         add(Kind.DRAIN, index, (queue,))
     return Threads(tuple(threads))
+
+
+def _subscriptions_of_members(plan: Plan) -> list[tuple[Subscription, ...]]:
+    """Return what each set of load.consumers consumers subscribes to. A consumer of a system file reads one topic,
+    while RocketMQ demands that each member of a group subscribes to all of the group's topics."""
+    routes = routes_of(plan.load)
+    if plan.cluster.has_system_file:
+        return [(subscription,) for subscription in routes.subscriptions]
+    return [routes.of_group(group) for group in routes.groups]
+
+
+def _subscribed(queues: tuple[Queue, ...], subscriptions: tuple[Subscription, ...]) -> tuple[Queue, ...]:
+    topics = {subscription.topic for subscription in subscriptions}
+    return tuple(queue for queue in queues if queue.topic in topics)
 
 
 def client_reports(plan: Plan, topology: Topology) -> list[RoleReport]:

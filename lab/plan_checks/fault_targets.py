@@ -25,7 +25,7 @@ RESTART_EFFECTS: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.F
 
 def why_unreachable(spec: FaultSpec, plan: Plan, topology: Topology) -> str:
     """Return why a fault cannot hit its whole target at any time of the run; empty if it may."""
-    groups = [group.name for group in topology.groups]
+    groups = [group.name for group in topology.aimed_groups]
     if spec.effects.has(Effect.ADDS_MEMBER) and spec.names and spec.names[0] not in groups:
         return f"add takes a broker group: {', '.join(groups)}"
     if not topology.namesrvs and "namesrv" in spec.asked.split(",")[0]:  # `fault_refusal` reports it
@@ -56,7 +56,7 @@ def _refusal_text(error: FaultError, topology: Topology) -> str:
     if isinstance(error, VacantTargetError):
         return f"nobody is {error.word} in this cluster"
     name = error.word if isinstance(error, UnknownTargetError) else None
-    if any(group.name == name for group in topology.groups):
+    if any(group.name == name for group in topology.aimed_groups):
         return f"{name} is a group; name nodes of it, as in {name}/leader or {name}/brokers"
     if name in topology.hosts:
         return f"{name} is no part of the cluster at any time of this plan"
@@ -84,7 +84,7 @@ def _drawn_roles(
         parts = {host: (Part(role, Role.MASTER if host == leader else Role.SLAVE),) for host in hosts}
         reports += [RoleReport(host, host, "", Role.OTHER, kind=role, parts=parts[host]) for host in hosts]
     brokers: dict[str, RoleReport] = {}
-    for group in topology.groups:
+    for group in topology.aimed_groups:
         nodes = [*group.nodes, *(group.spares if members_change else ())]
         members = rng.sample(nodes, rng.randint(min(1, len(nodes)), len(nodes)) if members_change else len(nodes))
         for place, node in enumerate(members):

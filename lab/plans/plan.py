@@ -33,7 +33,7 @@ from lab.plans.sites_table import Sites as Sites
 from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
 from lab.plans.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
 from lab.plans.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
-from lab.workload_catalogue.declaration import Workload
+from lab.workload_catalogue.declaration import OVERLAPPING, SHARINGS, Workload
 from lab.workload_catalogue.lookup import DEFAULT_WORKLOAD, WORKLOADS, workload_named
 
 PLAN_NAME = re.compile(r"[^\W_][\w.-]{0,99}")  # it becomes the name of a folder
@@ -383,6 +383,8 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ] = Duration.seconds(INVISIBLE_S)
     topic: Annotated[str, key_doc("the topic under load", "orders")] = "lab"
     group: Annotated[str, key_doc("the consumer group", "billing")] = "readers"
+    filters: Annotated[bool, key_doc("whether the groups of a workload filter by label, where possible", False)] = True
+    sharing: Annotated[str, key_doc("how its groups share a topic at most", "none", words=SHARINGS)] = OVERLAPPING
     queues: Annotated[Small, key_doc("partitions of the topic; of RocketMQ its queues in each group of brokers", 8)] = 4
     message_bytes: Annotated[int, Meta(ge=48, le=4_000_000), key_doc("bytes of a message's body", 1024)] = 300
     bodies: Annotated[

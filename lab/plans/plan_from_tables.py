@@ -28,6 +28,7 @@ from lab.plans.plan import (
 from lab.plans.plan_keys import plan_keys, property_table, takes, value_types
 from lab.plans.spellings import as_meant
 from lab.plans.synonyms import OTHER_WORDS, did_you_mean, meant_word, nearest
+from lab.workload_catalogue.lookup import workload_named
 from nemesis.suggest import synonym
 
 UNREADABLE: Final = object()
@@ -82,7 +83,10 @@ def _by_system(tables: Mapping[str, Any]) -> Mapping[str, Any]:
         return tables
     given = {name: table for name in SYSTEM_FILE_DEFAULTS if isinstance(table := tables.get(name, {}), Mapping)}
     filled = {name: {**SYSTEM_FILE_DEFAULTS[name], **table} for name, table in given.items()}
-    if given.get("load", {}).get("handling") is not None:
+    load = given.get("load", {})
+    if workload_named(str(load.get("workload"))).has_routes and load.get("consumers") != 0:
+        filled["load"].setdefault("handling", "0s")  # its groups consume unless the plan says otherwise
+    if filled.get("load", {}).get("handling") is not None:
         filled["load"]["consumers"] = given["load"].get("consumers", Load().consumers)
     if cluster.get("mode") == DLEDGER:  # as earlier releases have written it into stored plans
         filled["cluster"]["mode"] = ""

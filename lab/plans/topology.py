@@ -3,13 +3,14 @@
 import contextlib
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from string import ascii_lowercase
 
 import msgspec
 
 from checkers.text.formatting import many, plural
 from lab.plans.fault_tables import spec_of
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import BROKER, CONTROLLER, HELPER, Plan
 from lab.settings.assignments import property_text as property_text
 from nemesis.catalogue import CatalogueError, effects_of, parse
@@ -55,6 +56,8 @@ class Group:
     name: str
     nodes: tuple[str, ...]  # the master comes first
     spares: tuple[str, ...]
+    further_topic: str = ""  # set for a partition of another topic than the first; no fault aims at its roles
+    partition: int = 0  # with a system file: its number in its topic
 
     @property
     def master(self) -> str:
@@ -89,6 +92,11 @@ class Topology:
         """The nodes that start with the cluster, by their role; roles without nodes are left out."""
         roles = {NAMESRV: self.namesrvs, self.broker_role: self.brokers, PROXY: self.proxies}
         return {role: nodes for role, nodes in (*roles.items(), *self.others.items()) if nodes}
+
+    @property
+    def aimed_groups(self) -> tuple[Group, ...]:
+        """The groups that hold the first topic. Targets such as "leader" mean their nodes."""
+        return tuple(group for group in self.groups if not group.further_topic)
 
     @property
     def further_roles(self) -> list[str]:
@@ -126,7 +134,7 @@ class Topology:
         roles = (word for role in (self.broker_role, *self.others) for word in (role, plural(role)) if role != BROKER)
         of_namesrvs = [NAMESRV] * bool(self.namesrvs) + [CONTROLLER, plural(CONTROLLER)] * self.has_controllers
         hosted = [self.hosted_role] if self.hosted_role else []
-        return [*(group.name for group in self.groups), *self.sites, *roles, *of_namesrvs, *hosted]
+        return [*(group.name for group in self.aimed_groups), *self.sites, *roles, *of_namesrvs, *hosted]
 
     @property
     def role_counts(self) -> dict[str, int]:
@@ -173,13 +181,21 @@ def topology_of(plan: Plan) -> Topology:
         others = {role: nodes for role, nodes in cluster.services.items() if role not in (BROKER, HELPER)}
     queues_per_group = load.queues
     if cluster.has_system_file and (load.queues > 1 or cluster.broker_role != BROKER or cluster.services):
-        groups = [Group(partition_name(index), groups[0].nodes, groups[0].spares) for index in range(load.queues)]
+        groups = [replace(groups[0], name=partition_name(index), partition=index) for index in range(load.queues)]
         queues_per_group = 1
+    queues = _queues(load.topic, groups, queues_per_group)
+    for topic in routes_of(load).topic_names[1:]:
+        if cluster.has_system_file:
+            partitions = _partitions(topic, groups[0], load.queues)
+            groups += partitions
+            queues += _queues(topic, partitions, 1)
+        else:
+            queues += _queues(topic, groups, queues_per_group)
     return Topology(
         namesrvs=() if cluster.has_system_file else _numbered(NAMESRV, cluster.namesrvs),
         groups=tuple(groups),
         clients=_numbered("client", load.hosts),
-        queues=tuple(Queue(load.topic, group.name, index) for group in groups for index in range(queues_per_group)),
+        queues=tuple(queues),
         monitors=("monitor-1",) if plan.monitor.watches else (),
         sites=plan.sites.hosts,
         proxies=_numbered(PROXY, cluster.proxies),
@@ -189,6 +205,15 @@ def topology_of(plan: Plan) -> Topology:
         has_controllers=cluster.mode == CONTROLLER and not cluster.has_system_file,
         hosted_role=cluster.hosted_role if cluster.has_system_file else "",
     )
+
+
+def _queues(topic: str, groups: list[Group], count: int) -> list[Queue]:
+    return [Queue(topic, group.name, index) for group in groups for index in range(count)]
+
+
+def _partitions(topic: str, first: Group, count: int) -> list[Group]:
+    """Return the partitions of a further topic, each with its own leader on the nodes of the first group."""
+    return [replace(first, name=f"{topic}-{index}", further_topic=topic, partition=index) for index in range(count)]
 
 
 def ephemeral_nodes(plan: Plan, topology: Topology) -> set[str]:

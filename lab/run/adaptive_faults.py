@@ -136,7 +136,7 @@ class AdaptiveFaults:
     async def _run_closing_operations(self) -> None:
         """Carry out the last operations in one group. They end if the cluster does not become safe for the next."""
         episodes = self._operations.closing()
-        group = self._rng.choice(self._cluster.topology.groups) if episodes else None
+        group = self._rng.choice(self._cluster.topology.aimed_groups) if episodes else None
         for episode in episodes:
             is_safe = await self._await_safety() and await self._clock.rest(episode.rest_s)
             if not (is_safe and await self._await(self._state.is_level, self._recover_s)):
@@ -155,7 +155,7 @@ class AdaptiveFaults:
 
     async def _run_episode(self, episode: Episode, group: Group | None = None) -> Sequence[_Progress]:
         self._read_tails()
-        group = group or self._rng.choice(self._cluster.topology.groups)
+        group = group or self._rng.choice(self._cluster.topology.aimed_groups)
         steps = [_Progress() for _ in episode.steps]
         await asyncio.gather(*(self._run_step(*pair, steps, group) for pair in zip(episode.steps, steps, strict=True)))
         return steps

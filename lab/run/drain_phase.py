@@ -75,12 +75,10 @@ async def _read_back(load: LoadPhase) -> Outcome:
 
 
 async def _record_consumer_group(cluster: TestCluster, recording: RunRecording, outcome: Outcome) -> None:
-    """Record what the brokers know of the consumer group in the end."""
-    consumer_groups = cluster.system.abilities.consumer_groups
-    if consumer_groups is None or not cluster.plan.load.consumes:
-        return
-    if state := await consumer_groups.final_state(cluster, outcome.sentinels):
-        recording.record.note("group-final", state)
+    """Record what the brokers know of each consumer group in the end."""
+    for group in cluster.system.abilities.consumer_groups:
+        if state := await group.final_state(cluster, outcome.sentinels):
+            recording.record.note("group-final", state)
 
 
 def _record_logs(cluster: TestCluster, recording: RunRecording) -> None:

@@ -209,8 +209,10 @@ class DrainTarget:
     async def settle(self, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
         """Rule D9 for messages that consumers sent back."""
         groups = self._cluster.system.abilities.consumer_groups
-        assert groups is not None, "a plan with consumers is refused for a system without consumer groups"
-        return await groups.settle(self._cluster, goal, deadline_ns)
+        assert groups, "only a load with consumers waits for them"
+        results = [await group.settle(self._cluster, goal, deadline_ns) for group in groups]
+        descriptions = dict.fromkeys(description for _, description in results)
+        return all(is_settled for is_settled, _ in results), "; ".join(descriptions)
 
     async def _exits_again(self, node: str) -> bool:
         """Return whether a silent node that its supervisor has started several times ends once more without an answer.

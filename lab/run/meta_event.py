@@ -6,13 +6,16 @@ from typing import Any, Final
 import msgspec
 
 from checkers.history.meta import with_declared
+from checkers.workload_routes import GroupMember
+from checkers.workload_traits import Traits
 from lab.generator.faults import fault_schedule
 from lab.generator.threads import Kind, threads_of
 from lab.plan_checks.demands import waived_by_load
 from lab.plan_checks.simulation import NOT_JUDGED
 from lab.plans.duration import NS_PER_S
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import FAST_HEAL, Plan
-from lab.plans.topology import NAMESRV, site_latencies
+from lab.plans.topology import NAMESRV, Topology, site_latencies
 from lab.recording.event import FORMAT
 from lab.run.testcluster import TestCluster
 from lab.settings.restart_hazards import possible_hazards
@@ -44,7 +47,7 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         "format": FORMAT,
         "run": run,
         "workload": plan.load.workload,
-        "traits": workload.traits.to_json(),
+        "traits": _with_routes(plan, topology, workload.traits).to_json(),
         "system": declaration.name,
         "claims": claims.to_json(),
         "words": dataclasses.asdict(declaration.words),
@@ -79,6 +82,15 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
         | (dict(NOT_JUDGED) if plan.simulated else {}),
     }
     return with_declared(value)
+
+
+def _with_routes(plan: Plan, topology: Topology, traits: Traits) -> Traits:
+    """Return the traits with the topics, subscriptions and members of a workload that declares its own."""
+    if not plan.load.declared.has_routes:
+        return traits
+    consumers = threads_of(plan, topology).of(Kind.PULL, Kind.PUSH)
+    members = tuple(GroupMember(thread=thread.number, subscriptions=thread.subscriptions) for thread in consumers)
+    return msgspec.structs.replace(traits, routes=msgspec.structs.replace(routes_of(plan.load), members=members))
 
 
 def bounds(plan: Plan) -> dict[str, float]:

@@ -53,7 +53,7 @@ class PresentState:
     def led_by(self, nodes: Iterable[str]) -> list[Group]:
         """Return the groups that one of these nodes leads."""
         wanted = set(nodes)
-        return [group for group in self._cluster.topology.groups if self.leader(group) in wanted]
+        return [group for group in self._cluster.topology.aimed_groups if self.leader(group) in wanted]
 
     def is_level(self) -> bool:
         """Return whether every replica answers, follows one leader, and has all that this leader had at some time since

@@ -17,6 +17,7 @@ from lab.plans.planfile import plan_tables
 from lab.plans.topology import ephemeral_nodes
 from lab.recording.rundir import RunDir
 from lab.run.left_files import left_files
+from lab.run.load_topics import create_load_topics
 from lab.run.members import Members
 from lab.run.node_watch import USUAL_LOG_FILES
 from lab.run.readiness import reasons_not_level
@@ -246,7 +247,7 @@ class NodeRestarts:
         """See `Restarts`. If that fails, the run's sends show it."""
         cluster, load = self._cluster, self._cluster.plan.load
         deadline = cluster.clock.monotonic() + self.recover_s
-        while await cluster.system.create_topic(node, load.topic, load.queues):
+        while await create_load_topics(cluster.system, node, load):
             if cluster.clock.monotonic() >= deadline:
                 return
             await asyncio.sleep(cluster.system.declaration.poll_s)
@@ -259,7 +260,7 @@ class NodeRestarts:
             while emptied.issuperset(members) and cluster.clock.monotonic() < deadline:
                 leaders = [node for node in members if await self._leads(node)]
                 load = cluster.plan.load
-                if not await cluster.system.create_topic((leaders or members)[0], load.topic, load.queues):
+                if not await create_load_topics(cluster.system, (leaders or members)[0], load):
                     break
                 await asyncio.sleep(cluster.system.declaration.poll_s)
 

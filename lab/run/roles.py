@@ -158,7 +158,7 @@ class Roles:
             kind, parts = topology.role_of(node), controllers.get(node) or self._parts(node)
             role, group, epoch = Role.OTHER if kind in topology.others else KNOWN_ROLES.get(kind, Role.OTHER), "", None
             if node in brokers:
-                groups = [group.name for group in topology.groups if node in (*group.nodes, *group.spares)]
+                groups = [group.name for group in topology.aimed_groups if node in (*group.nodes, *group.spares)]
                 first = min(parts, key=lambda part: part.role is not Role.MASTER, default=Part("", Role.UNKNOWN))
                 role, group, epoch = first.role, groups[0] if len(groups) == 1 else kind, first.epoch
             reports[node] = RoleReport(
@@ -210,6 +210,7 @@ class Roles:
         """Return what a node has last said of each group that it belongs to. Without leaders any broker takes
         messages, as a leader does."""
         outside = {g.name for g in self._cluster.topology.groups if node not in (*self.replicas(g), *g.spares)}
+        outside |= {group.name for group in self._cluster.topology.groups if group.further_topic}
         takes_messages = not self._cluster.system.has_leaders and self._cluster.topology.group_of(node) is not None
         return tuple(
             Part(name, Role.MASTER if view.leads or takes_messages else Role.SLAVE, view.term)

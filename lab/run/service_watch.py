@@ -12,6 +12,7 @@ from checkers.claims import Claims
 from checkers.facts.outages import HOLD_NS
 from checkers.history.meta import Gates
 from lab.plans.fault_tables import DISK_USE, FAILOVER, OF_DISKS, SERVING
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import AS_JAVA, PINNED
 from lab.plans.topology import Queue
 from lab.run.disk_watch import DiskWatch
@@ -293,7 +294,10 @@ class ServiceWatch:
         )
 
     def _by_group(self, by_queue: Iterable[Mapping[str, int]]) -> dict[str, int]:
-        totals = dict.fromkeys((group.name for group in self._cluster.roles.used_groups()), 0)
+        """Return the sums for each group. Nobody waits for the next message of a nearly idle topic."""
+        routes = routes_of(self._cluster.plan.load)
+        groups = self._cluster.roles.used_groups()
+        totals = {group.name: 0 for group in groups if not routes.is_nearly_idle(group.further_topic)}
         for counts in by_queue:
             for name, count in counts.items():
                 if (group := Queue.parse(name).group) in totals:

@@ -6,7 +6,20 @@ from enum import Enum
 from random import Random
 from typing import Final
 
+from checkers.workload_routes import LoadTopic, Routes, Subscription
 from checkers.workload_traits import Traits
+
+OF_PLAN: Final = ""
+"""In a declaration, the name of the plan's load.topic or load.group. Other names are appended to these with a dash."""
+ONE_TOPIC: Final = Routes(
+    topics=(LoadTopic(name=OF_PLAN),), subscriptions=(Subscription(group=OF_PLAN, topic=OF_PLAN),)
+)
+
+OVERLAPPING: Final = "overlapping"
+DISJOINT: Final = "disjoint"
+UNSHARED: Final = "none"
+SHARINGS: Final = (OVERLAPPING, DISJOINT, UNSHARED)
+"""How consumer groups can share a topic: with any filters, with filters that no message passes twice, or not at all."""
 
 
 class ClientNeed(Enum):
@@ -17,6 +30,7 @@ class ClientNeed(Enum):
     PROGRESS_IN_TRANSACTIONS = "commits a consumer's progress in transactions"
     DELAYS = "sends messages with a delay"
     ORDERING_KEYS = "sends messages with an ordering key"
+    SUBSCRIPTIONS = "has several topics and consumer groups"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +55,9 @@ class Workload:
     traits: Traits = field(default_factory=Traits)
     has_consumers: bool = True
     """Whether `load.consumers` clients consume the messages."""
+    routes: Routes = ONE_TOPIC
+    """Its topics, the first one named `OF_PLAN`, and the subscriptions of its consumer groups. A label belongs to one
+    topic, and some group must subscribe to it."""
     next_operation: Callable[[Random], str] | None = None
     """Draws "append", "read" or "end" for a client that also reads by position. Without it, clients only send."""
     send_options: Callable[[int, int], SendOptions] = lambda _thread, _counter: NO_OPTIONS
@@ -51,6 +68,11 @@ class Workload:
     """The checks without which no run of it is valid, beside those that every run needs."""
     gates: Mapping[str, float] = field(default_factory=dict)
     """The minimum activity of a valid run, where it differs from the system's. A plan's own gates override it."""
+
+    @property
+    def has_routes(self) -> bool:
+        """Whether it has more than one topic that one consumer group reads in full."""
+        return self.routes != ONE_TOPIC
 
     @property
     def is_plain(self) -> bool:

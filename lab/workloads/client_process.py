@@ -8,13 +8,17 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Coroutine, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, ClassVar
 
+from checkers.workload_routes import LoadTopic, Subscription
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import Queue
 from lab.recording.event import Event
 from lab.recording.journal import Journal
 from lab.workloads.outcomes import Completion, Guarantee, Refusals, broken
+from lab.workloads.values import value_in
 
 Entries = list[list[object]]
 """The messages of one queue as the history has them: [[offset, value], ...]."""
@@ -102,6 +106,25 @@ class ClientProcess(ABC):
         self.thread = thread
         self.number = context.first_process + thread
         self.retired = 0
+        self.subscriptions: tuple[Subscription, ...] = ()  # of a consumer: the present ones, all of one group
+
+    @property
+    def group(self) -> str:
+        """The consumer group for which this process reads."""
+        return self.subscriptions[0].group if self.subscriptions else self.context.plan.load.group
+
+    @cached_property
+    def _labelled_topics(self) -> dict[str, LoadTopic]:
+        return {topic.name: topic for topic in routes_of(self.context.plan.load).topics if topic.labels}
+
+    def label_of(self, topic: str, body: bytes) -> str:
+        """Return the label with which a message must be sent; empty if its topic has none."""
+        labelled = self._labelled_topics.get(topic)
+        return "" if labelled is None else labelled.label_of(value_in(body) or "")
+
+    def filter_of(self, topic: str) -> tuple[str, ...]:
+        """Return the labels that this process asks for in a topic; none if it takes all messages."""
+        return next((one.labels for one in self.subscriptions if one.topic == topic), ())
 
     async def routed_queue(self, planned: Queue) -> Queue:
         """Return the queue to which a send goes: the planned one, unless a fault has taken its group out of service."""

@@ -13,7 +13,7 @@ async def handle(process: ClientProcess, clock: LoadClock, queue: str, entries: 
     """Work on messages for the plan's handling time, and record that as one operation. Return whether the work has
     ended; it is given up when the clock is stopped."""
     load = process.context.plan.load
-    value, extras = {queue: entries}, {"group": load.group, "reconsume": 0}
+    value, extras = {queue: entries}, {"group": process.group, "reconsume": 0}
     process.invoke("handle", value, **extras)
     work_s = max(load.handling_s * len(entries), _lacking_lag_s(process.context.plan, clock, entries))
     has_ended = not work_s or await clock.rest(work_s)

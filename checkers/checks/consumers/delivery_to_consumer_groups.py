@@ -22,12 +22,14 @@ from checkers.checks.consumers.unhandled_messages import (
     unknown_outcomes,
     with_causes,
 )
+from checkers.checks.consumers.unsubscribed_messages import MISROUTED, report_misrouted
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.drain_rules import DrainRule
 from checkers.facts.drain import Step, split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import RECEIVERS, occurrences, reads_of
+from checkers.facts.subscriptions import subscribed_sends
 from checkers.facts.text import names_text
 from checkers.history.columns import HANDLE, POLL, Int, Mask
 from checkers.verdict import Findings, Record, Severity
@@ -45,6 +47,7 @@ def check_delivery(facts: Facts) -> Record:
     count, bound = sum(map(len, proven.values())), history.meta.bounds.never_handled or 0
     for group, messages in proven.items():
         report_unhandled(facts, findings, group, messages, Severity.VIOLATION if count > bound else Severity.NOTE)
+    report_misrouted(facts, findings)
     findings.counts["groups"] = len(groups)
     if groups:
         findings.counts[NEVER_HANDLED] = count
@@ -110,7 +113,7 @@ def _subscribed(facts: Facts, used: set[int], final: dict[str, Any] | None) -> M
     topics.update(split_queue(str(name))[0] for name in (final or {}).get("lag") or ())
     topics.update(str(name) for name in (final or {}).get("topics") or ())
     topics.discard("")
-    every = not topics
+    every = not topics or facts.history.meta.traits.routes is not None  # recorded subscriptions decide for each send
     read: Mask = np.array([every or split_queue(name)[0] in topics for name in names], dtype=bool)
     return read & ~facts.logs.alias
 
@@ -119,7 +122,7 @@ def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, finding
     """Report what is undecided about a group, and return the messages that it is proven never to have handled."""
     history, values = facts.history, facts.history.sends.value
     handled, perhaps, used = _served(facts, group, final)
-    promised = _promised_and_retained(facts, _subscribed(facts, used, final))
+    promised = _promised_and_retained(facts, _subscribed(facts, used, final)) & subscribed_sends(history, group)
     waits = _waits_for(facts, group)
     finished = max((step.time for step in waits), default=0)
     end_doubt = _why_not_caught_up(facts, final, waits, promised)
@@ -128,6 +131,8 @@ def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, finding
 
     required = promised & ~_late_sentinels(facts, finished) & ~_gone_from_log(facts)
     required &= ~facts.retention.by_commands.unowed[values]
+    if history.meta.traits.routes is not None and not promised.any():
+        findings.doubt(f"group {group}: no acknowledged message matches its subscriptions")
     missing = np.flatnonzero(required & ~handled[values])
     unhandled = missing[~perhaps[values[missing]]]
     findings.more("perhaps-handled", Severity.NOTE, len(missing) - len(unhandled))
@@ -253,6 +258,7 @@ CHECKER: Final = Checker(
         "It may have expired by a limit of the topic; the finding then names that limit.",
         "unfinished": "A consumer had received the message and was killed before it had handled it; the message "
         "was never redelivered. Up to the bound `never_handled`, this and `skipped` are notes.",
+        MISROUTED: "A group got a message of a topic that it does not subscribe to, or one that its filter rejects.",
         "redelivered-exceeded": "More messages were redelivered than the bound `redelivered` allows.",
         "perhaps-handled": "Note: a handler got the message and did not report the outcome. The run is unknown if "
         "the plan sets `load.handling`.",

@@ -17,6 +17,7 @@ import numpy as np
 from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.client_absences import absent_hosts
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
+from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
@@ -25,7 +26,8 @@ from checkers.facts.group_members import Members, members_of
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.outages import HOLD_NS, WAIT_NS, FaultPeriod, Outage, Scope, fault_periods, outages, outages_of
 from checkers.facts.send_answers import PROMISED
-from checkers.history.columns import HANDLE, NEVER, Int
+from checkers.facts.subscriptions import is_nearly_idle, member_threads, subscribed_sends
+from checkers.history.columns import HANDLE, NEVER, Int, Mask
 
 DELIVERY: Final = "delivery"
 
@@ -40,13 +42,22 @@ BUSY: Final = 0.9
 class Standstills:
     """Tells the outages of consumers that began with a fault from the others, and from the waits behind a backlog."""
 
-    def __init__(self, facts: Facts) -> None:
+    def __init__(self, facts: Facts, threads: frozenset[int] | None = None) -> None:
         self._facts = facts
+        self._threads = threads
+        self._by_threads = {threads: self}
         self.excuses: list[Excuse] = []  # those that `of` has used
+
+    def for_scope(self, scope: Scope) -> Standstills:
+        """Return an instance that considers only the members that serve a scope, and shares the `excuses`."""
+        if scope.members not in self._by_threads:
+            narrowed = self._by_threads[scope.members] = Standstills(self._facts, scope.members)
+            narrowed.excuses = self.excuses
+        return self._by_threads[scope.members]
 
     @cached_property
     def _members(self) -> Members:
-        return members_of(self._facts.history)
+        return members_of(self._facts.history, self._threads)
 
     @cached_property
     def _absences(self) -> list[Window]:
@@ -136,18 +147,20 @@ class Standstills:
         so none of them may have been busy."""
         periods = list(zip(self._facts.windows, self._periods, strict=True))
         unexplained = []
-        for found in map(self.of, scopes):
+        for scope in scopes:
+            own = self.for_scope(scope)
+            found = own.of(scope)
             explained = {
                 outage
                 for window, period in periods
                 for outage in outages_of(period, found)
-                if self.began_with(outage, window, period) and not window.has_only(Effect.PROMOTES)
+                if own.began_with(outage, window, period) and not window.has_only(Effect.PROMOTES)
             }
             unexplained += [
                 outage
                 for outage in found
                 if outage not in explained
-                and min(self._members.asking_ns(*outage.certain)) >= max(STANDSTILL_NS, _least_asking_ns(outage))
+                and min(own._members.asking_ns(*outage.certain)) >= max(STANDSTILL_NS, _least_asking_ns(outage))
             ]
         return max(unexplained, key=lambda outage: outage.certain[1] - outage.certain[0], default=None)
 
@@ -188,7 +201,7 @@ def reads_show_outages(facts: Facts) -> bool:
     """Tell whether the reads of the consumers show their outages: they read their queues in order, and neither use
     gRPC, take time, nor are absent."""
     history, meta = facts.history, facts.history.meta
-    if history.lab("receive"):
+    if history.lab("receive") or len(meta.consumer_groups) > 1:  # one group's reads would hide another's outage
         return False
     is_absent = any(absent_hosts(history, window) for window in facts.windows)
     return not meta.consumer_groups or (
@@ -201,16 +214,14 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
     history, sends, meta = facts.history, facts.history.sends, facts.history.meta
     is_grpc = bool(history.lab("receive"))
     if is_grpc:
-        progress = [deliveries_to(history, RECEIVERS)]
-    elif not (progress := [occurrences(history, group, HANDLE) for group in meta.consumer_groups]):
+        progress = {RECEIVERS: deliveries_to(history, RECEIVERS)}
+    elif not (progress := {group: occurrences(history, group, HANDLE) for group in meta.consumer_groups}):
         return []
     ready = _ready_times(facts)
     owed = facts.promised & (sends.sentinel == 0) & (ready <= facts.span.load_end)
-    parts = {DELIVERY: owed}
-    for queue in () if is_grpc else np.unique(facts.send_queue[owed & (facts.send_queue >= 0)]).tolist():
-        parts[f"{DELIVERY} {facts.queue_name(queue)}"] = owed & (facts.send_queue == queue)
     scopes = []
-    for served in progress:
+    for group, served in progress.items():
+        parts = {DELIVERY: owed} if is_grpc else _parts(facts, owed & subscribed_sends(history, group))
         done = served.first_times(history)[sends.value]
         exists = (done < NEVER) | facts.logs.drained[sends.value]
         is_expired = ~exists & facts.retention.too_late[sends.value]
@@ -218,9 +229,26 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
             # A message that expired has waited until the group got a newer one in its place.
             ends = np.append(np.sort(done[rows & exists]), NEVER)
             until = np.where(is_expired, ends[np.searchsorted(ends, ready)], done)
-            scopes.append(message_waits(name, ready[rows & (exists | is_expired)], until[rows & (exists | is_expired)]))
+            waits = message_waits(name, ready[rows & (exists | is_expired)], until[rows & (exists | is_expired)])
+            topics = {split_queue(facts.queue_name(queue))[0] for queue in _queues_of(facts, rows)}
+            scopes.append(replace(waits, members=member_threads(meta, group, topics)))
     idle = idle_without_backlog(facts, [scope for scope in scopes if scope.name == DELIVERY])
     return [replace(scope, idle=idle) for scope in scopes]
+
+
+def _queues_of(facts: Facts, sends: Mask) -> list[int]:
+    return [int(queue) for queue in np.unique(facts.send_queue[sends]) if queue >= 0]
+
+
+def _parts(facts: Facts, owed: Mask) -> dict[str, Mask]:
+    """Divide the sends that a group must get into scopes, by their names. The first has those of all busy topics."""
+    parts = {DELIVERY: owed.copy()}
+    for queue in _queues_of(facts, owed):
+        name = facts.queue_name(queue)
+        parts[f"{DELIVERY} {name}"] = owed & (facts.send_queue == queue)
+        if is_nearly_idle(facts.history.meta, name):
+            parts[DELIVERY] &= facts.send_queue != queue
+    return parts
 
 
 def idle_without_backlog(facts: Facts, waits: Sequence[Scope]) -> IdleTime:

@@ -41,6 +41,7 @@ from checkers.facts.serving_conditions import (
     merge_spans,
     restarts,
 )
+from checkers.facts.subscriptions import is_nearly_idle
 from checkers.facts.text import seconds_text
 from checkers.history.columns import NEVER, Int, Mask
 from checkers.history.meta import GRACE_MOST_S, Meta
@@ -223,6 +224,7 @@ def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligatio
     idle = facts.idle
     period = float(np.median(np.diff(idle.load_times(tried)))) if len(tried) > 2 else 0.0
     window = max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * period))
+    is_sparse = is_nearly_idle(facts.history.meta, group)
     all_owed = obligations(facts, group)
     silences = gaps(done, facts.span.load_begin, facts.span.load_end, window)
     findings.excuses += grace_excuses(facts, all_owed, silences, window)
@@ -232,12 +234,16 @@ def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligatio
         for low, high in _gaps_under_load(idle, done, (obligation.begin, obligation.end), window):
             asked = tried[np.searchsorted(tried, low, side="right") : np.searchsorted(tried, high)]
             begin = max(low, int(asked[0])) if len(asked) else high
+            if is_sparse and len(asked) < 2:  # nothing shows how long a single failure lasted
+                continue
             if idle.loaded_ns(begin, high) > window:
                 onset = int(tried[np.searchsorted(tried, _last_before(done, begin))])
                 has_ended = bool((done >= high).any())
                 stalls.append(Stall(group, "send", begin, high, len(asked), has_ended=has_ended, onset=onset))
             else:
                 stalls.append(Stall(group, "idle", low, begin))
+    if is_sparse:  # no newer message is delivered while one waits for its redelivery
+        window += round((facts.history.meta.claims.redelivery_s or 0) * 1e9)
     for readers in () if facts.history.meta.traits.model else readers_of(facts, _queues_of(facts, group)):
         stalls += _delivery_stalls(facts, group, readers, window + readers.usual_ns)
     reported = sorted((stall for stall in stalls if stall.what != "idle"), key=lambda s: s.begin - s.end)

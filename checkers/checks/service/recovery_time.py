@@ -27,6 +27,7 @@ from checkers.checks.service.consumer_standstill import (
     waiting_scopes,
 )
 from checkers.checks.service.deregistration_time import deregistrations, longest_listing
+from checkers.checks.service.idle_topics import without_pauses_of_idle_topics
 from checkers.checks.service.other_groups import drop_outages_of_other_groups
 from checkers.checks.service.recovery import Recovery, span_seconds
 from checkers.checks.service.scaled_groups import limit_to_service_periods, service_periods
@@ -325,7 +326,11 @@ def check_recovery_time(facts: Facts) -> Record:
         row
         for scope in among
         for row in recoveries(
-            scope, facts.windows, load, last_send, standstills if scope.name.startswith(DELIVERY) else None
+            scope,
+            facts.windows,
+            load,
+            last_send,
+            standstills.for_scope(scope) if scope.name.startswith(DELIVERY) else None,
         )
     ]
     findings.excuses += standstills.excuses
@@ -335,6 +340,7 @@ def check_recovery_time(facts: Facts) -> Record:
     by_group = _sends_by_group(facts, named)
     measured = limit_to_service_periods(measured, service_periods(facts, by_group), by_group, last_send)
     measured = drop_outages_of_other_groups(facts, measured)
+    measured = without_pauses_of_idle_topics(facts.history.meta, measured)
     if started := new_clients(facts.history):
         findings.details["new clients"] = msgspec.to_builtins(started)
     by_fault = _recoveries_by_fault(measured)

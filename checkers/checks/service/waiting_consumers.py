@@ -16,10 +16,12 @@ from typing import Final
 import numpy as np
 
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
+from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.group_members import Members, members_of
 from checkers.facts.message_order import passed_by_consumers
+from checkers.facts.subscriptions import member_threads, subscribed_sends
 from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, History, Int, Mask, distinct
 from checkers.history.rare_operations import operations_of
 
@@ -61,7 +63,10 @@ class Readers:
     @cached_property
     def _members(self) -> Members:
         has_members = self.consumer_group and not self.history.meta.abilities.consumers_read_in_order
-        return members_of(self.history) if has_members else Members()
+        if not has_members:
+            return Members()
+        topics = {split_queue(self.history.queues[queue])[0] for queue in np.unique(self.queue).tolist()}
+        return members_of(self.history, member_threads(self.history.meta, self.consumer_group, topics))
 
     def waited(self, low: int, high: int, window: int) -> tuple[int, int]:
         """Return since when a reader waited in vain in a span without deliveries, and for how many messages; `high`
@@ -149,6 +154,7 @@ def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> R
     has_waited = facts.promised & (_is_there(facts) | (first_ever[sends.value] < NEVER))
     rows = np.flatnonzero(has_waited & of_group[facts.send_queue] & (sends.sentinel == 0))
     if consumer_group:  # what a group has gone past for good waits no more; the check "delivery" judges that
+        rows = rows[subscribed_sends(history, consumer_group)[rows]]
         is_skipped = passed_by_consumers(history, facts.send_queue, rows, consumer_group) < NEVER
         rows = rows[~is_skipped | (first_ever[sends.value[rows]] < NEVER)]
     timed = by_offset & (not history.meta.abilities.reads_wait_for_messages)

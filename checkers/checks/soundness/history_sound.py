@@ -23,6 +23,7 @@ from checkers.facts.group_changes import added_at, is_removed
 from checkers.facts.registrations import registered_at
 from checkers.facts.served_writes import FaultSuccesses
 from checkers.facts.serving_conditions import exits, merge_spans, restarts
+from checkers.facts.subscriptions import gate_for
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
 from checkers.history.calls import CALL
 from checkers.history.columns import DRAIN, FAIL, INFO, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
@@ -346,10 +347,21 @@ def _message_gates(facts: Facts, gate: _Gate) -> None:
     for number, name in enumerate(groups):
         mine = int(np.count_nonzero(good & (group_of == number)))
         gate(
-            f"send_ok {name}", mine, min(1, gates.send_ok),
+            f"send_ok {name}", mine, gate_for(history.meta, name, min(1, gates.send_ok)),
             message=f"no send to {name} was {history.meta.words.acknowledged}, so the run shows nothing of it",
         )  # fmt: skip
+    _each_topic(facts, good, gate)
     _around_faults(facts, good, gate)
+
+
+def _each_topic(facts: Facts, good: Mask, gate: _Gate) -> None:
+    """Demand an acknowledged send to each of several topics."""
+    meta = facts.history.meta
+    for topic in meta.traits.routes.topic_names if meta.traits.routes else ():
+        queues = [number for number, name in enumerate(facts.history.queues) if split_queue(name)[0] == topic]
+        count = int(np.count_nonzero(good & np.isin(facts.send_queue, queues)))
+        message = f"no send to {topic} was {meta.words.acknowledged}, so the run shows nothing of it"
+        gate(f"send_ok {topic}", count, min(1, meta.gate_values().send_ok), message=message)
 
 
 def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
@@ -364,20 +376,22 @@ def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
     group_of = send_groups(facts)
     for number, name in enumerate(sorted(history.meta.groups)):
         mine = good & (group_of == number)
+        needed_before = gate_for(history.meta, name, gates.warm_send_ok)
+        needed_after = gate_for(history.meta, name, gates.recovered_send_ok)
         is_late = added_at(facts, name) > 0  # such a group must show as many sends, but cannot before the first fault
         before = int(np.count_nonzero(mine if is_late else mine & (when < first)))
         period = "after its addition" if is_late else "in all" if first == NEVER else "before the first fault"
         gate(
-            f"warm_send_ok {name}", before, gates.warm_send_ok,
+            f"warm_send_ok {name}", before, needed_before,
             message=f"{period} only {before} sends to {name} were {history.meta.words.acknowledged}; "
-            f"{gates.warm_send_ok:g} are needed",
+            f"{needed_before:g} are needed",
         )  # fmt: skip
         if last is not None and not is_removed(facts, name):
             after = int(np.count_nonzero(mine & (when > last) & (when <= facts.span.load_end)))
             gate(
-                f"recovered_send_ok {name}", after, gates.recovered_send_ok,
+                f"recovered_send_ok {name}", after, needed_after,
                 message=f"after the last fault was over only {after} sends to {name} were "
-                f"{history.meta.words.acknowledged}; {gates.recovered_send_ok:g} are needed",
+                f"{history.meta.words.acknowledged}; {needed_after:g} are needed",
             )  # fmt: skip
 
 

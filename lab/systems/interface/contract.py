@@ -305,7 +305,7 @@ class Routes(Protocol):
 
 
 class ConsumerGroups(Protocol):
-    """The ability to tell how far the consumer group of the load has come."""
+    """The ability to tell how far one consumer group of the load has come."""
 
     async def settle(self, cluster: RunningCluster, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
         """Wait until every message that consumers sent back was delivered again; return whether this was so before the
@@ -401,7 +401,7 @@ class Abilities:
     """Has a leader give up all that it leads to any other node, before its restart. Raises LeverError."""
     routes: Routes | None = None
     group_calls: GroupCalls | None = None
-    consumer_groups: ConsumerGroups | None = None
+    consumer_groups: Sequence[ConsumerGroups] = ()  # one for each group of the load
     has_topic_kinds: bool = False
     """A program's topic may be of another kind than the lab's, so consuming may remove its messages in any case."""
     consuming_removes: bool = False

@@ -26,6 +26,11 @@ from lab.systems.system_files.api import (
 BATCH: Final = 256
 
 
+def subject_of(topic: str, label: str) -> str:
+    """Return the subject of a stream's messages with this label."""
+    return f"{topic}.{label}"
+
+
 class Client:
     """See `lab.systems.system_files.api.Client`."""
 
@@ -52,6 +57,9 @@ class Client:
             except nats.js.errors.NoStreamResponseError:
                 await asyncio.sleep(attempt_s if retries_left else 0)
         raise failure or NotStored("no server listens for the stream")  # an attempt that timed out may be stored
+
+    async def send_labelled(self, topic: str, body: bytes, timeout_s: float, label: str) -> int:
+        return await self.send(subject_of(topic, label), body, timeout_s)
 
     async def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, int]:
         """The keys become headers. None is Nats-Msg-Id, since the stream would drop a second message with that key."""
@@ -157,11 +165,15 @@ async def open_client(nodes: Sequence[Node]) -> Client:
     return Client(await connector.open(), options["retries"], options["message_ids"], connector)
 
 
-async def join_group(nodes: Sequence[Node], topic: str, group: str) -> Consumer:
+async def join_group(nodes: Sequence[Node], topic: str, group: str, labels: Sequence[str] = ()) -> Consumer:
     """Join a group, which is one durable consumer. The request to create it changes nothing if it exists."""
     values = nodes[0].settings.resolved(DECLARED)
     options = client_options(values)
     config = {name: options[name] for name in (*CONSUMER_FIELDS, "inactive_threshold")} | {"durable_name": group}
+    if len(labels) == 1:
+        config["filter_subject"] = subject_of(topic, labels[0])
+    elif labels:
+        config["filter_subjects"] = [subject_of(topic, label) for label in labels]
     asked = datetime.now(UTC)
     info = await request(
         nodes[0], f"CONSUMER.DURABLE.CREATE.{topic}.{group}", {"stream_name": topic, "config": config}, timeout_s=3

@@ -14,6 +14,7 @@ from lab.systems.system_files.api import (
     Limit,
     Promise,
 )
+from lab.workload_catalogue.declaration import DISJOINT, OVERLAPPING, UNSHARED
 
 ON_DISK: Final = {"topic.storage": "file", "topic.persist_mode": "default"}
 ABOUT_SYNC: Final = (
@@ -55,12 +56,20 @@ def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
         to_acknowledge_late=to_acknowledge_late,
         to_keep_progress=values.lacking({"client.deliver_policy": "all"}),
         consuming_removes=not values.has("topic.retention", "limits"),
+        sharing=_sharing(values),
         resends=client["retries"] > 0 and not client["message_ids"],
         why_no_replica=why_unreadable(values),
         limits=[*_limits(values, overhead_bytes(topic, has_message_id=client["message_ids"]))],
         groups_expire=client["inactive_threshold"] > 0,
         idle_limit=_idle_limit(values, client["inactive_threshold"] / SECOND),
     )
+
+
+def _sharing(values: Resolved) -> str:
+    """A work queue refuses filters that overlap. Before 2.10 a server ignores a filter with several subjects."""
+    if values.version < (2, 10):
+        return UNSHARED
+    return DISJOINT if values.has("topic.retention", "workqueue") else OVERLAPPING
 
 
 def _idle_limit(values: Resolved, idle_s: float) -> Limit | None:

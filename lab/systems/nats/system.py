@@ -17,7 +17,7 @@ from lab.interpreter import python_command
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.nats import members, programs
-from lab.systems.nats.clients import Client, Consumer, join_group, open_client
+from lab.systems.nats.clients import Client, Consumer, join_group, open_client, subject_of
 from lab.systems.nats.connections import CLIENT_PORT, connect, monitoring, request
 from lab.systems.nats.options import checked_values, stream_config
 from lab.systems.nats.pending import pending_messages
@@ -60,13 +60,17 @@ class System:
     _clients_never_block = True  # this does not count in a subclass, whose clients may
 
     def promise(self, settings: Settings, node_count: int) -> Promise:
-        return promise_of(checked_values(settings), node_count, settings.topic)
+        return promise_of(checked_values(settings), node_count, max(settings.labels, key=len, default=settings.topic))
 
     def program(self, node: Node) -> Program:
         return server_program(node)
 
     async def create(self, node: Node, topic: str) -> None:
         stream = {"name": topic, "subjects": [topic]} | stream_config(node.settings.resolved(DECLARED))
+        if topic != node.settings.topic and topic in node.settings.labels:
+            stream["subjects"] = [topic]  # those of the plan belong to the first stream
+        if labels := node.settings.labels.get(topic):
+            stream["subjects"] = [topic, *(subject_of(topic, label) for label in labels)]
         await request(node, f"STREAM.CREATE.{topic}", stream, timeout_s=2)
 
     async def delete_topics(self, node: Node) -> None:
@@ -177,3 +181,8 @@ class System:
 
     async def consumer(self, nodes: Sequence[Node], topic: str, group: str, name: str) -> Consumer:
         return await join_group(nodes, topic, group)
+
+    async def filtered_consumer(
+        self, nodes: Sequence[Node], topic: str, group: str, name: str, labels: Sequence[str]
+    ) -> Consumer:
+        return await join_group(nodes, topic, group, labels)

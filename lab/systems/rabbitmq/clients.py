@@ -19,6 +19,7 @@ from lab.systems.rabbitmq.queue_state import CLASSIC_COUNTS, QUORUM_COUNTS
 from lab.systems.system_files.api import Delivery, Extent, NeverComplete, Node, NotStored, Settings, Stored
 
 PREFETCH_MAX = 65535
+LABEL_EXCHANGE = "amq.direct"
 CONNECTION_OPTIONS = ("heartbeat", "timeout", "name", "auth")
 PROPERTIES = tuple(inspect.signature(aio_pika.Message).parameters)[1:]
 NO_STRINGS = ("delivery_mode", "priority", "expiration", "timestamp", "headers")  # of those properties
@@ -82,15 +83,23 @@ class Client:
     async def send(self, topic: str, body: bytes, timeout_s: float) -> None:
         await self.publish(topic, body, (), timeout_s)
 
+    async def send_labelled(self, topic: str, body: bytes, timeout_s: float, label: str) -> None:
+        """The label is the routing key, so the exchange's bindings choose the queue."""
+        exchange = await self.channel.get_exchange(LABEL_EXCHANGE, ensure=False)
+        await self._publish(exchange, aio_pika.Message(body, **self.properties), label, timeout_s)
+
     async def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, None]:
         """The keys become headers."""
         message = aio_pika.Message(body, **self.properties)
         message.headers = {**message.headers, **{f"key-{number}": key for number, key in enumerate(keys, 1)}}
+        await self._publish(self.channel.default_exchange, message, topic, timeout_s)
+        return 0, None
+
+    async def _publish(self, exchange: Any, message: Any, routing_key: str, timeout_s: float) -> None:
         try:
-            await self.channel.default_exchange.publish(message, topic, mandatory=self.is_mandatory, timeout=timeout_s)
+            await exchange.publish(message, routing_key, mandatory=self.is_mandatory, timeout=timeout_s)
         except PublishError as error:  # after a basic.nack, in contrast, the queue may have the message
             raise NotStored("the node has returned the message, since it has no route to the queue") from error
-        return 0, None
 
     def ends(self, topic: str) -> tuple[int, int]:
         counts = self.system.about_queue(self.node, topic, QUORUM_COUNTS, CLASSIC_COUNTS)

@@ -32,7 +32,7 @@ from lab.systems.rabbitmq import (
 )
 from lab.systems.rabbitmq.application_queues import DELETE_ALL, TOPICS, WHY_INCOMPLETE
 from lab.systems.rabbitmq.checks import check
-from lab.systems.rabbitmq.clients import CONNECTION_OPTIONS, PREFETCH_MAX, Client, Consumer
+from lab.systems.rabbitmq.clients import CONNECTION_OPTIONS, LABEL_EXCHANGE, PREFETCH_MAX, Client, Consumer
 from lab.systems.rabbitmq.modes import MODES
 from lab.systems.rabbitmq.pending import pending_messages
 from lab.systems.rabbitmq.policies import Policy, is_quorum
@@ -97,10 +97,13 @@ class System:
         await self.declare(node, topic)
 
     async def declare(self, node: Node, topic: str) -> None:
-        """Declare a queue with the plan's arguments."""
+        """Declare a queue with the plan's arguments, and a binding for each of its labels."""
         arguments = self.queue_arguments(node)
         async with await self.connect(node) as connection:
-            await (await connection.channel()).declare_queue(topic, durable=True, arguments=arguments, timeout=15)
+            channel = await connection.channel()
+            queue = await channel.declare_queue(topic, durable=True, arguments=arguments, timeout=15)
+            for label in node.settings.labels.get(topic, ()):
+                await queue.bind(LABEL_EXCHANGE, label, timeout=15)
 
     def queue_arguments(self, node: Node) -> dict[str, Any]:
         """Return the arguments with which a queue is declared."""
@@ -251,6 +254,12 @@ class System:
             await consumer.close()
             raise
         return consumer
+
+    async def filtered_consumer(
+        self, nodes: Sequence[Node], topic: str, group: str, name: str, labels: Sequence[str]
+    ) -> Consumer:
+        """Each group has a queue of its own, whose bindings are the filter."""
+        return await self.consumer(nodes, topic, group, name)
 
     def values(self, settings: Settings) -> Resolved:
         """Return the settings in force."""

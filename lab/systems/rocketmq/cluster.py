@@ -9,6 +9,7 @@ import msgspec
 
 from checkers.claims import Claims
 from lab.infrastructure import Hosts, NodeSpec
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import BROKER, CONTROLLER, DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.plans.system_names import untested_text
 from lab.plans.topology import BROKER_PORT, NAMESRV, PROXY, PROXY_PORT, Group, Topology, majority
@@ -98,7 +99,9 @@ class RocketMQ:
             topic_changes=RocketMQTopicChanges(topology, nodes),
             routes=nodes,
             group_calls=RocketMQGroups(plan, nodes),
-            consumer_groups=ConsumerGroupState(plan, topology, nodes, logs.dumps),
+            consumer_groups=[
+                ConsumerGroupState(plan, topology, nodes, logs.dumps, group) for group in routes_of(plan.load).groups
+            ],
             election_logs=None if is_appointed else self,
             read_topic=topics.read,
             extents=topics.extents,

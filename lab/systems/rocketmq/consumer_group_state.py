@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import Group, Queue, Topology
 from lab.systems.interface.contract import RunningCluster
@@ -23,7 +24,12 @@ LAST_COMMIT_S: Final = 2.0
 class ConsumerGroupState:
     """Implements `contract.ConsumerGroups`. ``dumps`` has the replicas' dumps when the drain has ended."""
 
-    def __init__(self, plan: Plan, topology: Topology, nodes: System, dumps: Mapping[str, Dump]) -> None:
+    def __init__(
+        self, plan: Plan, topology: Topology, nodes: System, dumps: Mapping[str, Dump], group: str = ""
+    ) -> None:
+        self._group = group or plan.load.group
+        self._topics = [subscription.topic for subscription in routes_of(plan.load).of_group(self._group)]
+        self._queues = [queue for queue in topology.queues if queue.topic in self._topics]
         self._plan = plan
         self._topology = topology
         self._nodes = nodes
@@ -60,20 +66,19 @@ class ConsumerGroupState:
         in a delay queue before their commit, and messages that left the delay queues before the status was read are in
         the retry topic of that status.
         """
-        load = self._plan.load
         master = await self._current_master(cluster, group)
         if master is None:
             return [f"{group.name} has no single master"]
         for queue, end in goal.items():
-            if queue.group == group.name:
-                committed = await self._nodes.committed(master.node, load.group, queue.topic, queue.queue_id)
+            if queue.group == group.name and queue.topic in self._topics:
+                committed = await self._nodes.committed(master.node, self._group, queue.topic, queue.queue_id)
                 if committed is None or committed < end:
                     return [f"{queue} is consumed to {committed}, not {end}"]
         retries = [
-            name.rpartition("@")[2] for name in master.queues if name.rpartition("@")[0] == f"%RETRY%{load.group}"
+            name.rpartition("@")[2] for name in master.queues if name.rpartition("@")[0] == f"%RETRY%{self._group}"
         ]
         handled = {
-            queue_id: await self._nodes.committed(master.node, load.group, f"%RETRY%{load.group}", int(queue_id))
+            queue_id: await self._nodes.committed(master.node, self._group, f"%RETRY%{self._group}", int(queue_id))
             for queue_id in retries
         }
         after = await self._nodes.status(master.node)
@@ -85,7 +90,7 @@ class ConsumerGroupState:
             return [f"{after.delayed} messages wait in the delay queues of {master.node}"]
         for name, bounds in after.queues.items():
             topic, _, queue_id = name.rpartition("@")
-            if topic == f"%RETRY%{load.group}" and bounds["max"] > 0 and (handled.get(queue_id) or 0) < bounds["max"]:
+            if topic == f"%RETRY%{self._group}" and bounds["max"] > 0 and (handled.get(queue_id) or 0) < bounds["max"]:
                 return [f"{name} of {master.node} is handled to {handled.get(queue_id)}, not {bounds['max']}"]
         return []
 
@@ -113,7 +118,7 @@ class ConsumerGroupState:
             if master is None or dump is None:
                 ok = False
                 continue
-            for queue in (queue for queue in self._topology.queues if queue.group == group.name):
+            for queue in (queue for queue in self._queues if queue.group == group.name):
                 behind = await self._lag(cluster, group, master, sentinels.get(queue), is_over)
                 if behind is None:
                     ok = False
@@ -122,13 +127,13 @@ class ConsumerGroupState:
             waiting = await self._waiting(master, dump, is_over)
             ok = ok and waiting is not None
             retry += waiting or ()
-            dead += dump.dead.get(self._plan.load.group, ())
+            dead += dump.dead.get(self._group, ())
         return {
-            "group": self._plan.load.group,
+            "group": self._group,
             "lag": lag,
             "retry": retry,
             "dead": dead,
-            "topics": [self._plan.load.topic],
+            "topics": self._topics,
             "ok": ok,
         }
 
@@ -144,7 +149,7 @@ class ConsumerGroupState:
             return None
         queue = sentinel.queue
         while True:
-            committed = await self._nodes.committed(master, self._plan.load.group, queue.topic, queue.queue_id)
+            committed = await self._nodes.committed(master, self._group, queue.topic, queue.queue_id)
             behind = None if committed is None else max(0, sentinel.offset + 1 - committed)
             if behind == 0 or is_over():
                 return behind
@@ -159,7 +164,7 @@ class ConsumerGroupState:
         if deadline_ns is None or cluster.clock.monotonic_ns() < deadline_ns + int(LAST_COMMIT_S * 1e9):
             return False
         for node in cluster.members(group):
-            offset = await self._nodes.committed(node, self._plan.load.group, queue.topic, queue.queue_id)
+            offset = await self._nodes.committed(node, self._group, queue.topic, queue.queue_id)
             if offset is None or offset > committed:
                 return False
         return True
@@ -167,7 +172,7 @@ class ConsumerGroupState:
     async def _waiting(self, master: str, dump: Dump, is_over: Callable[[], bool]) -> list[str] | None:
         """Return the messages in the retry topic that were not consumed; None if the master does not report the
         committed offsets."""
-        messages = dump.retry.get(self._plan.load.group, ())
+        messages = dump.retry.get(self._group, ())
         committed: dict[int, int] = {}
         for queue_id in sorted({queue_id for queue_id, _, _ in messages}):
             retry_offset = await self._retried(master, queue_id, is_over)
@@ -178,9 +183,9 @@ class ConsumerGroupState:
 
     async def _retried(self, master: str, queue_id: int, is_over: Callable[[], bool]) -> int | None:
         """Return the offset that the group has committed in its retry topic; a busy master is asked again."""
-        topic = f"%RETRY%{self._plan.load.group}"
+        topic = f"%RETRY%{self._group}"
         while True:
-            committed = await self._nodes.committed(master, self._plan.load.group, topic, queue_id)
+            committed = await self._nodes.committed(master, self._group, topic, queue_id)
             if committed is not None or is_over():
                 return committed
             await asyncio.sleep(POLL_S)

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, Final
 
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import CONTROLLER, DLEDGER, ROCKETMQ, Plan
 from lab.plans.topology import Group, Topology, majority
 from lab.systems.rocketmq.calls import SystemUnderTest
@@ -67,8 +68,8 @@ def description(plan: Plan, topology: Topology, nodes: SystemUnderTest) -> dict[
         "mode": plan.cluster.mode,
         "client": render_client(plan),
         "groups": {group.name: group_value(plan, group) for group in topology.groups},
-        "topics": {load.topic: {group.name: load.queues for group in topology.groups}},
-        "consumer_groups": [load.group] if load.consumes else [],
+        "topics": {topic: _queue_counts(topology, load.queues) for topic in routes_of(load).topic_names},
+        "consumer_groups": routes_of(load).groups,
         "gates": {},
         "required": [],
         "not_applicable": dict(nodes.not_applicable),
@@ -248,3 +249,7 @@ def routing(plan: Plan, settings: Mapping[str, str]) -> dict[str, float]:
         if (milliseconds := _integer(given, setting)) is not None:
             timers[key] = milliseconds / 1000
     return timers
+
+
+def _queue_counts(topology: Topology, count: int) -> dict[str, int]:
+    return {group.name: count for group in topology.groups}

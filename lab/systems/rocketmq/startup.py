@@ -2,8 +2,10 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
+from itertools import product
 from typing import Final
 
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.topology import Group, Topology, groups_of_faults
 from lab.systems.interface.contract import Startup
@@ -35,7 +37,7 @@ async def set_up(plan: Plan, topology: Topology, nodes: RocketMQNodes, startup: 
                 break
             if topics.made == made:
                 await startup.wait(f"the topic {topic} was not accepted: {refusal}")
-    for namesrv in topology.namesrvs:
+    for namesrv, topic in product(topology.namesrvs, routes_of(plan.load).topic_names):
         while not await nodes.topic_known(namesrv, topic, len(topology.groups) - len(late)):
             for group in topology.groups if is_appointed else ():
                 await nodes.hasten_registration(group.master)
@@ -107,7 +109,7 @@ async def create_used_topics(
     """Create the topics with a type, the consumer groups with settings and the load's topic on one broker; return the
     first refusal, empty if there is none. The load's topic comes last, so a broker that has it has the others, too."""
     load = plan.load
-    for topic in plan.cluster.topic_types:
+    for topic in (*plan.cluster.topic_types, *routes_of(load).topic_names):
         if topic != load.topic and (refusal := await create_topic(node, topic, load.queues)):
             return refusal
     for group in sorted({*plan.cluster.ordered_groups, *([load.group] if load.pops else [])}):

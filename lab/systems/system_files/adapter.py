@@ -17,6 +17,7 @@ from lab.cluster.networking.port_probe import probe_port
 from lab.errors import PlanError, SetupError
 from lab.generator.threads import threads_of
 from lab.infrastructure import Hosts, NodeSpec
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import SHIPPED_SYSTEMS, Plan
 from lab.plans.planfile import without_consumers
 from lab.plans.system_names import untested_text
@@ -42,12 +43,12 @@ from lab.systems.system_files.api import NeverComplete, Node, NoSuchTopic, NotSt
 from lab.systems.system_files.application_topics import FileEmptying, FilePrograms, FileSending
 from lab.systems.system_files.changes import FileChanges
 from lab.systems.system_files.claims import claims_of, stall_s
-from lab.systems.system_files.clients import ANY_NODE, JOIN_S, MEMBERS, FileClients
+from lab.systems.system_files.clients import ANY_NODE, JOIN_S, FileClients
 from lab.systems.system_files.connection import CLOSE_S, CONNECT_S, Connection, Entry, checked_entries
 from lab.systems.system_files.consumers import Member
 from lab.systems.system_files.description import description
 from lab.systems.system_files.extents import FileExtents
-from lab.systems.system_files.group_progress import GroupProgress
+from lab.systems.system_files.group_progress import progress_of_groups
 from lab.systems.system_files.library_log import LibraryLog
 from lab.systems.system_files.node_calls import NodeCalls
 from lab.systems.system_files.pending import FilePending
@@ -93,7 +94,8 @@ class SystemOfFile:
         self._calls = NodeCalls(file, plan, folder, hosts)
         self._status_probe = StatusProbe(self._call, hosts, plan.load.topic)
         self._specs: dict[str, NodeSpec] = {}
-        self._partitions = {group.name: number for number, group in enumerate(topology.groups)}
+        self._partitions = {group.name: group.partition for group in topology.groups}
+        self._further_topics = routes_of(plan.load).topic_names[1:]
         self._partition_counts: dict[str, int] = {}  # of each topic, the most that status() has told
         self._version = plan.cluster.version
         self._has_named_leader = False
@@ -117,7 +119,7 @@ class SystemOfFile:
             checkpoint=self._checkpoint if file.has("begin_checkpoint") else None,
             holdings=self._holdings,
             extents=FileExtents(topology.queues, self.connection).read,
-            consumer_groups=self._group_progress(folder) if plan.load.consumes else None,
+            consumer_groups=progress_of_groups(plan, topology, self.promise.redelivery_s, folder.journals),
             consuming_removes=self.promise.consuming_removes,
             has_topic_kinds=file.declared.topic_kind is not None,
             read_topic=self._read_topic,
@@ -169,8 +171,9 @@ class SystemOfFile:
     async def set_up(self, startup: Startup) -> None:
         """Create the load's topic through the first broker, and wait until its replicas agree."""
         load, first = self._plan.load, self._topology.brokers[0]
-        while refusal := await self.create_topic(first, load.topic, load.queues):
-            await startup.wait(f"the topic {load.topic} was not accepted: {refusal}")
+        for topic in routes_of(load).topic_names:
+            while refusal := await self.create_topic(first, topic, load.queues):
+                await startup.wait(f"the topic {topic} was not accepted: {refusal}")
         if self.file.election_s is None and not self.file.has("promote"):
             await self._find_whether_a_node_leads(startup)
         await startup.until_ready()
@@ -217,7 +220,7 @@ class SystemOfFile:
         return ""
 
     async def observe(self, node: str, topic: str) -> Views | None:
-        """Call status() for a broker, and ask the port of any other node."""
+        """Call status() for a broker, and ask the port of any other node. The load's first topic stands for all."""
         try:
             if (role := self._topology.role_of(node)) != self._topology.broker_role:
                 return await self._other_views(node, role)
@@ -228,7 +231,20 @@ class SystemOfFile:
             self.failures[node] = failure
             return None
         self.failures.pop(node, None)
+        if topic == self._plan.load.topic:
+            for further_topic in self._further_topics:
+                views = {**views, **await self._further_views(node, further_topic)}
         return views
+
+    async def _further_views(self, node: str, topic: str) -> Views:
+        """Return what a broker says about each partition of a further topic of the load; nothing without an answer."""
+        try:
+            views = await self._broker_views(node, topic)
+        except CallFailedError as failure:
+            self.failures[node] = failure
+            return {}
+        names = [group.name for group in self._topology.groups if group.further_topic == topic]
+        return dict(zip(names, views.values(), strict=False))
 
     def guarantees(self, copies_at_most: Mapping[str, int]) -> dict[str, Guarantee]:
         """See `System`. The clients do not tell which node answered."""
@@ -270,9 +286,9 @@ class SystemOfFile:
 
     # --- abilities
 
-    async def replica(self, node: str, partition: int = 0) -> list[Entry]:
-        """Return the messages of the load's topic that this node itself holds. Raises CallFailedError."""
-        arguments = (self._plan.load.topic, *self.file.partition_argument(partition))
+    async def replica(self, node: str, partition: int = 0, topic: str = "") -> list[Entry]:
+        """Return what this node itself holds of a topic, by default of the load's first. Raises CallFailedError."""
+        arguments = (topic or self._plan.load.topic, *self.file.partition_argument(partition))
         entries = await self._call(node, "replica", REPLICA_S, *arguments)
         return checked_entries(self.file, getattr(self.file.system, "replica"), entries)  # noqa: B009 - it is optional
 
@@ -284,7 +300,7 @@ class SystemOfFile:
         deadline = began + self.declaration.recover_s
         try:
             while True:
-                count, entries = len(entries), await self.replica(view.node, self._partitions[group.name])
+                count, entries = len(entries), await self.replica(view.node, group.partition, group.further_topic)
                 grown = loop.time() if len(entries) > count else grown
                 if set(sentinels) <= {value_in(body) for _, body in entries}:
                     break
@@ -295,7 +311,7 @@ class SystemOfFile:
                 await asyncio.sleep(POLL_S)
         except CallFailedError as failure:
             entries, problem = [], str(failure)
-        queue = str(Queue(self._plan.load.topic, group.name, 0))
+        queue = str(Queue(group.further_topic or self._plan.load.topic, group.name, 0))
         return await asyncio.to_thread(write_messages, entries, queue, self._plan.load.message_bytes, path, problem)
 
     async def promote(self, cluster: RunningCluster, node: str, changed: Callable[[], None]) -> str:
@@ -335,6 +351,7 @@ class SystemOfFile:
     async def _holdings(self, node: str) -> Holdings | None:
         if not (views := await self.observe(node, self._plan.load.topic)):
             return None
+        views = {group.name: views[group.name] for group in self._topology.aimed_groups if group.name in views}
         counts = [view.consumer_groups for view in views.values() if view.consumer_groups is not None]
         has_group = any(counts) if counts and self._plan.load.consumes else None
         return Holdings(has_topic=not any(view.lacks_topic for view in views.values()), has_group=has_group)
@@ -388,13 +405,6 @@ class SystemOfFile:
         return self._partition_counts[topic]
 
     # --- inside
-
-    def _group_progress(self, folder: RunDir) -> GroupProgress:
-        threads, redelivery_s = threads_of(self._plan, self._topology), self.promise.redelivery_s
-        assert redelivery_s is not None, "a plan with consumers is refused without it"
-        members = [thread.number for thread in threads.of(*MEMBERS)]
-        queues = self._topology.queues
-        return GroupProgress(self._plan.load, queues, members, len(threads), redelivery_s, folder.journals)
 
     def _version_of(self, node: str) -> str:
         return self.file.version_name(node, self._calls.plan_of(node).cluster.version) or self._version
@@ -456,7 +466,7 @@ class SystemOfFile:
         except NoSuchTopic:
             view = self._view(node, Status(None), True)
             view = replace(view, lacks_topic=True, event={**view.event, "lacks": [Missing.TOPIC.value]})
-            return dict.fromkeys(self._partitions, view)
+            return {group.name: view for group in self._topology.aimed_groups}
         statuses = answer if self.file.is_partitioned else [answer]
         self.file.check_numbers(self.file.system.status, statuses, Status)
         expected = "a Status with whole numbers as term, end and position"
@@ -465,12 +475,12 @@ class SystemOfFile:
             raise self.file.wrong_result(
                 self.file.system.status, answer, each if self.file.is_partitioned else expected
             )
-        if topic == self._plan.load.topic and len(statuses) < len(self._partitions):  # it may still be creating them
-            text = f"status() returned {len(statuses)} of the {len(self._partitions)} partitions"
+        if topic == self._plan.load.topic and len(statuses) < self._plan.load.queues:  # it may still be creating them
+            text = f"status() returned {len(statuses)} of the {self._plan.load.queues} partitions"
             raise CallFailedError(f"{self.file.place(self.file.system.status)}: {text}", is_mistake=False)
         self._partition_counts[topic] = max(len(statuses), self._partition_counts.get(topic, 0))
         if self._topic_changes.has_added_partitions and topic == self._plan.load.topic:
-            statuses = statuses[: len(self._partitions)]  # no fault shall aim at the leader of one without load
+            statuses = statuses[: self._plan.load.queues]  # no fault shall aim at the leader of one without load
         return {self._group_name(number): self._view(node, status) for number, status in enumerate(statuses)}
 
     def _view(self, node: str, status: Status, is_ready: bool = False) -> View:
@@ -521,7 +531,7 @@ class SystemOfFile:
         return await self._calls.call(node, self.store_of(node), method, timeout_s, *arguments)
 
     def _group_name(self, partition: int) -> str:
-        groups = self._topology.groups
+        groups = self._topology.aimed_groups
         return groups[partition].name if partition < len(groups) else partition_name(partition)
 
     def _name_of(self, name_or_address: str) -> str:

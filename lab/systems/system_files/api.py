@@ -44,6 +44,7 @@ class Settings(dict[str, str]):
     given: frozenset[str] = frozenset()  # the names that the plan has set
     topic: str = ""  # the topic of the load
     group: str = ""  # the consumer group of the load; empty if the plan has no consumers
+    labels: Mapping[str, Sequence[str]] = MappingProxyType({})  # each topic of the load, with its messages' labels
     library: str = "python"  # the plan's load.client; only a shipped system can have another one
     workload: str = "queue"  # the plan's load.workload
     members_change: bool = False  # the plan has spare nodes, or may remove a node
@@ -252,6 +253,9 @@ class Promise:
     """The states after a crash for which the vendor documents a repair. A failed start in one of them is no finding."""
     groups_expire: bool = False
     """True if the server deletes an idle consumer group, so that a missing one is no finding."""
+    sharing: str = ""
+    """How consumer groups can share a topic: with "overlapping" filters, only with "disjoint" ones, or "none". By
+    default that is "none" with `consuming_removes`, and else "overlapping"."""
 
 
 @dataclass(frozen=True, slots=True)

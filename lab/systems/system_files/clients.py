@@ -78,11 +78,14 @@ class FileClients(Clients):
 
     def consumers(self, clocks: Clocks) -> list[tuple[GroupConsumer, Work]]:
         """See `Clients`."""
-        file, nodes, partitions = self._arguments
-        queues = [Queue(self.context.plan.load.topic, group, 0) for group in partitions]
-        members = [FileConsumer(self.process(one), file, nodes, queues) for one in self.threads if one.kind in MEMBERS]
-        self._members = members
-        return [(member, member.run(clocks.consuming)) for member in members]
+        self._members = [self._consumer(thread) for thread in self.threads if thread.kind in MEMBERS]
+        return [(member, member.run(clocks.consuming)) for member in self._members]
+
+    def _consumer(self, thread: Thread) -> FileConsumer:
+        file, nodes, _ = self._arguments
+        process = self.process(thread)
+        process.subscriptions = thread.subscriptions
+        return FileConsumer(process, file, nodes, thread.queues)
 
     async def await_consumers(self) -> None:
         """See `Clients`."""
@@ -133,7 +136,8 @@ class FileProcess(ClientProcess):
             return self._failed_send("fail", fault_text("NOT_SENT", "before-append", str(failure)), is_refusal=False)
         try:
             timeout_s = self.context.plan.load.operation_timeout.s
-            position = await connection.send(queue.topic, body, timeout_s, self._partitions[queue.group])
+            label = self.label_of(queue.topic, body)
+            position = await connection.send(queue.topic, body, timeout_s, self._partitions[queue.group], label)
         except NotStored as refusal:
             error = fault_text("NOT_SENT", "before-append", self._file.error_text(refusal, "send"))
             return self._failed_send("fail", error, is_refusal=is_answer(refusal.__cause__ or refusal))

@@ -77,16 +77,21 @@ class Connection:
         assert self._client is not None
         return self._client
 
-    async def send(self, topic: str, body: bytes, timeout_s: float, partition: int = 0) -> int | None:
+    async def send(self, topic: str, body: bytes, timeout_s: float, partition: int = 0, label: str = "") -> int | None:
         """Send one message, and return its position; None in a system without positions. Raises NotStored, too."""
-        client = await self.open()
-        send = partial(client.send, topic, body, timeout_s, *self._file.partition_argument(partition))
-        position = await self._call(client.send, send, timeout_s + SEND_GRACE_S)
+        client: Any = await self.open()
+        if label and not self._file.has("send_labelled", client):
+            text = "filtered_consumer() needs a client with send_labelled(self, topic, body, timeout_s, label)"
+            raise CallFailedError(f"{self._file.name}: {text}", is_mistake=True)
+        method = client.send_labelled if label else client.send
+        labels = (label,) if label else ()
+        send = partial(method, topic, body, timeout_s, *labels, *self._file.partition_argument(partition))
+        position = await self._call(method, send, timeout_s + SEND_GRACE_S)
         if not self._file.has_positions and position is None:
             return None
         if not is_position(position):  # for example False, or a future: neither is an acknowledgement
             expected = f"a position below {POSITION_LIMIT:,} (or None, with positions = False in class System)"
-            raise self._file.wrong_number(client.send, position, expected)
+            raise self._file.wrong_number(method, position, expected)
         return int(position) if self._file.has_positions else None
 
     async def publish(
@@ -199,7 +204,7 @@ class Connection:
         try:
             return await self._thread.call(call, timeout_s)
         except Exception as error:
-            sends = [getattr(self._client, name, None) for name in ("send", "publish")]
+            sends = [getattr(self._client, name, None) for name in ("send", "send_labelled", "publish")]
             if isinstance(error, NotStored) and method in sends:
                 raise
             if isinstance(error, NeverComplete) and method == getattr(self._client, "stored", None):

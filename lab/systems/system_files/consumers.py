@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.facts.crashes import GROUP_CREATED, GroupCreation
+from checkers.workload_routes import Subscription
 from lab.errors import SetupError
 from lab.plans.plan import Load
 from lab.plans.topology import Queue
@@ -34,7 +35,8 @@ FAILURE_PAUSE_S: Final = 0.2
 class Member:
     """One consumer of a system file in a thread of its own. All methods but `close` raise CallFailedError.
 
-    ``on_creation`` is called if the consumer says that it had to create its group.
+    ``on_creation`` is called if the consumer says that it had to create its group. Without a ``subscription`` it
+    reads all of the load's first topic for the first group.
     """
 
     def __init__(
@@ -46,7 +48,9 @@ class Member:
         name: str,
         enter: Callable[[], None] | None = None,
         on_creation: Callable[[], None] = lambda: None,
+        subscription: Subscription | None = None,
     ) -> None:
+        self._subscription = subscription or Subscription(group=load.group, topic=load.topic)
         self.name = name
         self._on_creation = on_creation
         self._file = file
@@ -89,10 +93,12 @@ class Member:
 
     async def _joined(self) -> Consumer:
         if self._consumer is None:
-            join = getattr(self._file.system, "consumer")  # noqa: B009 - it is optional
+            subscription = self._subscription
+            join = getattr(self._file.system, "filtered_consumer" if subscription.labels else "consumer")
+            filters = (subscription.labels,) if subscription.labels else ()
 
             def call() -> Any:
-                self._made = join(self._nodes, self._load.topic, self._load.group, self.name)
+                self._made = join(self._nodes, subscription.topic, subscription.group, self.name, *filters)
                 return self._made
 
             consumer = self._made = await self._call(join, call, CONNECT_S)
@@ -196,17 +202,20 @@ class FileConsumer:
         self._joins += 1
         name = f"consumer-{self._process.number}-{self._joins}"
         journal = self._process.context.journal
-        creation = msgspec.to_builtins(GroupCreation(group=self._load.group, t_asked=journal.now()))
+        creation = msgspec.to_builtins(GroupCreation(group=self._process.group, t_asked=journal.now()))
 
         def record_creation() -> None:
             journal.write(LAB, "info", GROUP_CREATED, creation)
 
         first = self._process.thread + self._joins
-        return Member(self._file, self._nodes, first, self._load, name, on_creation=record_creation)
+        subscription = next(iter(self._process.subscriptions), None)
+        return Member(
+            self._file, self._nodes, first, self._load, name, on_creation=record_creation, subscription=subscription
+        )
 
     async def _receive(self, member: Member) -> list[Delivery] | None:
         """Return the next messages; None if the server could not be asked."""
-        extras = {"mode": "subscribe", "group": self._load.group, "member": member.name}
+        extras = {"mode": "subscribe", "group": self._process.group, "member": member.name}
         self._process.invoke("poll", None, **extras)
         try:
             deliveries = await member.receive()
@@ -219,7 +228,7 @@ class FileConsumer:
         return deliveries
 
     async def _acknowledge(self, member: Member, delivery: Delivery) -> None:
-        value, extras = self._value(delivery), {"group": self._load.group, "queue": self._queues[delivery.partition]}
+        value, extras = self._value(delivery), {"group": self._process.group, "queue": self._queues[delivery.partition]}
         self._process.invoke("ack", value, **extras)
         try:
             await member.acknowledge(delivery)

@@ -7,6 +7,7 @@ from checkers.claims import Claims
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_tables
 from lab.errors import PlanError
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import Topology, majority
 from lab.systems.system_files.api import REPLICA, Promise
@@ -42,8 +43,8 @@ def description(
         "mode": plan.cluster.mode,
         "client": f"the {library}client of {file.name}",
         "groups": groups,
-        "topics": {plan.load.topic: dict.fromkeys(groups, 1)},
-        **({"consumer_groups": [settings.group]} if settings.group else {}),
+        "topics": _partitions_by_topic(topology),
+        **({"consumer_groups": routes_of(plan.load).groups} if settings.group else {}),
         "gates": {"deliveries": min(1, plan.load.readers)} | _gates_per_partition(len(groups)),
         "not_applicable": _not_applicable(file, promise, is_emptied=claims.consuming_removes),
         "promise": f"{file.name} claims that acknowledged means {meaning}"
@@ -56,6 +57,13 @@ def description(
             "because": f"{file.name} claims that its timers explain a stall of {longest_stall_s:g} s",
         },
     }
+
+
+def _partitions_by_topic(topology: Topology) -> dict[str, dict[str, int]]:
+    topics: dict[str, dict[str, int]] = {}
+    for queue in topology.queues:
+        topics.setdefault(queue.topic, {})[queue.group] = 1
+    return topics
 
 
 def _group(claims: Claims, promise: Promise, topology: Topology, nodes: list[str]) -> dict[str, Any]:

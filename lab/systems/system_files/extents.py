@@ -1,6 +1,7 @@
 """Implements the ability ``extents`` with the client of a system file."""
 
 from collections.abc import Callable, Sequence
+from itertools import groupby
 
 from lab.plans.topology import Queue
 from lab.systems.interface.contract import TopicUnreadError
@@ -10,7 +11,7 @@ from lab.systems.system_files.system_file import CallFailedError
 
 
 class FileExtents:
-    """Asks for the extents of the load's ``queues``, which are in the order of their partitions. ``connection`` returns
+    """Asks for the extents of the load's ``queues``, which are sorted by topic and partition. ``connection`` returns
     a new client that begins with the broker of a given number."""
 
     def __init__(self, queues: Sequence[Queue], connection: Callable[[int], Connection]) -> None:
@@ -27,9 +28,10 @@ class FileExtents:
         connection = self._connection(self._first_broker)
         extents = {}
         try:
-            for partition, queue in enumerate(self._queues):
-                if (extent := await connection.extent(queue.topic, partition)) is not None:
-                    extents[queue] = extent
+            for topic, queues in groupby(self._queues, key=lambda queue: queue.topic):
+                for partition, queue in enumerate(queues):
+                    if (extent := await connection.extent(topic, partition)) is not None:
+                        extents[queue] = extent
         except CallFailedError as failure:
             self._first_broker += 1
             raise TopicUnreadError(str(failure)) from None

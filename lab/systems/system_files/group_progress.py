@@ -6,16 +6,19 @@ the proof is taken from the workers' journals, which are also what the checkers 
 
 import asyncio
 import contextlib
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
-from lab.plans.plan import Load
-from lab.plans.topology import Queue
+from lab.generator.threads import threads_of
+from lab.plans.load_routes import routes_of
+from lab.plans.plan import Load, Plan
+from lab.plans.topology import Queue, Topology
 from lab.systems.interface.contract import RunningCluster
+from lab.systems.system_files.clients import MEMBERS
 from lab.systems.system_files.consumers import RECEIVE_S
 from lab.workloads.client_process import Sentinel
 
@@ -41,10 +44,19 @@ class Progress:
     """What the group has done, by the events so far. Each thread's events must be added in their order. Pure.
 
     ``members`` are the numbers of the consumers' threads among ``threads``. ``quiet_ns`` is how long all of them must
-    have got nothing, if messages are left.
+    have got nothing, if messages are left. ``is_wanted`` tells by its queue and its value whether a message passes the
+    group's filter.
     """
 
-    def __init__(self, queues: Sequence[str], members: Collection[int], threads: int, quiet_ns: int) -> None:
+    def __init__(
+        self,
+        queues: Sequence[str],
+        members: Collection[int],
+        threads: int,
+        quiet_ns: int,
+        is_wanted: Callable[[str, str], bool] = lambda _queue, _value: True,
+    ) -> None:
+        self._is_wanted = is_wanted
         self._queues = queues
         self._threads = threads
         self._needed_quiet_ns = quiet_ns
@@ -66,10 +78,10 @@ class Progress:
                 empty_ns.clear()
         if event.type != "ok":
             return
-        if event.f == "handle":
+        if event.f == "handle" and event.process % self._threads in self._empty_ns:
             self._handled.update(_values(event))
         elif event.f == "drain" and event.queue:
-            self._stored[event.queue] = set(_values(event))
+            self._stored[event.queue] = {value for value in _values(event) if self._is_wanted(event.queue, value)}
         elif event.f == "send" and event.sentinel and event.queue:
             self._sentinels[event.queue] = event.value
 
@@ -84,10 +96,17 @@ class Progress:
             for times in self._empty_ns.values()
         )
 
+    def _lacks_end_marker(self, queue: str) -> bool:
+        """An end marker that the group's filter rejects must have been reached by the final read instead."""
+        marker = self._sentinels.get(queue)
+        if marker is None or self._is_wanted(queue, marker):
+            return marker not in self._handled
+        return queue not in self._stored
+
     def proof(self) -> tuple[str | None, str]:
         """Return how it is proven that the group will handle no further message, or None; and a description."""
         left = sum(self.unhandled().values())
-        if behind := [queue for queue in self._queues if self._sentinels.get(queue) not in self._handled]:
+        if behind := [queue for queue in self._queues if self._lacks_end_marker(queue)]:
             return None, f"the group has not handled the end marker of {', '.join(behind)}; {left} messages are left"
         if not left and self._stored.keys() >= set(self._queues):
             return "all-handled", "the group has handled every message that the final read found"
@@ -102,6 +121,19 @@ def _values(event: Event) -> Iterator[str]:
     return (value for entries in event.value.values() for _, value in entries)
 
 
+def progress_of_groups(
+    plan: Plan, topology: Topology, redelivery_s: float | None, journals: Path
+) -> list["GroupProgress"]:
+    """Return what follows each consumer group of a plan."""
+    threads = threads_of(plan, topology)
+    groups = []
+    for name in routes_of(plan.load).groups:
+        assert redelivery_s is not None, "a plan with consumers is refused without it"
+        members = [thread.number for thread in threads.of(*MEMBERS) if thread.subscriptions[0].group == name]
+        groups.append(GroupProgress(plan.load, topology.queues, members, len(threads), redelivery_s, journals, name))
+    return groups
+
+
 class GroupProgress:
     """Implements `lab.systems.interface.contract.ConsumerGroups` by following the journals in a folder."""
 
@@ -113,10 +145,14 @@ class GroupProgress:
         threads: int,
         redelivery_s: float,
         journals: Path,
+        group: str = "",
     ) -> None:
-        self._load = load
+        self._group = group or load.group
+        self._routes = routes_of(load)
+        self._topics = [subscription.topic for subscription in self._routes.of_group(self._group)]
+        names = [str(queue) for queue in queues if queue.topic in self._topics]
         self._quiet_ns = int((redelivery_s + MARGIN_S) * 1e9)
-        self._progress = Progress([str(queue) for queue in queues], members, threads, self._quiet_ns)
+        self._progress = Progress(names, members, threads, self._quiet_ns, self._is_wanted)
         self._journals = journals
         self._bytes_read: dict[Path, int] = {}
         self._decoder = msgspec.json.Decoder(Event)
@@ -138,15 +174,18 @@ class GroupProgress:
         """Return the value of the event ``group-final``, by what `settle` has read."""
         proof, unhandled = self._progress.proof()[0], self._progress.unhandled()
         return {
-            "group": self._load.group,
+            "group": self._group,
             "lag": dict.fromkeys(unhandled, 0) if proof else unhandled,
             "retry": [],
             "dead": [],
-            "topics": [self._load.topic],
+            "topics": self._topics,
             "ok": proof is not None,
             "proof": proof,
             "quiet_ns": self._progress.quiet_ns(),
         }
+
+    def _is_wanted(self, queue: str, value: str) -> bool:
+        return self._routes.is_for(self._group, Queue.parse(queue).topic, value)
 
     def _read_journals(self) -> None:
         """Add the complete lines that were written since the last call."""

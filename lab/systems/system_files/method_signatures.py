@@ -34,6 +34,7 @@ OPTIONAL_METHODS: Final = {
     "guide": ("nodes",),
     "habits": ("settings", "sent", "received"),
     "consumer": ("nodes", "topic", "group", "name"),
+    "filtered_consumer": ("nodes", "topic", "group", "name", "labels"),
     "transactor": ("nodes", "name", "timeout_s"),
     "in_mode": ("mode",),
 }
@@ -46,17 +47,18 @@ CLIENT_METHODS: Final = {
 OPTIONAL_CLIENT_METHODS: Final = {
     "stored": ("topic",),
     "extent": ("topic",),
+    "send_labelled": ("topic", "body", "timeout_s", "label"),
     "publish": ("topic", "body", "keys", "timeout_s"),
 }
 CONSUMER_METHODS: Final = {"receive": ("timeout_s",), "acknowledge": ("delivery",), "close": ()}
 TRANSACTOR_METHODS: Final = {"begin": (), "send": ("topic", "body"), "commit": (), "abort": (), "close": ()}
 PIPELINE_METHODS: Final = {"consumed": ("topic", "position"), "progress": ("topic",)}
-PARTITION_METHODS: Final = ("replica", "send", "ends", "read", "extent")
+PARTITION_METHODS: Final = ("replica", "send", "ends", "read", "extent", "send_labelled")
 """The methods that take the number of a partition as their last argument, in a system that has several."""
 LATER_NAMES: Final = (
     "step_down", "why_unsupported", "features", "finalize", "coordinates", "begin_checkpoint",
     "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
     "habits", "transactor", "in_mode", "aging_signs", "pending", "topic_changes", "alter_topic", "topic_value",
-    "extent",
+    "extent", "filtered_consumer", "send_labelled",
 )  # fmt: skip
 """A file for an earlier release may use these names for something else. They count only with the right arguments."""

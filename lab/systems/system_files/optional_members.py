@@ -89,6 +89,13 @@ class OptionalMethods(Protocol):
         """Join the consumer group within 10 s, and return a `Consumer`. Each new member has a new name."""
         ...
 
+    def filtered_consumer(
+        self, nodes: Sequence[Node], topic: str, group: str, name: str, labels: Sequence[str]
+    ) -> Consumer:
+        """Like `consumer`, for a group that gets only the messages with one of these labels. The client then needs
+        `send_labelled`, and `create` finds the labels of a topic in `Settings.labels`."""
+        ...
+
     def transactor(self, nodes: Sequence[Node], name: str, timeout_s: float) -> Transactor:
         """Return a `Transactor` whose single requests time out after so many seconds. This enables the workloads
         ``transactions`` and ``pipeline``."""
@@ -202,6 +209,10 @@ class OptionalMethods(Protocol):
 
 class OptionalClientMethods(Protocol):
     """Methods that a client may have."""
+
+    def send_labelled(self, topic: str, body: bytes, timeout_s: float, label: str) -> int | None:
+        """Like `send`, for a message with a label by which `filtered_consumer` selects."""
+        ...
 
     def extent(self, topic: str) -> Extent:
         """Return what the topic holds now, without disturbing its consumers. It shows when a limit or a command has

@@ -89,8 +89,9 @@ class FileProduct(Product):
 
     def with_possible_load(self, plan: Plan) -> Plan:
         from lab.systems.system_files.plan_checks import with_possible_readers
+        from lab.systems.system_files.possible_routes import with_possible_routes
 
-        return with_possible_readers(plan)
+        return with_possible_routes(self.system_file(plan), with_possible_readers(plan))
 
     def change_refusal(self, plan: Plan, change: Change) -> str:
         from lab.systems.system_files.programs import change_refusal

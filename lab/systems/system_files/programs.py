@@ -12,6 +12,7 @@ from typing import Final
 from lab.cluster.processes.other_user import User, closed_folder, find_user
 from lab.errors import PlanError, SetupError
 from lab.infrastructure import NodeSpec
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
 from lab.systems.system_files.api import Node, Program
@@ -130,6 +131,9 @@ def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
     }
     if plan.load.queues > 1:
         refused = dict.fromkeys(kinds_with(Need.PROMOTION), "the topic has several partitions") | refused
+    if len(routes_of(plan.load).topics) > 1:
+        of_one_topic = (*kinds_with(Need.PROMOTION), *kinds_with(Need.MEMBERSHIP))
+        refused = dict.fromkeys(of_one_topic, "it changes one topic, and the workload has several") | refused
     refused |= dict.fromkeys(kinds_with(Need.BROKER_GROUPS), "it is for RocketMQ's groups; write add or remove")
     if missing := [method for method in ("features", "finalize") if not file.has(method)]:
         refused |= dict.fromkeys(kinds_with(Need.FINAL_STEP), f"{file.name} has no method {missing[0]}()")

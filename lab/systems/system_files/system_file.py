@@ -14,6 +14,7 @@ from typing import Any, Final, TypeVar
 
 from checkers.text.passwords import secrets_in
 from lab.errors import PlanError, SetupError
+from lab.plans.load_routes import routes_of
 from lab.plans.plan import BROKER, DIGEST_KEY, SHIPPED_SYSTEMS, Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import has_effect, property_text
@@ -34,6 +35,7 @@ from lab.systems.system_files.promise_checks import promise_mistakes
 from lab.systems.system_files.shipped_classes import system_in_mode
 from lab.systems.system_files.weakest_promise import weakest_promise
 from lab.systems.system_files.whole_numbers import with_plain_numbers
+from lab.workload_catalogue.declaration import SHARINGS
 from nemesis.effects import Need
 
 Result = TypeVar("Result")
@@ -233,6 +235,7 @@ class SystemFile(FileSource):
         settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)
         settings.partitions, settings.given = plan.load.queues, frozenset(settings.keys() & given)
         settings.topic, settings.group = plan.load.topic, plan.load.group if plan.load.consumes else ""
+        settings.labels = {topic.name: topic.labels for topic in routes_of(plan.load).topics}
         settings.mode, settings.node_values = resolved.context.mode, plan.cluster.node_values
         settings.library, settings.workload = plan.load.client, plan.load.workload
         settings.members_change = plan.cluster.spares > 0 or has_effect(plan, Need.MEMBERSHIP, Need.SPARE_NODE)
@@ -261,6 +264,8 @@ class SystemFile(FileSource):
         place = f"{self.place(self.system.promise)}: promise()"
         if not isinstance(promise, Promise):
             raise PlanError(f"{place} returned {short(promise)}; a Promise is expected")
+        if promise.sharing not in ("", *SHARINGS):
+            raise PlanError(f"{place} returned sharing={short(promise.sharing)}; use one of {', '.join(SHARINGS)}")
         for mistake in promise_mistakes(promise, settings, nodes, partial(self._is_setting, settings)):
             raise PlanError(f"{place} {mistake}")
         return promise

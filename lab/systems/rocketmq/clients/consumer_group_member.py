@@ -69,17 +69,19 @@ class ConsumerGroupMember:
         seek = {name: int(str(entries[0][0]))} if name in self._seek else None
         self._seek.discard(name)
         self.pulls.context.tally.polled += len(entries)
-        extras = {"queue": name, "mode": "subscribe", "group": self.plan.load.group}
+        extras = {"queue": name, "mode": "subscribe", "group": self.pulls.group}
         self.pulls.invoke("poll", None, **extras, seek=seek)
         role = "master" if result.broker_id == 0 else "slave"
         details = {"node": result.address, "role": role, "epoch": result.epoch}
+        if self.pulls.filter_of(queue.topic):
+            details["filtered"] = True
         self.pulls.complete("poll", {name: entries}, Completion("ok", details), **extras)
 
     def reset(self, queue: MessageQueue, offset: int, result: PullResult) -> None:
         """Record that a broker sent the consumer to another offset."""
         name = str(queue)
         self._seek.add(name)
-        extras = {"queue": name, "mode": "subscribe", "group": self.plan.load.group}
+        extras = {"queue": name, "mode": "subscribe", "group": self.pulls.group}
         self.pulls.invoke("poll", None, **extras)
         details = {"node": result.address, "epoch": result.epoch, "moved": True, "positions": {name: offset}}
         self.pulls.complete("poll", {}, Completion("ok", details), **extras)
@@ -97,7 +99,7 @@ class ConsumerGroupMember:
     def handled(self, queue: MessageQueue, messages: Sequence[Message], result: ConsumeResult) -> None:
         """Record that the handler accepted these messages, or sent them back."""
         value = {str(queue): entries_of(tuple(messages), self.plan.load.message_bytes)}
-        extras = {"group": self.plan.load.group, "reconsume": messages[0].reconsume_times}
+        extras = {"group": self.pulls.group, "reconsume": messages[0].reconsume_times}
         self.handles.invoke("handle", value, **extras)
         self.handles.complete(
             "handle", value, Completion("ok" if result is ConsumeResult.SUCCESS else "fail"), **extras
@@ -105,7 +107,7 @@ class ConsumerGroupMember:
 
     def committed(self, queue: MessageQueue, offset: int, outcome: Outcome, node: str | None = None) -> None:
         """Record a commit; ``node`` is the address of the broker that stored it, if known."""
-        extras = {"queue": str(queue), "group": self.plan.load.group}
+        extras = {"queue": str(queue), "group": self.pulls.group}
         self.handles.invoke("commit", offset, **extras)
         if outcome is Outcome.OK:
             self.handles.complete("commit", offset, Completion("ok", {"node": node} if node else {}), **extras)

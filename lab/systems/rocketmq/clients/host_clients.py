@@ -71,10 +71,13 @@ class OwnClients(Clients):
         consumers: list[tuple[GroupConsumer, Work]] = []
         for thread in self.threads:
             if thread.kind is Kind.PULL:
-                consumer = Consumer(self.process(thread), thread.queues, self.context.plan.load.group)
+                process = self.process(thread)
+                process.subscriptions = thread.subscriptions
+                consumer = Consumer(process, thread.queues, process.group)
                 consumers.append((consumer, consumer.run(clocks.consuming)))
             elif thread.kind is Kind.HANDLE:
                 pulls = RocketMQProcess(self.context, thread.number - 1)
+                pulls.subscriptions = thread.subscriptions
                 member = ConsumerGroupMember(pulls, self.process(thread), thread.queues)
                 consumers.append((member, self._push(member, clocks)))
         return consumers

@@ -22,6 +22,7 @@ class Sender(Protocol):
         timeout_s: float | None = None,
         retries: int | None = None,
         wait_store_ok: bool = True,
+        tags: str = "",
     ) -> SendResult:
         """Send one message, to the given queue or to one that the library chooses. Raises SendFailed.
 
@@ -42,8 +43,9 @@ class Reader(Protocol):
         timeout_s: float | None = None,
         suspend_ms: int = 0,
         broker: BrokerChoice = "master",
+        expression: str = "*",
     ) -> PullResult:
-        """Pull once, at most ``max_num`` messages."""
+        """Pull once, at most ``max_num`` messages with one of the tags in ``expression``."""
         ...
 
     async def committed(self, queue: MessageQueue, group: str | None = None) -> int | None:

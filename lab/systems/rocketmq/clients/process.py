@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from lab.plans.load_routes import routes_of
 from lab.plans.topology import Queue
 from lab.recording.randomness import random_stream
 from lab.systems.rocketmq.clients.classify import not_sent, refused, sent
@@ -39,6 +40,11 @@ CLOSE_S: Final = 5.0
 def message_queue(queue: Queue) -> MessageQueue:
     """Return the client library's name for a queue."""
     return MessageQueue(queue.topic, queue.group, queue.queue_id)
+
+
+def tag_expression(labels: tuple[str, ...]) -> str:
+    """Return the filter for messages with one of these tags; without tags, for all messages."""
+    return "||".join(labels) or "*"
 
 
 def entries_of(messages: tuple[Message, ...], size: int) -> Entries:
@@ -117,9 +123,10 @@ class RocketMQProcess(ClientProcess):
     async def puller(self, *, inherit: bool = True) -> Reader:
         """Return the pull consumer of the present client."""
         client = await self.client(inherit=inherit)
-        await client.queries.ensure(self.context.plan.load.topic)
+        for topic in routes_of(self.context.plan.load).topic_names:
+            await client.queries.ensure(topic)
         if self._puller is None:
-            self._puller = PullConsumer(client, self.context.plan.load.group)
+            self._puller = PullConsumer(client, self.group)
         return self._puller
 
     async def routed_queue(self, planned: Queue) -> Queue:
@@ -159,6 +166,7 @@ class RocketMQProcess(ClientProcess):
                     timeout_s=timeout_s,
                     retries=plan.load.retries,
                     wait_store_ok=plan.load.wait_store_msg_ok,
+                    tags=self.label_of(queue.topic, body),
                 )
         except SendFailed as failure:
             return not_sent(failure, plan.client_flaws)
@@ -167,13 +175,16 @@ class RocketMQProcess(ClientProcess):
     async def read(self, queue: Queue, offset: int, group: str | None = None, broker: BrokerChoice = "master") -> Batch:
         """Pull once. The extra field ``moved`` says that the broker has sent the reader to another offset."""
         load = self.context.plan.load
+        labels = self.filter_of(queue.topic)
         result = await (await self.puller()).pull(
             message_queue(queue), offset, BATCH, group=group, timeout_s=load.operation_timeout.s, suspend_ms=0,
-            broker=broker,
+            broker=broker, expression=tag_expression(labels),
         )  # fmt: skip
         role = "master" if result.broker_id == 0 else "slave"
         extras: dict[str, object] = {"node": result.address, "role": role, "epoch": result.epoch}
         extras["positions"] = {str(queue): result.next_offset}
+        if labels:
+            extras["filtered"] = True
         if _is_moved(result, offset):
             extras["moved"] = True
         return Batch(entries_of(result.messages, load.message_bytes), result.next_offset, result.max_offset, extras)

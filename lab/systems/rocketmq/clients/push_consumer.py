@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 from lab.recording.randomness import random_stream
 from lab.systems.rocketmq.clients.consumer_group_member import CLOSE_S, ConsumerGroupMember
+from lab.systems.rocketmq.clients.process import tag_expression
 from lab.workloads.load_clock import LoadClock
 from nodes.client.consumer_config import ConsumeResult, ConsumerHooks, PushConfig, StartFrom
 from nodes.client.messages import Message
@@ -42,8 +43,9 @@ class PushConsumerDriver:
             on_commit=member.committed,
             on_assigned=member.assigned,
         )
-        consumer = PushConsumer(client, load.group, self._handle, config, hooks=hooks)
-        consumer.subscribe(load.topic)
+        consumer = PushConsumer(client, member.pulls.group, self._handle, config, hooks=hooks)
+        for subscription in member.pulls.subscriptions:
+            consumer.subscribe(subscription.topic, tag_expression(subscription.labels))
         await consumer.start()
         await load_clock.stopped.wait()
         try:

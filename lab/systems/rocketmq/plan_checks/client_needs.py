@@ -14,6 +14,7 @@ def unmet_needs(plan: Plan) -> dict[ClientNeed, str]:
     if load.pops:
         client = f"client {GRPC}" if load.client == GRPC else f'consume = "{POP}"'
         unmet[ClientNeed.POSITIONS] = f"{client} cannot read by offset"
+        unmet[ClientNeed.SUBSCRIPTIONS] = f"{client} has one of each in the lab"
     else:
         unmet |= dict.fromkeys((ClientNeed.TRANSACTIONS, ClientNeed.DELAYS), f'{use_grpc}, or load.consume = "{POP}"')
     return unmet

@@ -64,7 +64,7 @@ def test_a_lagging_consumer_waits_for_a_new_message_and_catches_up_with_an_old_o
         rests.append(seconds)
 
     context = SimpleNamespace(plan=limited_plan(limits=[Limit("length", messages=200)]))
-    process = SimpleNamespace(context=context, invoke=lambda *_, **__: None, complete=lambda *_, **__: None)
+    process = SimpleNamespace(context=context, group="g", invoke=lambda *_, **__: None, complete=lambda *_, **__: None)
     clock = SimpleNamespace(now=lambda: int(now_s * 10**9), rest=rest)
     asyncio.run(handle(process, clock, "q", [[0, "run/0/10"]]))  # it is due at 3.2 s
     assert rests == [pytest.approx(work_s)]

@@ -20,7 +20,7 @@ def load(monkeypatch):
     load.pool.collect = mock.AsyncMock(return_value=[mock.Mock(host=host, size=7) for host in "xy"])
     load.cluster.topology.groups = [Group("g", ("a",), ()), Group("h", ("b",), ("c",))]
     abilities = load.cluster.system.abilities
-    abilities.consumer_groups.final_state = mock.AsyncMock(return_value="state")
+    abilities.consumer_groups = [mock.Mock(final_state=mock.AsyncMock(return_value="state"))]
     abilities.election_logs.events = lambda node, start_ns, starts: [f"{node}1", f"{node}2"]
     return load
 
@@ -43,7 +43,7 @@ def test_everything_is_recorded_before_the_end(load):
 @pytest.mark.parametrize(("needs_evidence", "has_hit", "count"), [(True, True, 1), (True, False, 0), (False, True, 0)])
 def test_stores_are_examined_only_after_a_fault_that_may_have_missed_the_data(load, needs_evidence, has_hit, count):
     load.cluster.system.declaration.stores_need_evidence = needs_evidence
-    load.cluster.plan.load.consumes = False
+    load.cluster.system.abilities.consumer_groups = []
     asyncio.run(drain_phase.drain_run(load, has_hit_stores=has_hit))
     assert (notes(load, "stores"), notes(load, "group-final")) == (["evidence"] * count, [])
     assert load.cluster.stop_supervising.call_count == load.recording.ignore_exits.call_count == count

@@ -88,8 +88,8 @@ final class LogicalClient {
             + result.getQueueOffset() + "}";
     }
 
-    String pull(String group, MessageQueue queue, long offset, int most, long timeoutMs, boolean masterOnly)
-        throws Exception {
+    String pull(String group, MessageQueue queue, long offset, int most, long timeoutMs, boolean masterOnly,
+        String expression) throws Exception {
         DefaultMQPullConsumer consumer = consumer(group);
         String master = master(queue);
         if (masterOnly) {
@@ -98,7 +98,7 @@ final class LogicalClient {
             }
             consumer.getDefaultMQPullConsumerImpl().getPullAPIWrapper().updatePullFromWhichNode(queue, 0);
         }
-        PullResult result = consumer.pull(queue, "*", offset, most, timeoutMs);
+        PullResult result = consumer.pull(queue, expression, offset, most, timeoutMs);
         List<MessageExt> found = result.getMsgFoundList();
         return Lines.pullResultJson(result.getPullStatus().name(), String.valueOf(result.getNextBeginOffset()),
             String.valueOf(result.getMinOffset()), String.valueOf(result.getMaxOffset()), master,

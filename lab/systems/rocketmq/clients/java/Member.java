@@ -43,7 +43,7 @@ import org.apache.rocketmq.remoting.protocol.RemotingCommand;
  *
  * Arguments: name, instance, group, topic, milliseconds between commits, share of the messages to send back,
  * seed of that choice, offset in each queue of the topic of the message that the listener ignores (a planted flaw; -1:
- * none).
+ * none), and TOPIC=EXPRESSION for each subscription.
  */
 final class Member {
     private static final int PULL_MESSAGE = 11;
@@ -75,7 +75,10 @@ final class Member {
         consumer.setHeartbeatBrokerInterval(HEARTBEAT_MS);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
         consumer.registerMessageListener((MessageListenerConcurrently) this::handle);
-        consumer.subscribe(topic, "*");
+        for (String subscription : Arrays.copyOfRange(arguments, 8, arguments.length)) {
+            String[] topicAndTags = subscription.split("=", 2);
+            consumer.subscribe(topicAndTags[0], topicAndTags[1]);
+        }
         factory = MQClientManager.getInstance().getOrCreateMQClientInstance(consumer, Operation.HOOK);
         offsets = new Offsets(factory, arguments[2]);
         consumer.setOffsetStore(offsets);

@@ -102,7 +102,7 @@ public final class Worker {
                 return client.sendAnywhere(Integer.parseInt(args[2]), message(args[1], args, 3));
             case "pull":
                 return client.pull(args[1], queue(args, 2), Long.parseLong(args[5]), Integer.parseInt(args[6]),
-                    Long.parseLong(args[7]), args[8].equals("master"));
+                    Long.parseLong(args[7]), args[8].equals("master"), args[9]);
             case "committed":
                 return client.committed(args[1], queue(args, 2));
             case "commit":
@@ -140,13 +140,16 @@ public final class Worker {
         return new MessageQueue(args[at], args[at + 1], Integer.parseInt(args[at + 2]));
     }
 
-    /** The arguments are the value, the size of the body, and whether to wait for flush and replica. */
+    /** The arguments are the value, the size of the body, whether to wait for flush and replica, and any tag. */
     private static Message message(String topic, String[] args, int at) {
         byte[] head = (args[at] + " ").getBytes(StandardCharsets.US_ASCII);
         byte[] body = Arrays.copyOf(head, Math.max(head.length, Integer.parseInt(args[at + 1])));
         Arrays.fill(body, head.length, body.length, Lines.PADDING);
         Message made = new Message(topic, body);
         made.setWaitStoreMsgOK(args[at + 2].equals("wait"));
+        if (args.length > at + 3) {
+            made.setTags(args[at + 3]);
+        }
         return made;
     }
 }

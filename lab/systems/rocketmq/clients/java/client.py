@@ -62,6 +62,7 @@ class JavaClient:
         timeout_s: float | None = None,
         retries: int | None = None,
         wait_store_ok: bool = True,
+        tags: str = "",
     ) -> SendResult:
         """Send one message. Raises SendFailed.
 
@@ -71,7 +72,9 @@ class JavaClient:
         del retries
         value = body.partition(SEPARATOR)[0].decode("ascii")
         target = ("send-anywhere", self._name, topic) if queue is None else ("send", self._name, *queue)
-        message = (value, len(body), "wait" if wait_store_ok else "no-wait")
+        message = [value, len(body), "wait" if wait_store_ok else "no-wait"]
+        if tags:
+            message.append(tags)
         answer = await self._connection.call(*target, f"{1000 * (timeout_s or 3.0):.0f}", *message)
         return answers.sent(answer, queue, asyncio.get_running_loop().time())
 
@@ -84,6 +87,7 @@ class JavaClient:
         timeout_s: float | None = None,
         suspend_ms: int = 0,
         broker: BrokerChoice = "master",
+        expression: str = "*",
     ) -> PullResult:
         """Pull once; the broker answers at once, even without messages. Raises PullFailed."""
         if suspend_ms or broker == "slave":
@@ -92,7 +96,7 @@ class JavaClient:
             )
         limit = f"{1000 * (timeout_s or PULL_TIMEOUT_S):.0f}"
         answer = await self._connection.call(
-            "pull", self._name, group or self._group, *queue, offset, max_num, limit, broker
+            "pull", self._name, group or self._group, *queue, offset, max_num, limit, broker, expression
         )
         return answers.pulled(answer, queue, master_only=broker == "master")
 

@@ -18,6 +18,7 @@ from lab.systems.rocketmq.clients.java import answers
 from lab.systems.rocketmq.clients.java.answers import Answer
 from lab.systems.rocketmq.clients.java.client import JavaRefused
 from lab.systems.rocketmq.clients.java.connection import JavaConnection, JavaEnded
+from lab.systems.rocketmq.clients.process import tag_expression
 from lab.workloads.flaws import OVERLOOKED_OFFSET, ClientFlaw
 from lab.workloads.load_clock import LoadClock
 from nodes.client.consumer_config import ConsumeResult
@@ -51,12 +52,13 @@ class JavaPushConsumer:
                 "join",
                 self._name,
                 f"{context.run}-{self._name}",
-                load.group,
+                self._member.pulls.group,
                 load.topic,
                 load.commit_every.ns // 1_000_000,
                 load.reconsume_share,
                 random_stream(context.seed, "later", self._member.handles.thread).getrandbits(31),
                 OVERLOOKED_OFFSET if overlooks else NOTHING,
+                *(f"{one.topic}={tag_expression(one.labels)}" for one in self._member.pulls.subscriptions),
             )
             if "ok" not in answer:
                 raise JavaRefused(f"the Java client's push consumer did not start: {answer['error']}")

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from lab.plans.plan import Load
 from lab.plans.topology import Queue
 from lab.systems.system_files import group_progress
 
@@ -33,7 +34,7 @@ def group(tmp_path, monkeypatch):
         + line(DRAIN, "drain", {NAME: [[0, "a"], [1, "s"]]}, queue=NAME, sentinel=1)
     )
     append(tmp_path, handled("s"))
-    load = SimpleNamespace(group="group", topic="lab")
+    load = Load(group="group", topic="lab")
     return group_progress.GroupProgress(load, [QUEUE], [MEMBER], 3, 1.0, tmp_path)
 
 

@@ -1,0 +1,36 @@
+"""Keeps the long pauses between the messages of a nearly idle topic out of the downtimes. A part of C14."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from checkers.checks.service.recovery import Recovery
+from checkers.facts.outages import HOLD_NS, WAIT_NS
+from checkers.facts.subscriptions import is_nearly_idle
+from checkers.history.meta import Meta
+from checkers.summary import RecoveryState
+
+
+def without_pauses_of_idle_topics(meta: Meta, rows: Sequence[Recovery]) -> list[Recovery]:
+    """Return the rows, with those of nearly idle topics limited to the time in which operations failed or waited."""
+    kept = []
+    for row in rows:
+        if not is_nearly_idle(meta, row.scope.partition(" ")[2]):
+            kept.append(row)
+        elif row.has_outage:
+            kept.append(_observed_part(meta, row))
+    return kept
+
+
+def _observed_part(meta: Meta, row: Recovery) -> Recovery:
+    """Return an outage that ends with its last unserved operation, unless that shows that the topic never recovered."""
+    begin, end = row.certain
+    fault = row.window
+    fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
+    if row.state == RecoveryState.NEVER_BACK and end > fault_end + max(meta.recovery_ns, HOLD_NS):
+        return row
+    outlasts_fault = fault.heal_seen and begin < fault.heal_begin < end
+    state = RecoveryState.AFTER_HEAL if outlasts_fault else RecoveryState.RECOVERED
+    possible = (max(row.possible[0], begin - WAIT_NS), min(row.possible[1], end + WAIT_NS))
+    return replace(row, state=state, possible=possible, gap=possible)

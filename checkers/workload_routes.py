@@ -1,0 +1,86 @@
+"""The topics of a load, the labels of their messages, and which consumer group subscribes to which of them."""
+
+import zlib
+from typing import Final
+
+import msgspec
+
+NEARLY_IDLE_SHARE: Final = 0.05
+"""A topic with a smaller share of the sends is nearly idle: a pause between its messages shows nothing."""
+
+
+class LoadTopic(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A topic under load. It gets `weight` sends for each one that a topic of weight 1 gets."""
+
+    name: str
+    weight: int = 1
+    labels: tuple[str, ...] = ()
+
+    def label_of(self, value: str) -> str:
+        """Return the label of the message with the value `run/thread/counter`; empty in a topic without labels.
+
+        Producers and checks both use this rule, so it is a part of the history's format.
+        """
+        if not self.labels:
+            return ""
+        without_run = value.partition("/")[2]
+        return self.labels[zlib.crc32(without_run.encode()) % len(self.labels)]
+
+
+class Subscription(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A consumer group asks for the messages of a topic that have one of these labels; without labels, for all."""
+
+    group: str
+    topic: str
+    labels: tuple[str, ...] = ()
+
+    def accepts(self, label: str) -> bool:
+        """Return whether the filter lets a message with this label pass."""
+        return not self.labels or label in self.labels
+
+
+class GroupMember(msgspec.Struct, frozen=True, kw_only=True):
+    """The client thread of a consumer, and the subscriptions with which it joins its group."""
+
+    thread: int
+    subscriptions: tuple[Subscription, ...]
+
+
+class Routes(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Where the messages of a load go. Faults aim at the leaders of the first topic. Only a history has `members`."""
+
+    topics: tuple[LoadTopic, ...]
+    subscriptions: tuple[Subscription, ...] = ()
+    members: tuple[GroupMember, ...] = ()
+
+    @property
+    def topic_names(self) -> list[str]:
+        """The names of all topics."""
+        return [topic.name for topic in self.topics]
+
+    @property
+    def groups(self) -> list[str]:
+        """The names of all consumer groups."""
+        return list(dict.fromkeys(subscription.group for subscription in self.subscriptions))
+
+    def of_group(self, group: str) -> tuple[Subscription, ...]:
+        """Return the subscriptions of a consumer group, one for each of its topics."""
+        return tuple(subscription for subscription in self.subscriptions if subscription.group == group)
+
+    def label_of(self, topic: str, value: str) -> str:
+        """Return the label of the message with this value; empty if it has none."""
+        return next((one.label_of(value) for one in self.topics if one.name == topic), "")
+
+    def is_for(self, group: str, topic: str, value: str) -> bool:
+        """Return whether a consumer group must get the message with this value."""
+        label = self.label_of(topic, value)
+        return any(one.topic == topic and one.accepts(label) for one in self.of_group(group))
+
+    def share_of(self, topic: str) -> float:
+        """Return the share of the sends that go to a topic."""
+        total = sum(one.weight for one in self.topics)
+        return sum(one.weight for one in self.topics if one.name == topic) / max(1, total)
+
+    def is_nearly_idle(self, topic: str) -> bool:
+        """Return whether a topic of the load has less than `NEARLY_IDLE_SHARE` of the sends."""
+        return 0 < self.share_of(topic) < NEARLY_IDLE_SHARE

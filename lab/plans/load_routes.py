@@ -1,0 +1,74 @@
+"""Fits the topics and subscriptions that a workload declares to the names and the system of a plan. Pure."""
+
+from collections.abc import Sequence
+from functools import lru_cache
+
+from msgspec.structs import replace
+
+from checkers.workload_routes import LoadTopic, Routes, Subscription
+from lab.plans.plan import Load
+from lab.workload_catalogue.declaration import DISJOINT, OF_PLAN, OVERLAPPING
+
+
+@lru_cache(maxsize=16)
+def routes_of(load: Load) -> Routes:
+    """Return the topics and subscriptions of a load, under the names that the brokers know."""
+    routes = load.declared.routes
+    has_filters = load.filters and load.consumes
+    if not load.consumes:
+        routes = replace(routes, subscriptions=())
+    if load.sharing != OVERLAPPING:
+        routes = _without_overlaps(routes)
+        if load.sharing != DISJOINT or not has_filters:
+            routes = _with_one_group_per_topic(routes)
+    topics = [
+        replace(topic, name=_joined(load.topic, topic.name), labels=topic.labels if has_filters else ())
+        for topic in routes.topics
+    ]
+    subscriptions = [
+        Subscription(
+            group=_joined(load.group, one.group),
+            topic=_joined(load.topic, one.topic),
+            labels=one.labels if has_filters else (),
+        )
+        for one in routes.subscriptions
+    ]
+    return Routes(topics=tuple(topics), subscriptions=tuple(subscriptions))
+
+
+def _joined(*names: str) -> str:
+    return "-".join(name for name in names if name != OF_PLAN)
+
+
+def _without_overlaps(routes: Routes) -> Routes:
+    """Return the routes in which each message goes only to the first group that subscribes to it."""
+    free_labels = {topic.name: list(topic.labels or [""]) for topic in routes.topics}
+    kept = []
+    for subscription in routes.subscriptions:
+        free = free_labels[subscription.topic]
+        if taken := [label for label in free if subscription.accepts(label)]:
+            kept.append(replace(subscription, labels=tuple(filter(None, taken))))
+            free_labels[subscription.topic] = [label for label in free if label not in taken]
+    return replace(routes, subscriptions=tuple(kept))
+
+
+def _with_one_group_per_topic(routes: Routes) -> Routes:
+    """Return the routes in which each further group of a topic has a topic of its own, with the labels of its filter.
+    The filters must not overlap."""
+    topics: list[LoadTopic] = []
+    subscriptions: list[Subscription] = []
+    for topic in routes.topics:
+        readers = [one for one in routes.subscriptions if one.topic == topic.name]
+        parts = _parts_of(topic, readers) if len(readers) > 1 else [topic]
+        topics += parts
+        subscriptions += (replace(reader, topic=part.name) for reader, part in zip(readers, parts, strict=False))
+    return Routes(topics=tuple(topics), subscriptions=tuple(subscriptions))
+
+
+def _parts_of(topic: LoadTopic, readers: Sequence[Subscription]) -> list[LoadTopic]:
+    parts: list[LoadTopic] = []
+    for reader in readers:
+        name = _joined(topic.name, reader.group) if parts else topic.name
+        weight = max(1, topic.weight * len(reader.labels) // len(topic.labels))
+        parts.append(LoadTopic(name=name, weight=weight, labels=reader.labels))
+    return parts

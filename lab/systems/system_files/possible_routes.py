@@ -1,0 +1,37 @@
+"""Limits the filters and the consumer groups of a plan to what its system file can do."""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from lab.plans.plan import Plan
+from lab.systems.system_files.system_file import SystemFile
+from lab.workload_catalogue.declaration import OVERLAPPING, SHARINGS, UNSHARED
+
+_METHODS_THAT_KNOW_LABELS: Final = ("create", "declare", "client", "consumer")
+
+
+def with_possible_routes(file: SystemFile, plan: Plan) -> Plan:
+    """Return the plan with the values of load.filters and load.sharing that the system allows.
+
+    A topic with a limit gets no labels, since the limit may count each label separately.
+    """
+    if not plan.load.declared.has_routes:
+        return plan
+    promise = file.promise(plan)
+    possible_sharing = promise.sharing or (UNSHARED if promise.consuming_removes else OVERLAPPING)
+    sharing = max(plan.load.sharing, possible_sharing, key=SHARINGS.index)
+    counts_messages = any(limit.age_s is None for limit in promise.limits)
+    filters = plan.load.filters and _can_filter(file) and not counts_messages
+    return replace(plan, load=replace(plan.load, filters=filters, sharing=sharing))
+
+
+def _can_filter(file: SystemFile) -> bool:
+    """Return whether the system has filtered_consumer(). An inherited one does not count in a class that makes its own
+    topics or clients, since those know no labels."""
+    for ancestor in type(file.system).__mro__:
+        if "filtered_consumer" in vars(ancestor):
+            return file.has("filtered_consumer")
+        if any(name in vars(ancestor) for name in _METHODS_THAT_KNOW_LABELS):
+            break
+    return False
