@@ -41,10 +41,11 @@ def test_only_the_translation_of_older_recordings_asks_whether_anything_is_decla
     files = [file for package in ("checkers", "lab", "brokerlab") for file in (root / package).rglob("*.py")]
     texts = {file: file.read_text() for file in files}
     for name in (
+        "plans/plan.py",
         "settings/resolved.py",
         "systems/config_parsing/file_reading.py",
         "systems/system_files/system_file.py",
     ):
-        file = root / "lab" / name  # their own attribute holds the declarations of settings
+        file = root / "lab" / name  # their own attribute holds the declarations of settings or of a workload
         texts[file] = texts[file].replace("self.declared", "")
     assert [file.name for file in files if question.search(texts[file])] == ["older_claims.py"]
