@@ -17,7 +17,7 @@ from nemesis.request import FaultSpec, Request, names_in
 from nemesis.shape_parsing import parse_shape
 from nemesis.shapes import Shape as Shape
 from nemesis.shapes import Stand as Stand
-from nemesis.targets import BROKER_ROLES, in_each_group, resolve
+from nemesis.targets import BROKER_ROLES, in_each_group, names_clients, resolve
 from nemesis.waiting import poll, resolve_moments, roles_for
 from nemesis.world import Matrix, Pair, Role, RoleReport, World
 
@@ -55,6 +55,7 @@ class Partition:
         clients: Stand = Stand.MEMBER,
         name_servers: Stand = Stand.MEMBER,
         after_s: float = 0.0,
+        places_clients: bool = True,
     ) -> None:
         self.kind = kind
         self.asked = asked
@@ -62,6 +63,7 @@ class Partition:
         self._word = word or "+".join(name for component in components for name in component)
         self._components = components
         self._clients = clients
+        self._places_clients = places_clients  # False: `clients` is only the default
         self._name_servers = name_servers
         self._after_s = after_s  # seconds after the moment of an election that the word waits for
         self._fault_id = ""
@@ -73,6 +75,8 @@ class Partition:
         """Cut. Raises FaultError if the shape cuts nothing here, LeverError if the lever refuses."""
         roles = await roles_for(self._word, world)  # asked before the moment comes, since asking takes time
         self._word, seen = await resolve_moments(self._word, world, self._after_s)
+        if world.clients_stay_connected and not self._places_clients:
+            self._clients = Stand.FREE
         cut = self.plan(world, roles)
         async with world.ledger.network_lock:
             self._fault_id, self._pairs = fault_id, cut.pairs
@@ -323,6 +327,7 @@ def _parse_partition(request: Request) -> FaultSpec:
             clients=stands["clients"],
             name_servers=stands["namesrvs"],
             after_s=request.after_s,
+            places_clients="clients" in options or names_clients(text),
         )
 
     return request.spec(make, names=names)

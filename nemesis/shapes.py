@@ -97,7 +97,7 @@ SHAPES: Final = (
 
 STANDS: Final = {
     Stand.MEMBER: "like every other host: at random in a half, or opposite the target (the default)",
-    Stand.FREE: "cut from nobody (the default of ring and bridge)",
+    Stand.FREE: "cut from nobody (the default of ring and bridge, and for the clients of a workload without messages)",
     Stand.WITH: "on the target's side",
     Stand.AGAINST: "opposite the target",
     Stand.SPLIT: "half of them, at random, on the target's side",

@@ -400,6 +400,7 @@ class World:
     files: FileWatch | None = None  # None: the nodes cannot be held at a file operation
     topics: TopicAdmin | None = None  # None: the system cannot change its topics
     topic_watch: TopicWatch | None = None  # None: the load is not the lab's own
+    clients_stay_connected: bool = False  # a partition cuts clients off only if it says so
 
 
 # Names of earlier releases, by which other programs import these classes.

@@ -27,6 +27,7 @@ from lab.plans.node_values import NO_FAILOVER
 from lab.plans.plan import EMPTY, SAME, Drain, Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.planfile import without_consumers
+from lab.plans.workload_needs import refuse_without_messages
 from lab.settings.assignments import Origins
 from lab.settings.declared import Scope
 from lab.systems.config_parsing.configuration import Configuration
@@ -105,6 +106,7 @@ class Variant:
         self._variants_by_changes: dict[tuple[tuple[str, str], ...], Variant] = {}
         self._source = Source("", tables, origins=origins or {})
         self.checked: CheckedPlan = check_tables({"seed": SEED, **self._tables}, self._source)
+        refuse_without_messages(self.checked.plan, "an assessment")
         self.claims: Claims = _derive_claims(self.checked)
 
     @property

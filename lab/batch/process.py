@@ -21,7 +21,7 @@ from lab.errors import ExitCode, LabBugError, LabError, SetupError
 from lab.finished_runs.outcome import REFUSAL, Outcome, read_outcome
 from lab.interpreter import python_command
 from lab.plans.plan import Plan
-from lab.plans.planfile import write_plan
+from lab.plans.planfile import with_files_in, write_plan
 from lab.recording.phases import ENDED_PHASES, Phase, read_phases
 from lab.recording.rundir import RunDir
 
@@ -149,6 +149,6 @@ def _plan_file(plan: AnyPlan, folder: Path) -> str:
     from lab.plans.mistakes import Source
 
     path = folder / "plan.toml"
-    plan = plan.with_system_in(Path()) if isinstance(plan, Plan) else plan_of_tables(plan, Source("run(…)"))
+    plan = with_files_in(plan, Path()) if isinstance(plan, Plan) else plan_of_tables(plan, Source("run(…)"))
     path.write_text(write_plan(plan))
     return str(path)

@@ -15,6 +15,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self
 
+import msgspec
+
 from checkers.programs.handling import handled_counts
 from checkers.programs.observations import MissingKeys, Observation
 from checkers.programs.result import ProgramFinding
@@ -48,6 +50,7 @@ from lab.programs.messages import Lost, Messages
 from lab.programs.program import Program, Supervision
 from lab.programs.reporter import Reporter
 from lab.programs.unhandled_keys import await_keys_of_test, handling_advice
+from lab.run.judging_phase import own_model
 from lab.show import Plain
 from lab.systems.registry import product_of
 from nodes.terminal import visible
@@ -74,7 +77,7 @@ def cluster(
     Without a ``mode`` it is one group of three brokers that elects its leader, or a master and a slave if ``settings``
     (RocketMQ's properties) has a brokerRole. ``options`` are the other keys of a plan's table [cluster]: ``replicas``,
     ``groups``, ``namesrvs``, ``system="rocketmq"`` with its ``version``, ``roles``, … ``partitions`` is the number of
-    partitions or queues of each topic. A ``plan`` can set all of these, too.
+    partitions or queues of each topic, and ``workload`` is as for `Cluster.load`. A ``plan`` can set all of these, too.
     Brokerlab's own nodes get one proxy for gRPC clients if the extra `grpc` is installed, unless ``proxies`` says
     otherwise.
     """
@@ -100,8 +103,11 @@ class Cluster:
             Plain().line(sentence)
         self._open()
 
-    def _open(self) -> None:
-        self._process = BackgroundProcess(self._checked, self.topics, self._out)
+    def _open(self, checked: CheckedPlan | None = None) -> None:
+        """Start the nodes, for another plan than the cluster's own only until the next `reset`."""
+        checked = checked or self._checked
+        self.plan = checked.plan
+        self._process = BackgroundProcess(checked, self.topics, self._out)
         self._has_had_messages = False  # whether earlier tests may have sent any to these nodes
         location = self._process.location
         self.namesrv = ";".join(location.name_servers)
@@ -190,12 +196,16 @@ class Cluster:
             raise PlanError(ONLY_FOR_COMMANDS)
         return self._spawner.start_program(launch, acknowledged, handled, topic)
 
-    def load(self, rate: int | None = None, *, idle: bool = False) -> Load:
+    def load(self, rate: int | None = None, *, idle: bool = False, workload: str | Path | None = None) -> Load:
         """Start the lab's own producers and consumers on the first topic, as a plan's table [load] describes them, or
         let them go on. Returns when enough sends are acknowledged for a first fault; with ``idle`` nothing is sent yet.
 
-        ``rate`` is the number of sends a second. Raises PlanError, and SetupError if the cluster refuses all sends.
+        ``rate`` is the number of sends a second. ``workload`` is a name or the path of a workload file; unless the
+        cluster was started with it, new nodes replace the unused ones. Raises PlanError, and SetupError if the cluster
+        refuses all sends.
         """
+        if workload is not None:
+            self._change_workload(str(workload))
         if self._has_had_messages and product_of(self.plan).reuses_queue_offsets:
             self._replace_reused_nodes()
         return self._experiment.load(rate, idle=idle)
@@ -212,7 +222,7 @@ class Cluster:
             topics = [topic for topic in dict.fromkeys([*self.topics, self._followed, *self._key_patterns]) if topic]
             self._experiment.finish_programs(self, topics, {**self._key_patterns, "": key}, resume_within)
         self.keeps_folder = True
-        verdict = self._experiment.judge(self.plan.judge.remove, self._out)
+        verdict = self._experiment.judge(self.plan.judge.remove, self._out, own_model(self.plan))
         self._faults.note_all_healed()  # by the drain, even if the block of a fault has not ended yet
         return verdict
 
@@ -427,11 +437,28 @@ class Cluster:
 
     # --- internal
 
-    def _replace_reused_nodes(self) -> None:
-        """Start new nodes in place of those of an earlier test. Raises PlanError if this test has used them already."""
+    def _change_workload(self, workload: str) -> None:
+        """Start new nodes for another workload, which may need other settings and another topic. Raises PlanError."""
+        load = msgspec.structs.replace(self.plan.load, workload=workload)
+        checked = check_plan(msgspec.structs.replace(self.plan, load=load))
+        if checked.plan.load == self.plan.load:
+            return
+        if self._is_used():
+            raise PlanError(
+                f"another workload needs new nodes: call load() first, or ask for cluster(…, workload={workload!r})"
+            )
+        self.close()
+        self._open(checked)
+
+    def _is_used(self) -> bool:
+        """Return whether this test has done something with the nodes."""
         experiment = self._experiment
         has_steps = self.recording.programs or self.recording.faults or experiment.has_used_up_cluster
-        if has_steps or self._followed or experiment.reads_logs or self._own_clients.are_in_use:
+        return bool(has_steps or self._followed or experiment.reads_logs or self._own_clients.are_in_use)
+
+    def _replace_reused_nodes(self) -> None:
+        """Start new nodes in place of those of an earlier test. Raises PlanError if this test has used them already."""
+        if self._is_used():
             raise PlanError(
                 "the load cannot be judged on these brokers, whose logs still have the messages of an earlier test: "
                 "call load(idle=True) before anything else, or ask for cluster(…, fresh=True)"

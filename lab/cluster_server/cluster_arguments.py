@@ -65,6 +65,8 @@ def tables_of_arguments(
     cluster_keys = {**options, **({} if mode is None else {"mode": mode})}
     if (partitions := cluster_keys.pop("partitions", None)) is not None:
         tables["load"] = {**tables.get("load", {}), "queues": partitions}
+    if (workload := cluster_keys.pop("workload", None)) is not None:
+        tables["load"] = {**tables.get("load", {}), "workload": str(workload)}
     if cluster_keys:
         tables["cluster"] = {**tables.get("cluster", {}), **cluster_keys}
     tables = with_proxy(tables)

@@ -189,9 +189,9 @@ class Experiment:
             with contextlib.suppress(UnprovenError):
                 armed.wait()
 
-    def judge(self, without: Sequence[str], out: Path) -> "Verdict":
+    def judge(self, without: Sequence[str], out: Path, model: object = None) -> "Verdict":
         """Return the verdict, and list the run in the index of the folder ``out``. The load is drained first, and is
-        judged ``without`` these checks."""
+        judged ``without`` these checks, and with the user's ``model`` if its workload has one."""
         from lab.finished_runs.index_page import (
             write_index,  # imported late, since tests without a verdict need no templates
         )
@@ -200,7 +200,7 @@ class Experiment:
             return self.verdict
         if self.has_load:
             self.drain()
-            verdict = judge_recording(self._folder, self._sizes or {}, without, Silent())
+            verdict = judge_recording(self._folder, self._sizes or {}, without, Silent(), model)
         else:
             write_unplanned(self._folder, self._unplanned)
             verdict = self._reporter.judge_programs()

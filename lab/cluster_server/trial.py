@@ -23,6 +23,7 @@ from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.topology import has_effect
+from lab.plans.workload_needs import refuse_without_messages
 from lab.programs.consumer_start import await_connections
 from lab.programs.finishing import RunningFlow, finish_programs, record_stores, usual_return_s
 from lab.programs.program import Supervision
@@ -68,6 +69,7 @@ def checked_trial(tables: Mapping[str, Any], source: Source, application: Applic
         return with_spare_hosts(with_topic(plan, application.topic))
 
     checked, (written, _) = check_tables(tables, source, prepared), plan_from_tables(tables)
+    refuse_without_messages(checked.plan, "the trial of a program")
     if written.aging.is_wanted:
         raise PlanError("[aging] needs the lab's own load, and here your program sends the messages; leave it out")
     if has_effect(written, Effect.STOPS_LOAD):

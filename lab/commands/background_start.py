@@ -32,7 +32,7 @@ It gets the variables {variables}.
 Inject a fault: `lab inject kill:leader` (`lab faults` lists all). Heal it: `lab heal`. Stop the cluster: `lab down`."""
 
 _WITH_LOAD: Final = """
-The lab's clients send and consume. `lab inject idle` stops the producers, and `lab down` prints the verdict."""
+The lab's clients are running. `lab inject idle` stops the producers, and `lab down` prints the verdict."""
 
 
 def bring_up(path: Path | None, options: RunOptions, out: Path, *, with_load: bool = False) -> str:
@@ -50,7 +50,7 @@ def bring_up(path: Path | None, options: RunOptions, out: Path, *, with_load: bo
         for warning in location.warnings:
             show.line(warning)
         if with_load:
-            show.line(f"load begins: {checked.plan.load.rate} sends/s")
+            show.line(f"load begins: {checked.plan.load.rate} {checked.plan.load.declared.unit}/s")
             for line in ask(folder, StartLoad(command=masked_command(typed_command()))).lines:
                 show.line(line)
         usage = (_ROUTES_USAGE if location.has_routes else _USAGE).format(

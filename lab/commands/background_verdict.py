@@ -12,7 +12,7 @@ from lab.errors import ExitCode, LabBugError, LabError
 from lab.finished_runs.index_page import write_index
 from lab.finished_runs.settings import stored_plan
 from lab.recording.rundir import RunDir
-from lab.run.judging_phase import judge_recording
+from lab.run.judging_phase import judge_recording, own_model
 from lab.show import show_for
 
 
@@ -31,7 +31,9 @@ def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -
             raise
         stop_cluster(folder)
         plan = stored_plan(folder)
-        verdict = judge_recording(folder, sizes, plan.judge.remove, show)
+        # Only the process that has surveyed a compose file can load it; `lab report --model` judges such a run.
+        model = None if plan.cluster.names_compose_file else own_model(plan)
+        verdict = judge_recording(folder, sizes, plan.judge.remove, show, model)
         write_index(out)
         if others := still_running_text(out):
             show.line(others.strip())

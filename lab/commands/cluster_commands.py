@@ -34,6 +34,7 @@ CLEAR_SCREEN: Final = "\x1b[H\x1b[J"
 )
 @click.option("--load", "with_load", is_flag=True, help="Start the lab's clients, too; `lab down` then judges the run.")
 @click.option("--rate", type=int, metavar="N", help="Sends a second; implies --load.")
+@click.option("--workload", metavar="NAME|FILE.py", help="What the clients do, as for `lab run`; implies --load.")
 @click.option("--disk", metavar="ext4|xfs", help="Give each node a disk of its own, for power cuts and disk faults.")
 @click.option("--prepare-for", multiple=True, metavar="FAULT", help="Set up what this fault needs; repeatable.")
 @click.option("--file-moments", is_flag=True, help="Watch the nodes' file operations, for faults with when=file:.")
@@ -46,7 +47,8 @@ def up(plan: Path | None, out: Path, with_load: bool, **options: Any) -> None:
     from lab.commands.background_start import bring_up
     from lab.plan_checks.options import RunOptions
 
-    end(ExitCode.VALID, bring_up(plan, RunOptions(**options), out, with_load=with_load or options["rate"] is not None))
+    with_load = with_load or options["rate"] is not None or options["workload"] is not None
+    end(ExitCode.VALID, bring_up(plan, RunOptions(**options), out, with_load=with_load))
 
 
 @click.command()

@@ -59,7 +59,11 @@ def _fetch(
 @click.option("--client-version", metavar="VERSION|DIR", help="Release of client java (5.3.3 by default).")
 @click.option("--route-poll", metavar="TIME", help="How often clients ask for routes (30s by default).")
 @click.option("--latency", metavar="TIME", help="Round-trip time between the plan's zones.")
-@click.option("--workload", help=f"What clients do: {workload_names()}.")
+@click.option(
+    "--workload",
+    metavar="NAME|FILE.py",
+    help=f"What clients do: {workload_names()}; a workload of the system, such as register; or your own.",
+)
 @click.option("--nemesis", multiple=True, metavar="FAULT[:TARGET]", help="Draw faults from these; may be repeated.")
 @click.option("--rate", type=int, metavar="N", help="Sends a second.")
 @click.option("--clients", type=int, metavar="N", help="Sending clients.")

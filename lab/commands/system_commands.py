@@ -22,6 +22,7 @@ method is wrong; the output names it.
 @click.option("--version", help="The system's release.")
 @click.option("--mode", help="The system's topology, such as master-slave, dledger or zookeeper.")
 @click.option("--replicas", type=int, metavar="N", help="Nodes (3 by default).")
+@click.option("--workload", metavar="NAME|FILE.py", help="Try this workload's operations in place of messages.")
 @click.option("--set", "settings", multiple=True, metavar="KEY=VALUE", help="A setting of the system file.")
 @out_option
 def try_system(system: str, out: Path, **options: Any) -> None:

@@ -20,6 +20,7 @@ from lab.show import Show
 from lab.systems.registry import product_of
 from lab.systems.system_files.adapter import SystemOfFile
 from lab.systems.system_files.api import REPLICA, Delivery, NotStored
+from lab.systems.system_files.calls.trial import OperationsTrial
 from lab.systems.system_files.connection import READ_BATCH, Entry
 from lab.systems.system_files.failure_texts import short
 from lab.systems.system_files.system_file import CallFailedError
@@ -44,7 +45,7 @@ class WrongMethodError(Exception):
 def has_idle_consumer(plan: Plan) -> bool:
     """Return whether the plan's system file has a consumer that the plan does not use; the trial shall try it, too."""
     file = product_of(plan).system_file(plan)
-    return file is not None and not plan.load.consumes and file.has("consumer")
+    return file is not None and plan.load.sends_messages and not plan.load.consumes and file.has("consumer")
 
 
 def try_contract(checked: CheckedPlan, out: Path, show: Show) -> None:
@@ -98,6 +99,18 @@ class _Trial:
             with self._step("read_settings()", f"{leader} knows the plan's settings"):
                 for difference in await odd_settings(leader):
                     self._show.line(difference)
+        if self._system.workload_calls is None:
+            await self._message_steps(leader)
+            return
+        operations = OperationsTrial(self._system.workload_calls, RUN)
+        change = partial(operations.expect_change, cluster.topology.brokers)
+        with self._step("operations(), client(), invoke()", "the workload's operations succeed"):
+            await self._until_done(change)
+        await self._failover_steps(leader, change, "an operation")
+
+    async def _message_steps(self, leader: str) -> None:
+        cluster = self._cluster
+        promise = self._system.promise
         with self._step("send()", f"{MESSAGES} messages are acknowledged"):
             await self._until_done(lambda: self._send(1))
             await self._send(MESSAGES - 1)
@@ -114,17 +127,7 @@ class _Trial:
             await self._consumer_step()
             with self._step("acknowledge()", "read() still returns what the group has acknowledged"):
                 self._compare(await self._until_done(self._read))
-        with self._step("program()", f"{leader} is silent when it is killed"):
-            await self._kill(leader)
-        replicas = len(cluster.members(cluster.topology.groups[0]))
-        needed = max(promise.copies, majority(replicas), promise.needs.get(REPLICA, 0))
-        if self._file.election_s is not None and self._system.has_leaders and needed < replicas:
-            with self._step("status(), client()", "another node leads, and acknowledges a message"):
-                await self._until_done(self._expect_leader)
-                await self._until_done(lambda: self._send(1))
-        with self._step("program(), status()", f"{leader} starts again, and all nodes agree"):
-            await cluster.supervisor.start(leader)
-            await self._ready()
+        await self._failover_steps(leader, lambda: self._send(1), "a message")
         with self._step("read()", "all acknowledged messages are still there", self._loss_hint()):
             self._compare(await self._until_done(self._read))
         with self._step("program()", "the messages lie in node.store"):
@@ -135,6 +138,21 @@ class _Trial:
                 raise CallFailedError(text, is_mistake=True)
         if consumes and promise.consuming_removes:  # last, since the other steps need the messages
             await self._consumer_step()
+
+    async def _failover_steps(self, leader: str, write: Callable[[], Awaitable[None]], written: str) -> None:
+        cluster = self._cluster
+        promise = self._system.promise
+        with self._step("program()", f"{leader} is silent when it is killed"):
+            await self._kill(leader)
+        replicas = len(cluster.members(cluster.topology.groups[0]))
+        needed = max(promise.copies, majority(replicas), promise.needs.get(REPLICA, 0))
+        if self._file.election_s is not None and self._system.has_leaders and needed < replicas:
+            with self._step("status(), client()", f"another node leads, and acknowledges {written}"):
+                await self._until_done(self._expect_leader)
+                await self._until_done(write)
+        with self._step("program(), status()", f"{leader} starts again, and all nodes agree"):
+            await cluster.supervisor.start(leader)
+            await self._ready()
 
     async def _consumer_step(self) -> None:
         with self._step("consumer(), receive()", "a member of the group receives what was sent"):

@@ -14,7 +14,7 @@ from checkers.text.passwords import declare_secrets_of_plan, masked_tables
 from lab.errors import PlanError
 from lab.plans.plan import JAVA_CLIENT, ClusterTable, Plan
 from lab.plans.plan_from_tables import plan_from_tables
-from lab.plans.planfile import build_plan, plan_tables, read_plan
+from lab.plans.planfile import build_plan, plan_tables, read_plan, with_files_in
 from lab.plans.shipped_plans import SHIPPED, SUFFIX
 from lab.recording.rundir import RunDir
 
@@ -43,7 +43,7 @@ def stored_plan(folder: RunDir) -> Plan:
     if not folder.plan.exists():
         return Plan()
     try:
-        return build_plan(read_plan(folder.plan, folder.path), str(folder.plan)).with_system_in(folder.path)
+        return with_files_in(build_plan(read_plan(folder.plan, folder.path), str(folder.plan)), folder.path)
     except PlanError as error:
         raise PlanError(
             f"{error}; if another version wrote it: `lab check {shlex.quote(str(folder.path))}` needs no plan"

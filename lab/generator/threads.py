@@ -26,6 +26,8 @@ class Kind(str, Enum):
     READ = "read"  # follows the end of one queue, without a consumer group
     LATE = "late"  # a fresh client without a cached route
     DRAIN = "drain"  # sentinels and drains of one queue
+    CALL = "call"  # the operations of a workload without messages
+    FINAL_READ = "final-read"  # reads the keys of such a workload in the drain
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +69,11 @@ def threads_of(plan: Plan, topology: Topology) -> Threads:
         host = topology.clients[index % len(topology.clients)]
         threads.append(Thread(len(threads), kind, host, queues, subscriptions))
 
+    if not load.sends_messages:
+        for index in range(load.clients):
+            add(Kind.CALL, index, topology.queues)
+        add(Kind.FINAL_READ, 0, topology.queues)
+        return Threads(tuple(threads))
     kind = Kind.SEND if load.declared.next_operation is None else Kind.LOG
     for index in range(load.clients):
         add(kind, index, topology.queues)
@@ -108,7 +115,7 @@ def client_reports(plan: Plan, topology: Topology) -> list[RoleReport]:
     """Return each client host as faults see it: with whether it runs producers and consumers."""
     threads = threads_of(plan, topology)
     hosts = {
-        PRODUCER: {thread.host for thread in threads.of(Kind.SEND, Kind.LOG)},
+        PRODUCER: {thread.host for thread in threads.of(Kind.SEND, Kind.LOG, Kind.CALL)},
         CONSUMER: {thread.host for thread in threads.of(Kind.PULL, Kind.HANDLE)},
     }
     return [

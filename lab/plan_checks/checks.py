@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from lab.plan_checks.adaptive import adaptive_mistakes
+from lab.plan_checks.calls import call_mistakes
 from lab.plan_checks.cluster_shape import wrong_ephemeral_roles, wrong_sites
 from lab.plan_checks.commands import wrong_commands
 from lab.plan_checks.demands import unmeasured_demands
@@ -25,6 +26,7 @@ from lab.systems.registry import product_of
 CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
     "plan name": unusable_plan_name,
     "words": unknown_words,
+    "workload without messages": call_mistakes,
     "product": lambda plan: product_of(plan).mistakes(plan),
     "gates and bounds": wrong_limits,
     "measured demands": unmeasured_demands,

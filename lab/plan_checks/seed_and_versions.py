@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from lab.plans.plan import Plan
+from lab.plans.plan import WORKLOAD_DIGEST_KEY, Plan
 from lab.systems.registry import product_of
 from lab.version import VERSION, commit
 
@@ -30,4 +30,6 @@ def resolve(plan: Plan) -> Plan:
         "brokerlab": VERSION,
         "commit": commit(),
     }
+    if plan.load.names_file and (workload := product_of(plan).workload(plan)) is not None:
+        of_lab[WORKLOAD_DIGEST_KEY] = workload.digest
     return msgspec.structs.replace(plan, seed=seed_of(plan), versions=of_lab | plan.versions)

@@ -33,8 +33,9 @@ from lab.plans.sites_table import Sites as Sites
 from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
 from lab.plans.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
 from lab.plans.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
+from lab.workload_catalogue.calls import FILE_SUFFIX
 from lab.workload_catalogue.declaration import OVERLAPPING, SHARINGS, Workload
-from lab.workload_catalogue.lookup import DEFAULT_WORKLOAD, WORKLOADS, workload_named
+from lab.workload_catalogue.lookup import DEFAULT_WORKLOAD, workload_named
 
 PLAN_NAME = re.compile(r"[^\W_][\w.-]{0,99}")  # it becomes the name of a folder
 MIN_TIME_LIMIT = Duration.seconds(10)
@@ -45,6 +46,7 @@ HELPER = "helper"
 """The role of the services of a compose file that are no part of the cluster, such as jobs and dashboards."""
 DIGEST_KEY = "system-file"
 """The key of a system file's digest in the table [versions]. A plan has it once the file was executed."""
+WORKLOAD_DIGEST_KEY = "workload-file"
 MASTER_SLAVE = "master-slave"
 DLEDGER = "dledger"
 CONTROLLER = "controller"
@@ -324,7 +326,7 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The clients and their operations. Sends begin at their planned times, and do not wait for earlier answers."""
 
-    workload: Annotated[str, key_doc("[what the clients do](workloads.md)", "log", words=tuple(WORKLOADS))] = (
+    workload: Annotated[str, key_doc("[what the clients do](workloads.md): a name, or FILE.py", "log")] = (
         DEFAULT_WORKLOAD
     )
     rate: Annotated[int, Meta(ge=1, le=100_000), key_doc("operations a second, of all clients together", 500)] = 200
@@ -462,6 +464,16 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     def traits(self) -> Traits:
         """How the workload differs from plain sends."""
         return self.declared.traits
+
+    @property
+    def sends_messages(self) -> bool:
+        """Whether the clients send messages. Otherwise they call operations that a model judges."""
+        return self.traits.model is None
+
+    @property
+    def names_file(self) -> bool:
+        """Whether ``workload`` is the path of a workload file."""
+        return self.workload.endswith(FILE_SUFFIX)
 
     @property
     def consumes(self) -> bool:

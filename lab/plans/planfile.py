@@ -6,11 +6,12 @@ from typing import Any, Final
 
 import msgspec
 
-from lab.plans.mistakes import SYSTEM, Source, refusal, value_at
+from lab.plans.mistakes import SYSTEM, Place, Source, refusal, value_at
 from lab.plans.plan import ClusterTable, Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.plans.synonyms import nearest as nearest
 from lab.plans.toml_reader import read_source
+from lab.plans.workload_needs import WORKLOAD
 
 _RARE_KEYS: Final = ("services", "masked_settings", "topics", "prepare_for")  # of [cluster]; written only if set
 _ROCKETMQ_KEYS: Final = ("namesrvs", "topic_on_slaves", "promote_as", "promote_by", "returns")
@@ -40,10 +41,27 @@ def build_plan(tables: Mapping[str, Any], origin: str) -> Plan:
 
 
 def with_located_system(plan: Plan, source: Source) -> Plan:
-    """Return the plan with the absolute path of its system file. A path in a plan's file is relative to that file, and
-    one from the command line to the current folder."""
-    is_in_file = bool(source.lines) and value_at(source.tables, SYSTEM) == plan.cluster.system
-    return plan.with_system_in(Path(source.name).parent if is_in_file else Path())
+    """Return the plan with the absolute paths of its system file and its workload file. A path in a plan's file is
+    relative to that file, and one from the command line to the current folder."""
+    plan = plan.with_system_in(_folder_of(plan.cluster.system, SYSTEM, source))
+    return _with_workload_in(plan, _folder_of(plan.load.workload, WORKLOAD, source))
+
+
+def with_files_in(plan: Plan, folder: Path) -> Plan:
+    """Return the plan with the absolute paths of the files that it names relative to this folder."""
+    return _with_workload_in(plan.with_system_in(folder), folder)
+
+
+def _folder_of(path: str, place: Place, source: Source) -> Path:
+    is_in_file = bool(source.lines) and value_at(source.tables, place) == path
+    return Path(source.name).parent if is_in_file else Path()
+
+
+def _with_workload_in(plan: Plan, folder: Path) -> Plan:
+    if not plan.load.names_file:
+        return plan
+    load = msgspec.structs.replace(plan.load, workload=str(folder.absolute() / plan.load.workload))
+    return msgspec.structs.replace(plan, load=load)
 
 
 def plan_tables(plan: Plan) -> dict[str, Any]:

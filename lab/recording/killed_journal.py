@@ -13,7 +13,7 @@ from lab.recording.journal import Journal
 KILLED: Final = "CLIENT_KILLED"
 """The error code of an operation that was open when its worker was killed."""
 SENDS: Final = ("send", "append", "rollback")
-_KEPT_FIELDS: Final = ("queue", "group", "mode", "reconsume")
+_KEPT_FIELDS: Final = ("queue", "group", "mode", "reconsume", "key", "node")
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,5 +1,6 @@
 """The tables of the workloads: what each does, and on which systems it runs."""
 
+from collections import ChainMap
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -7,6 +8,7 @@ from lab.plans.plan import GRPC, POP, ROCKETMQ, ClusterTable, Load, Plan
 from lab.plans.system_names import OWN_NODES, SHIPPED_SYSTEMS
 from lab.reference.table import Table, code, codes
 from lab.systems.registry import product_of
+from lab.workload_catalogue.calls import CALLS
 from lab.workload_catalogue.declaration import Workload
 from lab.workload_catalogue.lookup import WORKLOADS
 
@@ -22,8 +24,16 @@ def tables() -> Iterator[Table]:
     """Yield the table of the declarations, and that of the workloads by system."""
     workloads = WORKLOADS.values()
     declarations = [(code(workload.name), workload.says, codes(workload.checks)) for workload in workloads]
+    rows = [_row(workload) for workload in workloads]
+    own_by_column = [product_of(plan).own_workloads(plan) for plan in _PLAN_OF_COLUMN.values()]
+    for name, says in sorted(ChainMap(*map(dict, own_by_column)).items()):
+        declarations.append((code(name), says, codes(CALLS.checks)))
+        rows.append([code(name), *("yes" if name in own else "no" for own in own_by_column)])
+    declarations.append((code(CALLS.name), CALLS.says, codes(CALLS.checks)))
+    takes_files = ["yes" if plan.cluster.has_system_file else "no" for plan in _PLAN_OF_COLUMN.values()]
+    rows.append([code(CALLS.name), *takes_files])
     yield Table("What the clients do", ("`load.workload`", "clients", "additional checks"), declarations)
-    yield Table("Workloads by system", ("workload", *_PLAN_OF_COLUMN), [_row(workload) for workload in workloads])
+    yield Table("Workloads by system", ("workload", *_PLAN_OF_COLUMN), rows)
 
 
 def _row(workload: Workload) -> list[str]:

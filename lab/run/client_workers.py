@@ -21,6 +21,7 @@ from lab.workers.messages import (
 )
 from lab.workers.pool import WorkerPool
 from lab.workloads.client_process import Sentinel
+from lab.workloads.recorded_calls import FinalReads, Unread
 
 Kind = TypeVar("Kind")
 GRACE_S: Final = (
@@ -62,6 +63,14 @@ class ClientWorkers:
         answers = await self._collect(Drained, deadline_ns)
         complete = tuple(queue for answer in answers for queue in answer.complete)
         return complete, tuple(sentinel.queue for sentinel in sentinels if sentinel.queue not in complete)
+
+    async def read_keys(self, reads: FinalReads) -> Unread:
+        """Rule D6 without messages: return the answer of the worker that makes the final reads."""
+        self._pool.send(reads)
+        answers = await self._collect(Unread, reads.deadline_ns)
+        if len(answers) < len(self._pool.hosts):
+            return Unread(len(reads.operations), "a client host is down")
+        return max(answers, key=lambda unread: unread.count)
 
     async def suspend_consumers(self, deadline_ns: int) -> bool:
         """Return whether the consumers of all workers have left their group before the deadline."""

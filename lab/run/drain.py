@@ -75,6 +75,7 @@ class DrainPhase:
     ``limits`` are the settings by which the topic removes old messages. With ``recovery``, the time before the drain
     counts too, and a cluster that has not recovered is restarted and read again. ``record_vanished`` records what
     crashed nodes still lack at a time of the monotonic clock; it is called if all is healed and runs.
+    A workload without messages has ``read_keys`` in place of the rules about messages; it takes a round and a deadline.
     """
 
     def __init__(
@@ -94,6 +95,7 @@ class DrainPhase:
         poll_s: float = READY_POLL_S,
         recovery: Recovery | None = None,
         record_vanished: Callable[[float], Awaitable[None]] | None = None,
+        read_keys: Callable[[int, int], Awaitable[tuple[bool, str]]] | None = None,
     ) -> None:
         self._topology = topology
         self._bounds = bounds
@@ -109,6 +111,7 @@ class DrainPhase:
         self._poll_s = poll_s
         self._recovery = recovery
         self._record_vanished = record_vanished
+        self._read_keys = read_keys
         self._is_whole = False  # all faults are healed, and all nodes run
         self._without_leader: set[str] = set()  # the groups that cannot get one, so that waiting is useless
         self._counter = 0
@@ -174,6 +177,8 @@ class DrainPhase:
             return None
         if not outcome.ready[group.name]:
             return None if self._is_catching_up else HangSign.NOT_READY
+        if self._read_keys is not None:
+            return None
         queues = {queue for queue in self._topology.queues if queue.group == group.name}
         return None if queues <= outcome.sentinels.keys() else HangSign.NO_END_MARKER
 
@@ -197,6 +202,12 @@ class DrainPhase:
         budget = min(self._bounds.budget, LAST_TRY) if is_gone else self._bounds.budget
         now_ns = self._clock.monotonic_ns()
         budget_ns = now_ns + budget.ns
+        if self._read_keys is not None:
+            deadline_ns = budget_ns if any(outcome.ready.values()) else min(budget_ns, now_ns + LAST_TRY.ns)
+            self._waits.note("not every key is read", deadline_ns)
+            self._step(DrainRule.READ_BACK, *await self._read_keys(self._turn, deadline_ns))
+            self._waits.end()
+            return
         await self._sentinels(outcome, min(budget_ns, now_ns + int(max(limits_s.values()) * 1e9)))
         self._waits.note("not everything is read back", budget_ns)
         await self._drain(outcome, budget_ns, self._turn)
@@ -449,6 +460,8 @@ class DrainPhase:
         return (bool(failed) and members.issubset(failed)) or self._lacks_topic(await self._cluster.views())
 
     def _retention(self, views: Mapping[str, Views]) -> None:
+        if self._read_keys is not None:
+            return
         trimmed = [text for answers in views.values() for view in answers.values() for text in view.trimmed]
         trimmed += [
             f"no replica of {group.name} reported the first offsets of its queues"
@@ -465,7 +478,8 @@ class DrainPhase:
 def render_step(rule: str, scope: str, ok: bool, detail: str) -> str:
     """Return one step as a line of the progress output."""
     scope_text = "" if scope == EVERYTHING else f", {scope}"
-    return f"{STEPS[rule]}{scope_text}: {'' if ok else 'FAILED: '}{detail}"
+    title = "final reads" if (rule, scope) == (DrainRule.READ_BACK, EVERYTHING) else STEPS[rule]
+    return f"{title}{scope_text}: {'' if ok else 'FAILED: '}{detail}"
 
 
 def _up_to_index(view: View) -> View:

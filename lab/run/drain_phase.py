@@ -2,11 +2,13 @@
 nodes. `lab.run.drain` has the rules of the reading."""
 
 from collections.abc import Callable
+from functools import partial
 
 from lab.errors import SetupError
 from lab.run.drain import READY_POLL_S, DrainPhase, Outcome, drain_bounds
 from lab.run.drain_reporting import PhaseRecordingWorkers, ShownSteps
 from lab.run.drain_target import DrainTarget
+from lab.run.final_reads import read_keys
 from lab.run.lab_journal import thinned
 from lab.run.load_phase import WORKER_READY_S, LoadPhase
 from lab.run.run_recording import RunRecording
@@ -52,14 +54,17 @@ async def _read_back(load: LoadPhase) -> Outcome:
     plan = load.cluster.plan
     record = load.recording.record
     assert load.scheduler is not None, "the load has begun"
-    load.show.line("load ends; now all faults are healed, the cluster gets ready, and all messages are read back")
+    calls = cluster.system.abilities.calls
+    data = "messages" if calls is None else "keys"
+    load.show.line(f"load ends; now all faults are healed, the cluster gets ready, and all {data} are read back")
     claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
     record.differences(claims.differences)
+    workers = PhaseRecordingWorkers(load.pool, plan, record)
     rules = DrainPhase(
         cluster.topology,
         drain_bounds(plan.drain, cluster.system.declaration),
         DrainTarget(cluster, load.scheduler, record, load.waits),
-        PhaseRecordingWorkers(load.pool, plan, record),
+        workers,
         ShownSteps(record, load.show),
         consumes=plan.load.consumes,
         consuming_removes=cluster.system.abilities.consuming_removes,
@@ -69,6 +74,7 @@ async def _read_back(load: LoadPhase) -> Outcome:
         waits=load.waits,
         recovery=load.limits,
         record_vanished=load.holdings.record_vanished,
+        read_keys=None if calls is None else partial(read_keys, cluster, workers, calls.traits),
         poll_s=plan.poll_pause_s(READY_POLL_S),
     )
     return await rules.run()

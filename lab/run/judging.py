@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from checkers.history.builder import load_history
 from checkers.judgement import judge
@@ -17,16 +18,16 @@ from lab.finished_runs.settings import changed_settings, read_tables, settings_t
 from lab.recording.rundir import RunDir
 
 
-def judge_run(folder: RunDir, without: Sequence[str] = ()) -> Verdict:
+def judge_run(folder: RunDir, without: Sequence[str] = (), model: Any = None) -> Verdict:
     """Judge the run's history; write verdict.json and report.html to its folder.
 
     ``without`` names checkers that the plan removed. If a required checker is among them, the verdict is at most
-    unknown.
+    unknown. So it is without ``model``, if the run's workload has a model of the user's own.
     """
     history = load_history(folder.history, folder=folder.path)
-    verdict = judge(history, folder.path, without=without, recognize=recognizer_for(history.meta))
+    verdict = judge(history, folder.path, without=without, model=model, recognize=recognizer_for(history.meta))
     replace_file(folder.verdict, verdict.encode())
-    write_report(verdict, history, folder.report, changed=_changed(folder))
+    write_report(verdict, history, folder.report, changed=_changed(folder), model=model)
     return verdict
 
 

@@ -105,9 +105,14 @@ class LoadPhase:
         self.scheduler: FaultScheduler | None = None  # from `begin` on
         self.limits: RecoveryLimits | None = None  # likewise
         self._is_recovering = False  # all faults are over, and the load goes on only to show the recovery
-        self.refusals = RefusalWatch(pool.progress.values, cluster.clock.monotonic)
+        self.refusals = RefusalWatch(pool.progress.values, cluster.clock.monotonic, cluster.plan.load.declared.unit)
         self._on_refusal = on_refusal
-        self._line = ProgressLine(time_limit_ns, declaration.words.leader, is_claimed=declaration.leaders_are_claimed)
+        self._line = ProgressLine(
+            time_limit_ns,
+            declaration.words.leader,
+            is_claimed=declaration.leaders_are_claimed,
+            workload=cluster.plan.load.declared,
+        )
         self._overtime = Overtime(
             self.acknowledged, cluster.clock.monotonic_ns, declaration.recover_s if is_open_ended else None
         )
@@ -154,7 +159,9 @@ class LoadPhase:
         cluster = self.cluster
         plan = self.cluster.plan
         world = cluster.world(self.recording.journal.now)
-        sends = JournalSends([cluster.folder.journal(host) for host in self.pool.hosts])
+        calls = cluster.system.abilities.calls
+        reads = () if calls is None else calls.traits.reads
+        sends = JournalSends([cluster.folder.journal(host) for host in self.pool.hosts], reads)
         processes = NodesAndWorkers(world.processes, self.pool)
         world = dataclasses.replace(
             world,
@@ -162,6 +169,7 @@ class LoadPhase:
             sends=sends,
             producers=WorkerProducers(self.pool),
             topic_watch=self.observers.extents,
+            clients_stay_connected=not plan.load.sends_messages,
         )
         world.ledger.skips_missed = plan.nemesis.skip_missed
         return with_flawed_levers(world, [LeverFlaw(flaw) for flaw in plan.lever_flaws])

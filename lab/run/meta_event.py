@@ -1,6 +1,7 @@
 """The first event of a history: what the run is, what its groups guarantee, and what checkers may expect of it."""
 
 import dataclasses
+from pathlib import Path
 from typing import Any, Final
 
 import msgspec
@@ -43,11 +44,13 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
     claims = msgspec.structs.replace(claims, caveats=caveats, restart_hazards=hazards)
     late_threads = [thread.number for thread in threads_of(plan, topology).of(Kind.LATE)]
     zones = {zone: list(hosts) for zone, hosts in topology.sites.items()}
+    calls = cluster.system.abilities.calls
+    traits = workload.traits if calls is None else msgspec.structs.replace(workload.traits, model=calls.traits)
     value = {
         "format": FORMAT,
         "run": run,
-        "workload": plan.load.workload,
-        "traits": _with_routes(plan, topology, workload.traits).to_json(),
+        "workload": Path(plan.load.workload).name,
+        "traits": _with_routes(plan, topology, traits).to_json(),
         "system": declaration.name,
         "claims": claims.to_json(),
         "words": dataclasses.asdict(declaration.words),

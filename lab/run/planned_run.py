@@ -188,7 +188,7 @@ class Run:
         load.begin(scheduler, is_idle=any(fault.begins_idle for fault in self._faults))
         self.timings.started = self._elapsed_s()
         aging = "until the stores have aged, and then " if plan.aging.is_wanted else ""
-        self.show.line(f"load begins: {plan.load.rate} sends/s {aging}for {plan.time_limit}")
+        self.show.line(f"load begins: {plan.load.rate} {plan.load.declared.unit}/s {aging}for {plan.time_limit}")
         await load.age_stores()
         faults = asyncio.get_running_loop().create_task(self._run_faults(scheduler))
         faults.add_done_callback(lambda _: self._end_phase(Phase.FAULTS))

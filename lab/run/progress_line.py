@@ -8,6 +8,8 @@ from checkers.text.formatting import joined
 from lab.plans.topology import Group
 from lab.systems.interface.contract import Views
 from lab.workers.messages import Progress
+from lab.workload_catalogue.declaration import Workload
+from lab.workload_catalogue.shipped.queue import WORKLOAD as QUEUE
 
 OVER_NS: Final = 2_000_000_000  # the rate is the mean over this time, so that it does not jump
 
@@ -18,7 +20,10 @@ class ProgressLine:
     `leader` is the system's word for a leader. With `is_claimed`, only a system file says who leads.
     """
 
-    def __init__(self, time_limit_ns: int | None, leader: str = "leader", *, is_claimed: bool = False) -> None:
+    def __init__(
+        self, time_limit_ns: int | None, leader: str = "leader", *, is_claimed: bool = False, workload: Workload = QUEUE
+    ) -> None:
+        self._workload = workload
         self._limit = time_limit_ns
         self._leader = leader
         self._verbs = ("claims to lead", "claim to lead") if is_claimed else ("leads", "lead")
@@ -33,7 +38,10 @@ class ProgressLine:
             sum(getattr(worker, key) for worker in progress) for key in ("ok", "weak", "info", "fail")
         )
         parts = [] if self.is_aging or self._limit is None else [self._remaining_text(self._limit - now_ns)]
-        parts.append(f"{self._rate(now_ns, done + unknown + failed):,.0f} sends/s")
+        rejected = sum(worker.rejected for worker in progress)
+        reads = 0 if self._workload.traits.model is None else sum(worker.polled for worker in progress)
+        rate = self._rate(now_ns, done + unknown + failed + rejected + reads)
+        parts.append(f"{rate:,.0f} {self._workload.unit}/s")
         parts.append(f"{done - weak:,} acknowledged")
         if faults:
             parts.append(f"now {' and '.join(faults)}")
@@ -44,6 +52,8 @@ class ProgressLine:
             "unanswered": unknown - errors,
             "answered with an error": errors,
             "refused": failed,
+            "rejected": rejected,
+            "reads": reads,
         }
         for name, count in others.items():
             if count:

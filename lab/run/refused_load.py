@@ -19,7 +19,10 @@ LEAST_REFUSALS: Final = 3
 class RefusalWatch:
     """Follows the counts of the ``workers``. Its time counts from the first refusal, so a slow start uses none."""
 
-    def __init__(self, workers: Callable[[], Collection[Progress]], now_s: Callable[[], float]) -> None:
+    def __init__(
+        self, workers: Callable[[], Collection[Progress]], now_s: Callable[[], float], unit: str = "sends"
+    ) -> None:
+        self._unit = unit
         self._workers = workers
         self._now_s = now_s
         self._first_s: float | None = None
@@ -39,7 +42,7 @@ class RefusalWatch:
             return None
         answer = max((worker.refusals for worker in self._workers()), key=lambda refusals: refusals.count).last_answer
         return SendsRefusedError(
-            f"the cluster refused all {refused:,} sends of the first {refusing_s:.0f} s, before any fault, "
+            f"the cluster refused all {refused:,} {self._unit} of the first {refusing_s:.0f} s, before any fault, "
             f"so nothing was judged; its last answer: {visible_line(answer)}"
         )
 

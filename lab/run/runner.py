@@ -18,7 +18,7 @@ from lab.plans.planfile import write_plan
 from lab.recording.phases import OnPhaseEnd
 from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
-from lab.run.judging_phase import judge_recording
+from lab.run.judging_phase import judge_recording, own_model
 from lab.run.planned_run import Run, Timings
 from lab.run.system_copy import with_copied_system_file
 from lab.show import Show, Silent
@@ -57,7 +57,7 @@ def run_plan(
     plan, folder = checked.plan, run.folder
     from lab.finished_runs.index_page import write_index  # imported late, because the templates would delay the start
 
-    verdict = judge_recording(folder, run.recording.sizes, plan.judge.remove, run.show)
+    verdict = judge_recording(folder, run.recording.sizes, plan.judge.remove, run.show, own_model(plan))
     run.timings.judged = time.monotonic() - began
     run.store_phases()
     write_index(out)

@@ -1,6 +1,7 @@
 """Follows the sends of the load in the workers' journals. Their reports of progress come too late for a fault that
 waits for a few sends."""
 
+from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Final
@@ -9,6 +10,7 @@ import msgspec
 
 from lab.plans.topology import Queue
 from lab.recording.event import Event
+from lab.workloads.recorded_calls import CALL
 from nemesis.watching import SendsSeen
 
 _SENDS: Final = ("send", "append")
@@ -16,18 +18,22 @@ _decode: Final = msgspec.json.Decoder(Event).decode
 
 
 class JournalSends:
-    """Implements `nemesis.watching.Sends` with the journals at these paths."""
+    """Implements `nemesis.watching.Sends` with the journals at these paths. In a workload without messages, all
+    operations but its ``reads`` count as sends."""
 
-    def __init__(self, journals: Sequence[Path]) -> None:
+    def __init__(self, journals: Sequence[Path], reads: Collection[str] = ()) -> None:
+        self._reads = reads
         self._journals = journals
 
     def watch(self, groups: Collection[str]) -> Callable[[], SendsSeen]:
         """See `Sends`."""
-        return _Watch(self._journals, groups).look
+        return _Watch(self._journals, groups, self._reads).look
 
 
 class _Watch:
-    def __init__(self, journals: Sequence[Path], groups: Collection[str]) -> None:
+    def __init__(self, journals: Sequence[Path], groups: Collection[str], reads: Collection[str]) -> None:
+        self._reads = reads
+        self._calls: Counter[int] = Counter()  # how many each process has begun
         self._offsets = {path: path.stat().st_size for path in journals if path.exists()}
         self._groups = groups
         self._begun_ns: dict[str, int] = {}  # by the value of a send
@@ -42,7 +48,11 @@ class _Watch:
                 except msgspec.DecodeError:  # the watch began while this line was being written
                     continue
                 if event["f"] in _SENDS:
-                    self._take(event)
+                    self._take(event, str(event["value"]))
+                elif event["f"] == CALL and event["value"][0] not in self._reads:
+                    process = event["process"]
+                    self._calls[process] += event["type"] == "invoke"
+                    self._take(event, f"{process}/{self._calls[process]}")
         return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged, self._acknowledged_older)
 
     def _new_lines(self, path: Path) -> list[bytes]:
@@ -52,9 +62,9 @@ class _Watch:
             self._offsets[path] = journal.tell() - len(incomplete)
         return lines
 
-    def _take(self, event: Event) -> None:
-        """Count one event of a send. If the library chooses the queue, only the answer names it."""
-        value, queue = str(event["value"]), event.get("queue")
+    def _take(self, event: Event, value: str) -> None:
+        """Count one event of the send with this value. If the library chooses the queue, only the answer names it."""
+        queue = event.get("queue")
         if self._groups and queue and Queue.parse(queue).group not in self._groups:
             self._begun_ns.pop(value, None)
         elif event["type"] == "invoke":

@@ -259,11 +259,17 @@ class ServiceWatch:
 
         def holds() -> bool:
             nonlocal failures, since_ns
-            if (count := sum(worker.fail + worker.info + worker.weak for worker in self._progress())) != failures:
+            if (count := sum(map(self._failure_count, self._progress()))) != failures:
                 failures, since_ns = count, clock.now()
             return clock.now() - since_ns >= length_ns
 
         return holds
+
+    def _failure_count(self, worker: Progress) -> int:
+        """Return how many operations of a worker have failed. Clients that stay with one node may be refused by a
+        healthy follower all the time, so that does not count."""
+        count = worker.fail + worker.info + worker.weak
+        return count if self._cluster.plan.load.sends_messages else count - worker.refusals.count
 
     def _redelivery_s(self) -> float:
         """Return for how long the group may wait for a consumer that a fault has hit; 0 if none was hit."""

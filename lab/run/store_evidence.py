@@ -15,6 +15,7 @@ import os
 import shutil
 import stat
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -26,8 +27,10 @@ from lab.cluster.storage.power_cuts import SYNCED, UNSYNCED
 from lab.container_spec import Container, MountKind
 from lab.plans.plan import Plan
 from lab.plans.topology import has_effect
+from lab.run.store_probes import Probe, has_message, results_probe
 from lab.run.testcluster import TestCluster
-from lab.systems.interface.contract import StoredMessage, TopicIncompleteError, TopicUnreadError
+from lab.systems.interface.contract import TopicUnreadError
+from lab.workloads.recorded_calls import key_suffix
 from nemesis.effects import Effect
 from nemesis.vocabulary import kinds_with
 from nemesis.world import LeverError
@@ -57,16 +60,24 @@ def hits_stores(plan: Plan) -> bool:
 
 async def store_evidence(cluster: TestCluster, run: str) -> dict[str, Any]:
     """Return the value of the event ``stores``: the nodes ``with_messages`` in their store, the nodes ``with_data`` of
-    any kind there, and ``how`` that was found. This may end all nodes. ``run`` begins the body of each message."""
+    any kind there, and ``how`` that was found. This may end all nodes. ``run`` begins the body of each message.
+    In a workload without messages, its keys take their place."""
+    if (calls := cluster.system.abilities.calls) is not None:
+        return await _evidence(cluster, [key_suffix(run).encode()], results_probe(cluster, calls), "keys")
     return await evidence_of_bodies(cluster, [f"{run}/".encode()])
 
 
 async def evidence_of_bodies(cluster: TestCluster, beginnings: Sequence[bytes]) -> dict[str, Any]:
     """Return the same for the messages of any program, whose bodies have one of these beginnings."""
+    return await _evidence(cluster, beginnings, partial(has_message, cluster, tuple(beginnings)), "messages")
+
+
+async def _evidence(cluster: TestCluster, texts: Sequence[bytes], probe: Probe | None, noun: str) -> dict[str, Any]:
+    """Look for the texts in the stores. If they are in none, restart the nodes and ask the probe."""
     pids = cluster.running_nodes()
     running = list(pids)
     brokers = [node for node in running if cluster.topology.group_of(node) is not None]
-    needles = [needle for text in beginnings if len(text) >= SHORTEST_TEXT for needle in spellings(text)]
+    needles = [needle for text in texts if len(text) >= SHORTEST_TEXT for needle in spellings(text)]
     store_of = cluster.system.store_of
 
     def holders(folders: dict[str, Path], patterns: Sequence[bytes] | None, *without: str) -> list[str]:
@@ -75,18 +86,18 @@ async def evidence_of_bodies(cluster: TestCluster, beginnings: Sequence[bytes]) 
 
     with_data = await asyncio.to_thread(holders, {node: store_of(node) for node in running}, None)
     with_messages = await asyncio.to_thread(holders, {node: store_of(node) for node in brokers}, needles)
-    how = "the messages were looked for in the files of each store"
+    how = f"the {noun} were looked for in the files of each store"
     containers = {node: one for node in brokers if (one := cluster.supervisor.spec(node).container) is not None}
-    if not with_messages and containers:
+    if probe is not None and not with_messages and containers:
         places = await asyncio.to_thread(_tmpfs_with, containers, pids, needles)
         if places:
             how = f"they are in the tmpfs mount {places[0]}, which is memory"
-        elif await _is_readable_after_restart(cluster, running, tuple(beginnings)):
+        elif await _is_readable_after_restart(cluster, running, probe):
             with_messages = [node for node in brokers if node in with_data]
             how = "they could still be read after all containers were restarted"
         else:
             how = "they could not be read after all containers were restarted, so they were in memory"
-    elif not with_messages and (candidates := [node for node in brokers if node in with_data]):
+    elif probe is not None and not with_messages and (candidates := [node for node in brokers if node in with_data]):
         folders = {node: cluster.folder.node(node) for node in brokers}
         stores = [(folder / "store").resolve() for folder in folders.values()]
         broker_pids = [pids[node] for node in brokers]
@@ -98,7 +109,7 @@ async def evidence_of_bodies(cluster: TestCluster, beginnings: Sequence[bytes]) 
             how = f"they are in {paths[0]}"
         elif links := await asyncio.to_thread(_links_to_data, [store_of(node) for node in brokers]):
             how = f"they may be behind the link {links[0]}, which leads out of the store"
-        elif await _is_readable_without_stores(cluster, running, tuple(beginnings)):
+        elif await _is_readable_without_stores(cluster, running, probe):
             how = "they could still be read after all stores were emptied"
         elif binary_files:  # the store may hold only their index
             how = f"they may be compressed in {binary_files[0]}"
@@ -189,9 +200,7 @@ def _pieces(path: Path, overlap: int = 64) -> Iterator[bytes]:
             position += PIECE
 
 
-async def _is_readable_without_stores(
-    cluster: TestCluster, nodes: Sequence[str], beginnings: tuple[bytes, ...]
-) -> bool:
+async def _is_readable_without_stores(cluster: TestCluster, nodes: Sequence[str], probe: Probe) -> bool:
     """Start the nodes with empty stores, and return whether a message of the run can be read. Afterwards the nodes are
     dead, and their stores are as they were."""
     stores = [cluster.system.store_of(node) for node in nodes]
@@ -199,25 +208,25 @@ async def _is_readable_without_stores(
     for store in stores:
         _set_aside(store)
     try:
-        return await _is_readable_after_restart(cluster, nodes, beginnings)
+        return await _is_readable_after_restart(cluster, nodes, probe)
     finally:
         for store in stores:
             _put_back(store)
 
 
-async def _is_readable_after_restart(cluster: TestCluster, nodes: Sequence[str], beginnings: tuple[bytes, ...]) -> bool:
+async def _is_readable_after_restart(cluster: TestCluster, nodes: Sequence[str], probe: Probe) -> bool:
     """Kill and start the nodes, and return whether a message of the run can be read. Afterwards the nodes are dead."""
     await _kill(cluster, nodes)
     try:
         for node in nodes:
             with contextlib.suppress(LeverError):  # it may need its store to start
                 await cluster.supervisor.start(node)
-        return await _is_readable(cluster, beginnings)
+        return await _is_readable(cluster, probe)
     finally:
         await _kill(cluster, nodes)
 
 
-async def _is_readable(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> bool:
+async def _is_readable(cluster: TestCluster, probe: Probe) -> bool:
     """Read until a message is found, until the cluster has started without any, or until its time is over."""
     system = cluster.system
     deadline = cluster.clock.monotonic() + system.declaration.start_s
@@ -227,24 +236,12 @@ async def _is_readable(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> b
         if all(view is not None and view.lacks_topic for view in views):
             return False
         with contextlib.suppress(TopicUnreadError):
-            if any(message.body.startswith(beginnings) for message in await _readable_messages(cluster)):
+            if await probe():
                 return True
             if not any(cluster.roles.reasons_not_ready(group, answers[group.name], {}) for group in groups):
                 return False
         await asyncio.sleep(system.declaration.poll_s)
     return False
-
-
-async def _readable_messages(cluster: TestCluster) -> Sequence[StoredMessage]:
-    """Return the messages of the topic, even if others were removed from it. Raises TopicUnreadError."""
-    read_topic = cluster.system.abilities.read_topic
-    assert read_topic is not None
-    try:
-        return await read_topic(cluster.roles.topic)
-    except TopicIncompleteError as failure:
-        if not failure.found:
-            raise
-        return failure.found
 
 
 async def _kill(cluster: TestCluster, nodes: Sequence[str]) -> None:

@@ -1,4 +1,4 @@
-"""Keeps a copy of a user's system file with its run."""
+"""Keeps a copy of a user's system file and workload file with their run."""
 
 from pathlib import Path
 from typing import Final
@@ -11,15 +11,26 @@ from lab.recording.rundir import RunDir, readable
 from lab.systems import product_of
 
 SYSTEM_FOLDER: Final = "system"
+WORKLOAD_FOLDER: Final = "workload"
 
 
 def with_copied_system_file(plan: Plan, folder: RunDir) -> Plan:
-    """Copy a user's system file into the run's folder, and return the plan that names the copy, so that the run can be
-    repeated after the original has changed. Any other plan is returned as it is."""
-    if (content := product_of(plan).kept_file(plan)) is None:
-        return plan
-    copy = Path(SYSTEM_FOLDER, Path(plan.cluster.system).name)
-    (folder.path / SYSTEM_FOLDER).mkdir(READABLE, exist_ok=True)
+    """Copy a user's system file and workload file into the run's folder, and return the plan that names the copies, so
+    that the run can be repeated after the originals have changed."""
+    product = product_of(plan)
+    cluster = plan.cluster
+    load = plan.load
+    if (content := product.kept_file(plan)) is not None:
+        cluster = replace(cluster, system=_write_copy(folder, SYSTEM_FOLDER, cluster.system, content))
+    if load.names_file and (workload := product.workload(plan)) is not None:
+        load = replace(load, workload=_write_copy(folder, WORKLOAD_FOLDER, load.workload, workload.file.source))
+    return replace(plan, cluster=cluster, load=load)
+
+
+def _write_copy(folder: RunDir, subfolder: str, original: str, content: bytes) -> str:
+    """Write a file under the name of its original, and return its path relative to the run's folder."""
+    copy = Path(subfolder, Path(original).name)
+    (folder.path / subfolder).mkdir(READABLE, exist_ok=True)
     with open(folder.path / copy, "wb", opener=readable) as out:
         out.write(content)
-    return replace(plan, cluster=replace(plan.cluster, system=str(copy)))
+    return str(copy)

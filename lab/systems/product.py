@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from lab.systems.downloads.downloading import Download, Needed
     from lab.systems.interface.contract import System
     from lab.systems.interface.known_losses import KnownLoss
+    from lab.systems.system_files.calls.workload import FileWorkload
     from lab.systems.system_files.system_file import SystemFile
     from nemesis.catalogue import FaultSpec
     from nemesis.restarting import Change
@@ -250,6 +251,15 @@ class Running(Protocol):
 
     def system_file(self, plan: Plan) -> SystemFile | None:
         """Return the methods of the system in the form of a system file; None if it implements the contract itself."""
+        return None
+
+    def own_workloads(self, plan: Plan) -> Mapping[str, str]:
+        """Return the system's workloads without messages by name, each with a line on what it does. This may execute a
+        system file."""
+        return {}
+
+    def workload(self, plan: Plan) -> FileWorkload | None:
+        """Execute and return the plan's workload without messages; None if it has none. Raises PlanError."""
         return None
 
     def programs_digest(self, plan: Plan) -> str:

@@ -98,6 +98,7 @@ class NodesAndWorkers:
                 tally = Tally(last.ok, last.fail, last.info, last.weak, last.polled, last.skipped, last.first_ack_ns)
                 tally.acknowledged, tally.received = dict(last.acknowledged), dict(last.received)
                 tally.refusals = last.refusals
+                tally.rejected = last.rejected
             try:
                 await self._pool.start_again(node, Restart(self._first_processes[node], tally))
             except (OSError, EOFError) as error:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from lab.plans.topology import Queue
 from lab.workloads.client_process import Sentinel
 from lab.workloads.outcomes import Guarantee, Refusals
+from lab.workloads.recorded_calls import FinalReads, Unread
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,6 +181,7 @@ class Progress:
     acknowledged: dict[str, int] = field(default_factory=dict)  # by queue
     received: dict[str, int] = field(default_factory=dict)  # by queue, in the consumer group
     refusals: Refusals = field(default_factory=Refusals)
+    rejected: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,6 +203,7 @@ Command = (
     | StopLoad
     | PlaceSentinels
     | DrainQueues
+    | FinalReads
     | ConsumeUntil
     | SuspendConsumers
     | ResumeConsumers
@@ -214,6 +217,7 @@ Answer = (
     | LoadEnded
     | SentinelsPlaced
     | Drained
+    | Unread
     | Consumed
     | Suspended
     | JournalSize

@@ -54,6 +54,7 @@ from lab.workloads.client_process import ClientProcess, Tally, WorkerContext
 from lab.workloads.clients import ClientsFactory, Clocks, GroupConsumer, Host
 from lab.workloads.draining import drain_queue, place_sentinel
 from lab.workloads.load_clock import LoadClock
+from lab.workloads.recorded_calls import FinalReads
 from nemesis.catalogue import parse
 from nemesis.effects import Effect
 
@@ -215,22 +216,29 @@ class Worker:
                 self._context.guarantees = dict(command.of)
             case StopLoad():
                 self._load_clock.stopped.set()
-            case PlaceSentinels():
-                self._spawn(self._place(command))
-            case DrainQueues():
-                self._spawn(self._drain(command))
-            case ConsumeUntil():
-                self._spawn(self._consume_until(command))
-            case SuspendConsumers():
-                self._spawn(self._suspend_consumers(command))
-            case ResumeConsumers():
-                self._clients.resume_consumers()
             case ReportJournalSize():
                 self._send(JournalSize(self._spec.host, self._context.journal.size))
             case Ping():
                 self._send(command)
             case Quit():
                 self._quit.set()
+            case _:
+                self._handle_drain_command(command)
+
+    def _handle_drain_command(self, command: Command) -> None:
+        match command:
+            case PlaceSentinels():
+                self._spawn(self._place(command))
+            case DrainQueues():
+                self._spawn(self._drain(command))
+            case FinalReads():
+                self._spawn(self._read_keys(command))
+            case ConsumeUntil():
+                self._spawn(self._consume_until(command))
+            case SuspendConsumers():
+                self._spawn(self._suspend_consumers(command))
+            case ResumeConsumers():
+                self._clients.resume_consumers()
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.get_running_loop().create_task(self._watched(work))
@@ -319,6 +327,9 @@ class Worker:
         )
         self._send(Drained(command.round, complete))
 
+    async def _read_keys(self, command: FinalReads) -> None:
+        self._send(await self._clients.read_keys(command))
+
     async def _suspend_consumers(self, command: SuspendConsumers) -> None:
         try:
             async with asyncio.timeout((command.deadline_ns - self._context.journal.monotonic()) / 1e9):
@@ -361,6 +372,7 @@ class Worker:
                     dict(tally.acknowledged),
                     dict(tally.received),
                     tally.refusals,
+                    tally.rejected,
                 )
             )
             await asyncio.sleep(PROGRESS_S)

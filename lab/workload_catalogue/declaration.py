@@ -75,6 +75,11 @@ class Workload:
         return self.routes != ONE_TOPIC
 
     @property
+    def unit(self) -> str:
+        """What its rate counts."""
+        return "sends" if self.traits.model is None else "operations"
+
+    @property
     def is_plain(self) -> bool:
         """Whether its clients only send and consume ordinary messages, which every client library can do."""
         return self.has_consumers and not self.needs

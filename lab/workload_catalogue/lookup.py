@@ -6,6 +6,7 @@ from importlib import import_module
 from typing import Final
 
 from lab.workload_catalogue import shipped
+from lab.workload_catalogue.calls import CALLS
 from lab.workload_catalogue.declaration import Workload
 from lab.workload_catalogue.shipped.queue import WORKLOAD as DEFAULT
 
@@ -25,7 +26,7 @@ DEFAULT_WORKLOAD: Final = DEFAULT.name
 
 def workload_named(name: str) -> Workload:
     """Return the declaration for the value of `load.workload`. The checks of a plan report an unknown name."""
-    return WORKLOADS.get(name, DEFAULT)
+    return WORKLOADS.get(name, CALLS)
 
 
 def workload_names(condition: Callable[[Workload], bool] = lambda _: True) -> str:

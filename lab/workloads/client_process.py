@@ -38,6 +38,7 @@ class Tally:
     acknowledged: dict[str, int] = field(default_factory=dict)  # by queue, without weak answers
     received: dict[str, int] = field(default_factory=dict)  # by queue: what members of the consumer group have got
     refusals: Refusals = field(default_factory=Refusals)
+    rejected: int = 0  # operations of a workload without messages to which the server has answered no
 
 
 @dataclass(slots=True)
@@ -86,18 +87,12 @@ class Sentinel:
     ack: str
 
 
-class ClientProcess(ABC):
-    """A logical, single-threaded client (a *process* in Jepsen's terms). Each client library has a subclass.
+class RecordedProcess(ABC):
+    """A logical, single-threaded client (a *process* in Jepsen's terms).
 
     ``number`` is its present process number in the history.
     """
 
-    guard_s: float = 2.0
-    """How long after its timeout an operation is given up, in case the library does not end it."""
-    roams: bool = False
-    """Whether the library chooses the queue of each attempt."""
-    hides_attempts: ClassVar[bool] = False
-    """Whether it may then make more attempts than it reports."""
     keeps_client: ClassVar[bool] = False
     """Whether the client outlives an unknown outcome with what it knows of the cluster, as in an application."""
 
@@ -126,6 +121,42 @@ class ClientProcess(ABC):
         """Return the labels that this process asks for in a topic; none if it takes all messages."""
         return next((one.labels for one in self.subscriptions if one.topic == topic), ())
 
+    @abstractmethod
+    def drop_client(self) -> None:
+        """Close the client in the background; the next operation makes a new one."""
+
+    def invoke(self, f: str, value: object, **extras: object) -> Event:
+        """Record an invocation; call this before the first byte is sent."""
+        return self.context.journal.write(self.number, "invoke", f, value, **extras)
+
+    def complete(self, f: str, value: object, completion: Completion, **extras: object) -> None:
+        """Record how the operation ended, and retire the process if the outcome is unknown."""
+        self.context.journal.write(self.number, completion.kind, f, value, **{**extras, **completion.extras})
+        if f == "poll" and isinstance(value, dict):
+            received = self.context.tally.received
+            for queue, entries in value.items():
+                received[queue] = received.get(queue, 0) + len(entries)
+        if completion.unknown:
+            self.retire()
+
+    def retire(self) -> None:
+        """Drop the client, unless it is kept; the thread's next operation belongs to its next process number."""
+        self.number += self.context.threads
+        self.retired += 1
+        if not self.keeps_client:
+            self.drop_client()
+
+
+class ClientProcess(RecordedProcess):
+    """A process that sends and reads messages. Each client library has a subclass."""
+
+    guard_s: float = 2.0
+    """How long after its timeout an operation is given up, in case the library does not end it."""
+    roams: bool = False
+    """Whether the library chooses the queue of each attempt."""
+    hides_attempts: ClassVar[bool] = False
+    """Whether it may then make more attempts than it reports."""
+
     async def routed_queue(self, planned: Queue) -> Queue:
         """Return the queue to which a send goes: the planned one, unless a fault has taken its group out of service."""
         return planned
@@ -148,31 +179,6 @@ class ClientProcess(ABC):
         """Read a queue from its first message up to the sentinel. Return what was read, also after a failure, and the
         fields of the drain's event; ``complete`` says whether the sentinel was read."""
 
-    @abstractmethod
-    def drop_client(self) -> None:
-        """Close the client in the background; the next operation makes a new one."""
-
     def failed_read(self, error: Exception) -> Completion:
         """Return the completion of a call other than a send that raised this exception."""
         return broken(error, "client")
-
-    def invoke(self, f: str, value: object, **extras: object) -> Event:
-        """Record an invocation; call this before the first byte is sent."""
-        return self.context.journal.write(self.number, "invoke", f, value, **extras)
-
-    def complete(self, f: str, value: object, completion: Completion, **extras: object) -> None:
-        """Record how the operation ended, and retire the process if the outcome is unknown."""
-        self.context.journal.write(self.number, completion.kind, f, value, **{**extras, **completion.extras})
-        if f == "poll" and isinstance(value, dict):
-            received = self.context.tally.received
-            for queue, entries in value.items():
-                received[queue] = received.get(queue, 0) + len(entries)
-        if completion.unknown:
-            self.retire()
-
-    def retire(self) -> None:
-        """Drop the client, unless it is kept; the thread's next operation belongs to its next process number."""
-        self.number += self.context.threads
-        self.retired += 1
-        if not self.keeps_client:
-            self.drop_client()

@@ -14,6 +14,7 @@ from lab.workloads.client_process import ClientProcess, WorkerContext
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.log_workload import log_loop
 from lab.workloads.reading import read_loop
+from lab.workloads.recorded_calls import FinalReads, Unread
 from lab.workloads.sending import send_late, send_loop
 
 Work = Coroutine[Any, Any, None]
@@ -91,6 +92,10 @@ class Clients(ABC):
             elif thread.kind is Kind.LATE:
                 work.append(send_late(self.process(thread), clocks.load, thread.queues[0]))
         return work
+
+    async def read_keys(self, reads: FinalReads) -> Unread:
+        """Make the final reads of a workload without messages, if their thread runs on this host."""
+        return Unread()
 
     def consumers(self, clocks: Clocks) -> list[tuple[GroupConsumer, Work]]:
         """Return the members of the consumer group with their work; a system without consumer groups has none."""

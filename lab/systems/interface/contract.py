@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from checkers.claims import Claims
+from checkers.workload_traits import ModelTraits
 from lab.infrastructure import Clock, NodeProcesses, NodeSpec
 from lab.plans.plan import Plan
 from lab.plans.topology import Group, Queue
@@ -20,6 +21,7 @@ from lab.systems.interface.extents import Extent as Extent
 from lab.systems.interface.pending import PendingMessages
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.interface.words import Words
+from lab.workloads.api import Operation, Outcome
 from lab.workloads.client_process import Sentinel
 from lab.workloads.clients import ClientsFactory
 from lab.workloads.outcomes import Guarantee
@@ -163,6 +165,16 @@ class ReplicaDump:
     records: int
     digest: str  # of the file, so that later changes of it are detected
     problem: str = ""  # why the replica was not read completely
+
+
+class Calls(Protocol):
+    """The workload of a run without messages."""
+
+    traits: ModelTraits
+
+    async def call(self, node: str, operation: Operation) -> Outcome:
+        """Carry out one operation through a broker, from a client host, without recording it."""
+        ...
 
 
 class Replicas(Protocol):
@@ -449,6 +461,7 @@ class Abilities:
     """Returns what each queue of the load holds now, without disturbing its consumers. Raises TopicUnreadError."""
     note_member: Callable[[str, bool], None] | None = None
     """Is told that a node has become a member (True) or has left, if clients do not find that out by themselves."""
+    calls: Calls | None = None
 
 
 class System(Protocol):

@@ -41,6 +41,7 @@ from lab.systems.interface.contract import (
 from lab.systems.interface.dump_files import write_messages
 from lab.systems.system_files.api import NeverComplete, Node, NoSuchTopic, NotStored, Status, Stored
 from lab.systems.system_files.application_topics import FileEmptying, FilePrograms, FileSending
+from lab.systems.system_files.calls.ability import FileCalls
 from lab.systems.system_files.changes import FileChanges
 from lab.systems.system_files.claims import claims_of, stall_s
 from lab.systems.system_files.clients import ANY_NODE, JOIN_S, FileClients
@@ -133,6 +134,11 @@ class SystemOfFile:
             changed_settings=changes.changed_settings if file.has("read_settings") else None,
             odd_settings=changes.odd_settings if file.has("read_settings") else None,
         )
+        self.workload_calls: FileCalls | None = None
+        if (workload := file.workload(plan)) is not None:
+            enter = partial(hosts.enter, topology.clients[0])
+            self.workload_calls = FileCalls(workload, file, plan, self._brokers_and_spares, enter)
+            self.abilities = replace(self.abilities, calls=self.workload_calls, replicas=None, extents=None)
         self._library_log = LibraryLog(folder.path / LIBRARY_LOG, file.masked)
 
     @property
@@ -182,7 +188,7 @@ class SystemOfFile:
         if self.file.has("version") and not OWN_VERSION.search(self._version):  # a server omits the checksum
             with contextlib.suppress(CallFailedError):  # the plan's version stays
                 self._version = str(await self._call(first, "version", ADMIN_S))
-        if untested := self._untested_text():
+        if load.sends_messages and (untested := self._untested_text()):
             await self._try_final_read(untested)
 
     def _untested_text(self) -> str:
@@ -212,7 +218,7 @@ class SystemOfFile:
     async def create_topic(self, node: str, topic: str, queues: int) -> str:
         """See `System`."""
         try:
-            await self._calls.call(node, self.store_of(node), "create", ADMIN_S, topic, partitions=queues)
+            await self._calls.create(node, self.store_of(node), ADMIN_S, topic, queues)
         except CallFailedError as failure:
             self.failures[node] = failure
             return str(failure)
@@ -263,6 +269,8 @@ class SystemOfFile:
 
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:
         """See `System`."""
+        if self.workload_calls is not None:
+            return self.workload_calls.clients()
         make = partial(FileClients, file=self.file, nodes=self._brokers_and_spares(), partitions=self._partitions)
         if self._plan.load.traits.in_transactions:
             threads = threads_of(self._plan, self._topology)

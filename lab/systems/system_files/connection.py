@@ -69,6 +69,8 @@ class Connection:
     async def open(self) -> Client:
         """Return the file's client; the first call makes it."""
         if self._client is None:
+            if not self._file.has("client"):
+                raise CallFailedError(f"{self._file.name} has no method client() for messages", is_mistake=False)
             system = self._file.system
             client = await self._call(system.client, lambda: system.client(self._nodes), CONNECT_S)
             if mistakes := self._file.method_mistakes(client, CLIENT_METHODS, OPTIONAL_CLIENT_METHODS):

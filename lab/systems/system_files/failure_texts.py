@@ -1,9 +1,10 @@
 """Words the exceptions and the wrong results of a system file, with the file's name and line."""
 
 import ast
+import inspect
 import re
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
@@ -44,6 +45,10 @@ class FileSource:
         self.source = source
         self._is_shipped = is_shipped
         self._secrets: set[str] = set()  # in the settings that the file has got
+
+    def note_secrets(self, secrets: set[str]) -> None:
+        """Mask these passwords, too, from now on."""
+        self._secrets = self._secrets | secrets
 
     def masked(self, text: str) -> str:
         """Return a string without the passwords that are known to belong to the system."""
@@ -123,9 +128,23 @@ class FileSource:
         is_own = code is not None and code.co_filename == str(self.path) and not self._is_shipped
         return f"{self.name}:{code.co_firstlineno}" if code is not None and is_own else self.name
 
-    def attribute_place(self, name: str) -> str:
-        """Return the file's name, with the line that sets an attribute of the class System, or else the class's."""
-        classes = [one for one in ast.parse(self.source).body if isinstance(one, ast.ClassDef) and one.name == "System"]
+    def signature_mistakes(self, instance: object, methods: Mapping[str, tuple[str, ...]]) -> list[str]:
+        """Return a text for each of these methods that an object lacks, or that does not take these arguments."""
+        mistakes = []
+        class_name = type(instance).__name__
+        for name, arguments in methods.items():
+            method = getattr(instance, name, None)
+            header = method_header(name, arguments)
+            if not callable(method):
+                mistakes.append(f"{self.attribute_place('', class_name)}: class {class_name} lacks the method {header}")
+            elif not takes(method, arguments):
+                mistakes.append(f"{self.place(method)}: {name}() takes other arguments than {header}")
+        return mistakes
+
+    def attribute_place(self, name: str, class_name: str = "System") -> str:
+        """Return the file's name, with the line that sets an attribute of a class, or else the class's."""
+        statements = ast.parse(self.source).body
+        classes = [one for one in statements if isinstance(one, ast.ClassDef) and one.name == class_name]
         if not classes:
             return self.name
         lines = []
@@ -135,6 +154,22 @@ class FileSource:
                 if assigned == name:
                     lines.append(part.lineno)
         return f"{self.name}:{max(lines, default=classes[-1].lineno)}"
+
+
+def method_header(name: str, arguments: tuple[str, ...]) -> str:
+    """Return a method as its definition begins, such as "client(self, node)"."""
+    return f"{name}({', '.join(('self', *arguments))})"
+
+
+def takes(method: Callable[..., Any], arguments: tuple[str, ...]) -> bool:
+    """Return whether a method can be called with so many arguments."""
+    try:
+        inspect.signature(method).bind(*arguments)
+    except TypeError:
+        return False
+    except ValueError:  # a compiled method does not tell its arguments
+        return True
+    return True
 
 
 def _message_of(error: BaseException, text: str, method: str) -> str:

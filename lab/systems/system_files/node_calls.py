@@ -11,6 +11,7 @@ from lab.recording.rundir import RunDir
 from lab.systems.system_files.api import Node, NoSuchTopic
 from lab.systems.system_files.call_thread import CallThread
 from lab.systems.system_files.connection import as_list
+from lab.systems.system_files.failure_texts import FileSource
 from lab.systems.system_files.programs import node_of
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
 
@@ -51,15 +52,30 @@ class NodeCalls:
     ) -> Any:
         """Return the result of a method whose first argument is this node, with ``store`` as the lab sees it. Raises
         CallFailedError, and NoSuchTopic from status()."""
-        file = self._file
-        if not file.has(method_name):
-            raise CallFailedError(f"{file.name} has no method {method_name}()", is_mistake=False)
-        method: Callable[..., Any] = getattr(file.system, method_name)
+        node = replace(self.node(name), store=store, partitions=partitions or self._plan.load.queues)
+        if not self._file.has(method_name):
+            raise CallFailedError(f"{self._file.name} has no method {method_name}()", is_mistake=False)
+        return await self._call(self._file, self._file.system, method_name, node, timeout_s, *arguments)
+
+    async def create(self, name: str, store: Path, timeout_s: float, topic: str, partitions: int) -> None:
+        """Create a topic through a node: that of the load with the workload's method, if it has one. A system without
+        messages may have nothing to create. Raises CallFailedError."""
+        workload = self._file.workload(self._plan)
+        if workload is not None and workload.has("create") and topic == self._plan.load.topic:
+            node = replace(self.node(name), store=store, settings=self._file.workload_settings(self._plan))
+            await self._call(workload.file, workload.instance, "create", node, timeout_s, topic)
+        elif self._file.has("create"):
+            await self.call(name, store, "create", timeout_s, topic, partitions=partitions)
+
+    async def _call(
+        self, file: FileSource, owner: object, method_name: str, node: Node, timeout_s: float, *arguments: object
+    ) -> Any:
+        name = node.name
+        method: Callable[..., Any] = getattr(owner, method_name)
         threads = self._threads[name] = [thread for thread in self._threads.get(name, ()) if thread.alive]
         if len(threads) >= CALLS_MAX:
             text = f"{file.place(method)}: {CALLS_MAX} calls about {name} have not returned; give them a timeout"
             raise CallFailedError(text, is_mistake=False)
-        node = replace(self.node(name), store=store, partitions=partitions or self._plan.load.queues)
         threads.append(thread := CallThread(lambda: self._hosts.enter(name)))
         try:
             if method_name == "replica":

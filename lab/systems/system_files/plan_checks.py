@@ -47,12 +47,14 @@ _LEADER_OF_ROLE: Final = re.compile(r"([\w-]+)/(?:leader|master)")
 def with_declared_roles(plan: Plan, source: Source) -> Plan:
     """Execute the plan's system file, and return the plan with the roles and secrets that it declares, so that the plan
     alone tells them. If the file cannot be executed, the plan is returned as it is: a later check says why."""
+    from lab.systems.system_files.calls.plan_checks import with_default_workload
     from lab.systems.system_files.system_file import system_file_of
 
     try:
         file = system_file_of(replace(with_located_system(plan, source), versions={}))
     except (PlanError, SetupError):
         return replace(plan, versions={})
+    plan = with_default_workload(plan, file)
     (broker_role, _), *others = file.role_counts(plan).items()
     plan, mode = with_mode_defaults(plan, file.mode), named_mode(plan)
     cluster = replace(plan.cluster, mode=mode, broker_role=broker_role, roles=plan.cluster.roles | dict(others))
@@ -101,11 +103,15 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
 
     Raises PlanError for a mistake in the file itself, and SetupError if its server is not on this machine.
     """
+    from lab.systems.system_files.calls.plan_checks import workload_mistakes
     from lab.systems.system_files.client_needs import unmet_needs
     from lab.systems.system_files.programs import refused_faults
     from lab.systems.system_files.system_file import system_file_of
 
     file, is_known = system_file_of(plan), True
+    if of_workload := [*workload_mistakes(plan, file)]:
+        yield from of_workload
+        return
     for mistake in (*mode_mistakes(plan, file.modes), *_setting_mistakes(plan, file)):
         is_known = False
         yield mistake
@@ -127,6 +133,8 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
     if not is_known:
         return
     file.promise(plan)
+    if (workload := file.workload(plan)) is not None:
+        workload.traits(file.workload_settings(plan))
     refused, led = refused_faults(file, plan), (*others, plan.cluster.hosted_role)
     faults: dict[Place, str] = {("nemesis", "faults", number): text for number, text in enumerate(plan.nemesis.faults)}
     for number, step in enumerate(plan.fault):

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from lab.systems.downloads.downloading import Download, Needed
     from lab.systems.interface.contract import System
     from lab.systems.interface.known_losses import KnownLoss
+    from lab.systems.system_files.calls.workload import FileWorkload
     from lab.systems.system_files.system_file import SystemFile
     from nemesis.restarting import Change
 
@@ -91,7 +92,16 @@ class FileProduct(Product):
         from lab.systems.system_files.plan_checks import with_possible_readers
         from lab.systems.system_files.possible_routes import with_possible_routes
 
+        if (workload := self.workload(plan)) is not None:
+            return replace(plan, load=replace(plan.load, readers=0, topic=workload.topic or plan.load.topic))
         return with_possible_routes(self.system_file(plan), with_possible_readers(plan))
+
+    def own_workloads(self, plan: Plan) -> dict[str, str]:
+        definitions = self.system_file(plan).workloads
+        return {name: (one.__doc__ or "").strip().partition("\n")[0] for name, one in definitions.items()}
+
+    def workload(self, plan: Plan) -> FileWorkload | None:
+        return None if plan.load.sends_messages else self.system_file(plan).workload(plan)
 
     def change_refusal(self, plan: Plan, change: Change) -> str:
         from lab.systems.system_files.programs import change_refusal
@@ -183,6 +193,8 @@ class ShippedProduct(FileProduct):
 
     def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
         """The declarations alone decide, so a dry run needs no client library."""
+        if not plan.load.sends_messages:  # such a workload may have defaults of its own
+            return super().resolved_settings(plan, origins)
         cluster = with_mode_defaults(plan, self.mode(plan)).cluster
         context = context_of(plan, cluster.version, {BROKER: cluster.replicas, **cluster.roles}, self.modes())
         return Resolved(self.declared_settings(), assignments_in(setting_tables(plan), origins), context)

@@ -20,7 +20,7 @@ from lab.systems.system_files.failure_texts import number_text, short
 from lab.systems.system_files.system_file import SystemFile
 from lab.systems.system_files.topic_changes import refused_changes
 from lab.systems.system_files.whole_numbers import with_plain_numbers
-from nemesis.effects import Need
+from nemesis.effects import Effect, Need
 from nemesis.restarting import Change
 from nemesis.vocabulary import kinds_with
 
@@ -137,6 +137,8 @@ def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
     refused |= dict.fromkeys(kinds_with(Need.BROKER_GROUPS), "it is for RocketMQ's groups; write add or remove")
     if missing := [method for method in ("features", "finalize") if not file.has(method)]:
         refused |= dict.fromkeys(kinds_with(Need.FINAL_STEP), f"{file.name} has no method {missing[0]}()")
+    if not plan.load.sends_messages:
+        refused |= dict.fromkeys(kinds_with(Effect.CORRUPTS_STORE), "it damages a message, and the workload sends none")
     refused |= refused_changes(file, plan)
     for node, program in _sample_programs(file, plan):
         if node.store.is_dir() and any(node.store.iterdir()):

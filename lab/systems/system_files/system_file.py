@@ -3,13 +3,10 @@
 import contextlib
 import copy
 import dataclasses
-import hashlib
 import inspect
-import sys
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
-from types import ModuleType
 from typing import Any, Final, TypeVar
 
 from checkers.text.passwords import secrets_in
@@ -27,12 +24,17 @@ from lab.systems.interface.plan_settings import context_of, setting_tables
 from lab.systems.interface.words import Words
 from lab.systems.system_files.api import MessageSystem, Promise, Role, Settings
 from lab.systems.system_files.attribute_checks import ALL_FILES, START_S, attribute_needs, role_needs, switch_value
+from lab.systems.system_files.calls.workload import FileWorkload, workload_in_file
 from lab.systems.system_files.failure_texts import CallFailedError as CallFailedError
-from lab.systems.system_files.failure_texts import FileSource, short
+from lab.systems.system_files.failure_texts import FileSource, method_header, short, takes
 from lab.systems.system_files.method_signatures import LATER_NAMES, METHODS, OPTIONAL_METHODS, PARTITION_METHODS
 from lab.systems.system_files.mode_plans import named_mode, roles_in
 from lab.systems.system_files.promise_checks import promise_mistakes
 from lab.systems.system_files.shipped_classes import system_in_mode
+from lab.systems.system_files.source_files import BYTES_MAX as BYTES_MAX
+from lab.systems.system_files.source_files import digest_of as digest_of
+from lab.systems.system_files.source_files import executed_module
+from lab.systems.system_files.source_files import source_of as source_of
 from lab.systems.system_files.weakest_promise import weakest_promise
 from lab.systems.system_files.whole_numbers import with_plain_numbers
 from lab.workload_catalogue.declaration import SHARINGS
@@ -40,7 +42,6 @@ from nemesis.effects import Need
 
 Result = TypeVar("Result")
 SHIPPED: Final = Path(__file__).parents[1]
-BYTES_MAX: Final = 1_000_000
 loaded: Final[dict[tuple[Path, str], "SystemFile"]] = {}
 """The files that this process has executed or read, by their path and digest."""
 
@@ -78,26 +79,6 @@ def system_file_of(plan: Plan) -> "SystemFile":
 
             raise SetupError(missing_text(plan.cluster.system, plan.cluster.version)) from None
         raise
-
-
-def source_of(path: Path) -> bytes:
-    """Return the content of a system file without executing it. Raises PlanError."""
-    try:
-        if path.exists() and not path.is_file():
-            raise PlanError(f"cannot read the system file {path}: it is not a regular file")
-        with path.open("rb") as file:
-            source = file.read(BYTES_MAX + 1)
-    except OSError as error:
-        first = "; `lab new --system FILE` writes a first one" if isinstance(error, FileNotFoundError) else ""
-        raise PlanError(f"cannot read the system file {path}: {error.strerror}{first}") from None
-    if len(source) > BYTES_MAX:
-        raise PlanError(f"{path} is not a system file: it has more than {BYTES_MAX:,} bytes")
-    return source
-
-
-def digest_of(source: bytes) -> str:
-    """Return a short digest of a system file, by which runs with different files are told apart."""
-    return hashlib.sha256(source).hexdigest()[:12]
 
 
 class SystemFile(FileSource):
@@ -144,9 +125,14 @@ class SystemFile(FileSource):
             self.system = self.call_now("in_mode", partial(system_in_mode, self._declaring_system, mode.name))
         self._by_topic_kind: dict[TopicKind, SystemFile] = {}
         self._unusable: set[str] = set()
+        self._loaded_workloads: dict[str, FileWorkload] = {}
         self.is_partitioned = self._attribute("partitioned", False) is True
         methods = {name: arguments for name, arguments in METHODS.items() if self.needs_program or name != "program"}
-        if mistakes := [*self.method_mistakes(self.system, methods, OPTIONAL_METHODS), *self._attribute_mistakes()]:
+        optional: dict[str, tuple[str, ...]] = dict(OPTIONAL_METHODS)
+        if not self.has("client"):  # the checks of a plan refuse a workload that sends messages
+            del methods["client"]
+            optional["create"] = methods.pop("create")
+        if mistakes := [*self.method_mistakes(self.system, methods, optional), *self._attribute_mistakes()]:
             raise PlanError("\n  ".join(mistakes))
         self.election_s: float | None = with_plain_numbers(self._attribute("election_s", None))
         self.start_s = float(self._attribute("start_s", START_S))
@@ -168,16 +154,7 @@ class SystemFile(FileSource):
 
     def new_system(self) -> Any:
         """Execute the file, and return an instance of its class ``System``. Raises PlanError."""
-        module = ModuleType(f"brokerlab_system_{self.digest}")
-        module.__file__ = str(self.path)
-        sys.modules[module.__name__] = module  # dataclasses look their module up
-        try:
-            exec(compile(self.source, str(self.path), "exec", dont_inherit=True), module.__dict__)
-        except KeyboardInterrupt:
-            raise
-        except BaseException as error:
-            raise PlanError(self.error_text(error)) from error
-        kind: Any = getattr(module, "System", None)
+        kind: Any = getattr(executed_module(self), "System", None)
         if not callable(kind):
             raise PlanError(f"{self.path}: it defines no class System (docs/your-system.md)")
         return self.call_now("System", kind)
@@ -185,6 +162,50 @@ class SystemFile(FileSource):
     def has(self, method: str, instance: object = None) -> bool:
         """Return whether the system, or this client of it, has an optional method."""
         return method not in self._unusable and callable(self._attribute(method, None, instance))
+
+    @property
+    def workloads(self) -> Mapping[str, Any]:
+        """The classes of the system's own workloads by name. An older file may use the attribute for something else."""
+        definitions = self._attribute("workloads", {})
+        if not isinstance(definitions, Mapping):
+            return {}
+        return {str(name): one for name, one in definitions.items() if callable(one) or hasattr(one, "operations")}
+
+    def workload(self, plan: Plan) -> FileWorkload | None:
+        """Return the plan's workload without messages; None if it has none, or an unknown one. Raises PlanError."""
+        if plan.load.sends_messages:
+            return None
+        if plan.load.names_file:
+            return workload_in_file(plan)
+        name = plan.load.workload
+        if name not in self._loaded_workloads and name in self.workloads:
+            self._loaded_workloads[name] = FileWorkload(self, self.workloads[name])
+        return self._loaded_workloads.get(name)
+
+    def workload_settings(self, plan: Plan) -> Settings:
+        """Return the `settings` together with those that only the plan's workload has. Raises PlanError."""
+        settings = self.settings(plan)
+        if (workload := self.workload(plan)) is None:
+            return settings
+        resolved = self.resolved(plan)
+        for key in workload.settings:
+            if (value := resolved.value(key)) is not None:
+                settings[key] = value.text
+        workload.file.note_secrets(self._secrets | secrets_in(settings))
+        return settings
+
+    def _workload_defaults(self, plan: Plan) -> Mapping[str, str]:
+        workload = self.workload(plan)
+        return {} if workload is None else workload.settings
+
+    def _resolved_for_system(self, plan: Plan) -> Resolved:
+        """Return `resolved` without the settings that only the workload has, which a server would refuse."""
+        resolved = self.resolved(plan)
+        defaults = self._attribute("settings", {})
+        hidden = {key for key in self._workload_defaults(plan) if key not in defaults and key not in self.declared}
+        if not hidden:
+            return resolved
+        return Resolved(self.declared, [one for one in resolved.assignments if one.key not in hidden], resolved.context)
 
     def version_name(self, node: str, version: str) -> str:
         """Return how results name a version with which a node runs."""
@@ -202,9 +223,12 @@ class SystemFile(FileSource):
         }
 
     def resolved(self, plan: Plan, origins: Origins | None = None) -> Resolved:
-        """Return the values in force: the file's own settings, overruled by those of the plan."""
+        """Return the values in force: the file's own settings, overruled by those of the workload and the plan."""
         roles = self.role_counts(plan)
-        assignments = [*self.own_assignments(), *assignments_in(setting_tables(plan), origins, roles)]
+        of_workload = self._workload_defaults(plan)
+        assignments = [one for one in self.own_assignments() if one.key not in of_workload or one.is_given]
+        assignments += [Assignment(key, text, Origin(Layer.LAB)) for key, text in of_workload.items()]
+        assignments += assignments_in(setting_tables(plan), origins, roles)
         return Resolved(self.declared, assignments, context_of(plan, self.server_version(plan), roles, self.modes))
 
     def own_assignments(self) -> list[Assignment]:
@@ -220,7 +244,8 @@ class SystemFile(FileSource):
         """Return the `resolved` settings as the file's methods get them, for the nodes of a role or else of the first.
         Raises PlanError for an unknown one, since a misspelled setting would test another configuration than the user
         believes."""
-        defaults, resolved = self._attribute("settings", {}), self.resolved(plan)
+        defaults = {**self._attribute("settings", {}), **self._workload_defaults(plan)}
+        resolved = self._resolved_for_system(plan)
         given = [one.key for one in resolved.assignments if one.origin.layer >= Layer.PLAN]
         for key in given:
             if key not in defaults and key not in self.declared and not self.takes_other_settings:
@@ -231,7 +256,7 @@ class SystemFile(FileSource):
         keys = (*defaults, *self.declared.fixed_values(), *chosen_by_lab, *given)
         values = {key: resolved.value(key, role) for key in keys}
         settings = Settings.of({key: value.text for key, value in values.items() if value is not None}, resolved)
-        self._secrets = self._secrets | secrets_in(settings)
+        self.note_secrets(secrets_in(settings))
         settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)
         settings.partitions, settings.given = plan.load.queues, frozenset(settings.keys() & given)
         settings.topic, settings.group = plan.load.topic, plan.load.group if plan.load.consumes else ""
@@ -281,20 +306,17 @@ class SystemFile(FileSource):
         for name, arguments in {**required, **optional}.items():
             if self.is_partitioned and name in PARTITION_METHODS:
                 arguments = (*arguments, "partition")
-            method, header = self._attribute(name, None, instance), f"{name}({', '.join(('self', *arguments))})"
+            method = self._attribute(name, None, instance)
+            header = method_header(name, arguments)
             if not callable(method):
                 if name in required:
                     mistakes.append(f"{self.name}: class {type(instance).__name__} lacks the method {header}")
                 continue
-            try:
-                inspect.signature(method).bind(*arguments)
-            except TypeError:
+            if not takes(method, arguments):
                 if name in LATER_NAMES:
                     self._unusable.add(name)
                     continue
                 mistakes.append(f"{self.place(method)}: {name}() takes other arguments than {header}")
-            except ValueError:  # a compiled method does not tell its arguments
-                continue
             if name in ("promise", "program") and inspect.iscoroutinefunction(method):
                 mistakes.append(f"{self.place(method)}: {name}() talks to no node and cannot be async")
         return mistakes

@@ -57,6 +57,8 @@ class FileTopicChanges:
 def refused_changes(file: SystemFile, plan: Plan) -> dict[str, str]:
     """Return the changes of a topic that cannot work with this plan and this broker adapter (`file`), such as
     "alter:replicas", each with the reason. Raises PlanError."""
+    if not plan.load.sends_messages:
+        return refused_steps(dict.fromkeys(TopicChange, "the workload sends no messages"))
     if missing := [method for method in METHODS if not file.has(method)]:
         reason = f"{file.name} has no method {missing[0]}()"
         if plan.cluster.names_compose_file:

@@ -1,0 +1,48 @@
+"""Tells whether a restarted cluster still returns data of the run, for `lab.run.store_evidence`."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import Final
+
+from lab.run.testcluster import TestCluster
+from lab.systems.interface.contract import Calls, StoredMessage, TopicIncompleteError, TopicUnreadError
+from lab.workloads.api import Operation
+from lab.workloads.recorded_calls import final_results
+
+Probe = Callable[[], Awaitable[bool]]
+"""Returns whether the cluster has data of the run. Raises TopicUnreadError if it does not tell."""
+READS_MAX: Final = 3
+
+
+async def has_message(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> bool:
+    """The probe for a message whose body has one of these beginnings, even if others were removed from the topic."""
+    read_topic = cluster.system.abilities.read_topic
+    assert read_topic is not None
+    messages: Sequence[StoredMessage]
+    try:
+        messages = await read_topic(cluster.roles.topic)
+    except TopicIncompleteError as failure:
+        if not failure.found:
+            raise
+        messages = failure.found
+    return any(message.body.startswith(beginnings) for message in messages)
+
+
+def results_probe(cluster: TestCluster, calls: Calls) -> Probe | None:
+    """Return a probe that repeats some final reads of a workload without messages; None if none has returned data."""
+    journals = [cluster.folder.journal(host) for host in cluster.topology.clients]
+    reads = [read for read, result in final_results(journals) if result]
+    return partial(_has_result, cluster, calls, reads[:READS_MAX]) if reads else None
+
+
+async def _has_result(cluster: TestCluster, calls: Calls, reads: Sequence[Operation]) -> bool:
+    is_answered = False
+    for node in cluster.members(cluster.topology.groups[0]):
+        for read in reads:
+            outcome = await calls.call(node, read)
+            if outcome.ok and outcome.value and outcome.value != read.value:  # the model kv answers [key, None]
+                return True
+            is_answered |= outcome.ok
+    if not is_answered:
+        raise TopicUnreadError("no node answers a read")
+    return False

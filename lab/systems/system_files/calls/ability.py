@@ -1,0 +1,55 @@
+"""Presents a workload without messages to the run."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
+
+from lab.plans.plan import Plan
+from lab.systems.system_files.api import Node
+from lab.systems.system_files.calls.clients import CallClients
+from lab.systems.system_files.calls.connection import NodeConnection
+from lab.systems.system_files.calls.workload import FileWorkload
+from lab.systems.system_files.system_file import SystemFile
+from lab.workloads.api import Operation, Outcome
+from lab.workloads.clients import ClientsFactory
+
+
+class FileCalls:
+    """Implements `contract.Calls`. ``brokers`` returns them with the spares, and ``enter`` moves a thread into the
+    network of a client host."""
+
+    def __init__(
+        self,
+        workload: FileWorkload,
+        file: SystemFile,
+        plan: Plan,
+        brokers: Callable[[], Sequence[Node]],
+        enter: Callable[[], None],
+    ) -> None:
+        self.workload = workload
+        self.settings = file.workload_settings(plan)
+        self.traits = workload.traits(self.settings)
+        self._timeout_s = plan.load.operation_timeout.s
+        self._brokers = brokers
+        self._enter = enter
+
+    def clients(self) -> ClientsFactory:
+        """Return what makes the clients of each host."""
+        return ClientsFactory(partial(CallClients, workload=self.workload, nodes=self._nodes()))
+
+    def connection(self, name: str) -> NodeConnection:
+        """Return a new client of a broker on a client host. The caller has to close it."""
+        node = next(node for node in self._nodes() if node.name == name)
+        return NodeConnection(self.workload, node, self._enter)
+
+    async def call(self, node: str, operation: Operation) -> Outcome:
+        """See `Calls`."""
+        connection = self.connection(node)
+        try:
+            reply = await connection.invoke(operation, self._timeout_s)
+        finally:
+            await connection.close()
+        return Outcome(reply.is_ok, reply.result)
+
+    def _nodes(self) -> list[Node]:
+        return [replace(node, settings=self.settings) for node in self._brokers()]

@@ -1,0 +1,139 @@
+"""The clients of one host in a workload without messages: their load, and the final reads."""
+
+import asyncio
+import itertools
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from lab.errors import LabBugError
+from lab.generator.operations import Op, send_schedule
+from lab.generator.threads import Kind, Thread
+from lab.recording.randomness import random_stream
+from lab.systems.system_files.api import Node
+from lab.systems.system_files.calls.operations import LogicalProcess, Operations
+from lab.systems.system_files.calls.process import CallProcess
+from lab.systems.system_files.calls.workload import FileWorkload
+from lab.systems.system_files.present_brokers import present_brokers
+from lab.workloads.api import Outcome, Pause
+from lab.workloads.client_process import ClientProcess
+from lab.workloads.clients import Clients, Clocks, Host, Work
+from lab.workloads.draining import RETRY_PAUSE_S
+from lab.workloads.pacing import due_operations
+from lab.workloads.recorded_calls import FinalReads, Unread
+
+MEMBERS_NS: Final = 1_000_000_000
+"""How often a client looks whether brokers were added or removed."""
+
+
+@dataclass(slots=True)
+class _Pauses:
+    """Leaves out the turns of a client that waits, so that they do not count as missed."""
+
+    until_ns: int = 0
+    turns: int = 0  # left out since the client's last operation
+
+    def remaining(self, schedule: Iterable[Op]) -> Iterator[Op]:
+        for turn in schedule:
+            if turn.at_ns < self.until_ns:
+                self.turns += 1
+            else:
+                yield turn
+
+
+class CallClients(Clients):
+    """Gives the threads to the brokers in turn. If the workload has reads, every second client of a broker only reads:
+    a client that writes to an isolated node spends its time waiting, and would miss that node's stale answers."""
+
+    def __init__(self, host: Host, workload: FileWorkload, nodes: Sequence[Node]) -> None:
+        super().__init__(host)
+        self._workload = workload
+        self._nodes = nodes
+        served: set[str] = set()
+        self._processes = {thread: CallProcess(self.context, thread, workload, served) for thread in self.threads}
+
+    def process(self, thread: Thread) -> ClientProcess:
+        """See `Clients`."""
+        raise LabBugError("a workload without messages has no thread that sends or reads them")
+
+    async def close(self) -> None:
+        """See `Clients`."""
+        for process in self._processes.values():
+            process.drop_client()
+
+    def load(self, clocks: Clocks) -> list[Work]:
+        """See `Clients`."""
+        return [self._call_loop(thread, clocks) for thread in self.threads if thread.kind is Kind.CALL]
+
+    async def read_keys(self, reads: FinalReads) -> Unread:
+        """See `Clients`. Each broker is asked for every key, and one answer is enough."""
+        for thread, process in self._processes.items():
+            if thread.kind is Kind.FINAL_READ:
+                nodes = [node for node in present_brokers(self._nodes) if node.name not in reads.excluded]
+                return await _read_all(process, nodes, reads)
+        return Unread()
+
+    async def _call_loop(self, thread: Thread, clocks: Clocks) -> None:
+        context = self.context
+        process = self._processes[thread]
+        # A restarted worker begins above the numbers of the killed one, which took less than one in a microsecond.
+        first_number = clocks.load.joined_ns // 1000 * context.threads + thread.number + 1
+        numbers = itertools.count(first_number, context.threads)
+        pauses = _Pauses()
+        schedule = pauses.remaining(send_schedule(context.plan, context.seed, thread, self._overtime_ns))
+        operations: Operations | None = None
+        next_look_ns = 0
+        async for turn in due_operations(clocks.load, schedule, context.tally):
+            if turn.at_ns >= next_look_ns:
+                node = present_brokers(self._nodes, thread.number)[0]
+                next_look_ns = turn.at_ns + MEMBERS_NS
+            if operations is None:
+                operations = self._operations(process, clocks, numbers)
+            step = operations.next_step()
+            if step is None:
+                return
+            if isinstance(step, Pause):
+                pauses.until_ns = clocks.load.now() + int(step.seconds * 1e9)
+                pauses.turns += 1
+                continue
+            reply = await process.call(node, step, intended=clocks.zero_ns + turn.at_ns, paused=pauses.turns or None)
+            pauses.turns = 0
+            operations.outcome = Outcome(reply.is_ok, reply.result)
+            if reply.completion.unknown:
+                operations = None
+
+    def _operations(self, process: CallProcess, clocks: Clocks, numbers: Iterator[int]) -> Operations:
+        """Start the workload's generator for a new process."""
+        rank_at_node = process.thread // len(present_brokers(self._nodes))
+        logical_process = LogicalProcess(
+            number=process.number,
+            random=random_stream(self.context.seed, "call", process.number),
+            only_reads=bool(self._workload.reads) and rank_at_node % 2 == 1,
+            settings=self._nodes[0].settings,
+            run=self.context.run,
+            clock=clocks.load,
+            unused_numbers=numbers,
+        )
+        return Operations(self._workload, logical_process)
+
+
+async def _read_all(process: CallProcess, nodes: Sequence[Node], reads: FinalReads) -> Unread:
+    """Make the reads through each node, and repeat those that no node has answered until the deadline."""
+    unread = set(range(len(reads.operations)))
+    error = ""
+    while unread and nodes:
+        wanted = sorted(unread)
+        for node in nodes:
+            for index in wanted:
+                if process.context.journal.monotonic() >= reads.deadline_ns:
+                    return Unread(len(unread), error)
+                reply = await process.call(node, reads.operations[index], round_number=reads.round)
+                if reply.is_ok:
+                    unread.discard(index)
+                    continue
+                error = reply.completion.extras["error"]["text"]
+                if not reply.is_served and not reply.completion.is_refusal:
+                    break  # a silent node must not use up the time of the others
+        if unread:
+            await asyncio.sleep(RETRY_PAUSE_S)
+    return Unread(len(unread), error)

@@ -1,0 +1,103 @@
+"""One client of a workload without messages, with time limits for its calls."""
+
+import contextlib
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final
+
+from lab.recording.event import fault_text
+from lab.systems.system_files.api import Node
+from lab.systems.system_files.call_thread import CallThread
+from lab.systems.system_files.calls.values import json_copy
+from lab.systems.system_files.calls.workload import FileWorkload
+from lab.systems.system_files.connection import CLOSE_S, SEND_GRACE_S
+from lab.systems.system_files.error_kinds import is_answer
+from lab.systems.system_files.failure_texts import CallFailedError
+from lab.workloads.api import NotApplied, Operation, Rejected
+from lab.workloads.outcomes import Completion
+from lab.workloads.recorded_calls import REJECTED
+
+CONNECT_S: Final = 5.0
+CLIENT_METHODS: Final = {"invoke": ("operation", "timeout_s"), "close": ()}
+
+
+@dataclass(frozen=True, slots=True)
+class Reply:
+    """How one operation ended."""
+
+    completion: Completion
+    result: Any = None
+    is_served: bool = False  # the server has carried it out or rejected it
+    failure: CallFailedError | None = None
+    breaks_contract: bool = False  # no fault of the cluster can explain the failure
+
+    @property
+    def is_ok(self) -> bool:
+        """Whether the operation has succeeded."""
+        return self.completion.kind == "ok"
+
+
+class NodeConnection:
+    """A client of one node, in a thread of its own. Close it after a reply that is not served."""
+
+    def __init__(self, workload: FileWorkload, node: Node, enter: Callable[[], None] = lambda: None) -> None:
+        self.node = node
+        self._workload = workload
+        self._file = workload.file
+        self._thread = CallThread(enter)
+        self._client: Any = None
+
+    async def invoke(self, operation: Operation, timeout_s: float) -> Reply:
+        """Carry out one operation; the first call makes the client."""
+        try:
+            await self._open()
+        except CallFailedError as failure:
+            return _failed("fail", "NOT_SENT", failure)
+        method = self._client.invoke
+        uncertain = "fail" if operation.name in self._workload.reads else "info"
+        try:
+            result = await self._thread.call(partial(method, operation, timeout_s), timeout_s + SEND_GRACE_S)
+        except Rejected as rejection:
+            details = fault_text(REJECTED, "request", self._file.masked(str(rejection)))
+            return Reply(Completion("fail", {"error": details}), is_served=True)
+        except NotApplied as error:
+            refusal = self._file.failure(error, method)
+            refusal.is_refusal = is_answer(error.__cause__ or error)
+            return _failed("fail", "NOT_APPLIED", refusal)
+        except Exception as error:
+            unexpected = self._file.failure(error, method)
+            return _failed(uncertain, unexpected.code, unexpected)
+        try:
+            return Reply(Completion("ok"), json_copy(result), is_served=True)
+        except ValueError as expected:
+            wrong = self._file.wrong_result(method, result, str(expected))
+            return _failed(uncertain, wrong.code, wrong, breaks_contract=True)
+
+    async def close(self) -> None:
+        """Close the client, whatever it raises, and end its thread."""
+        try:
+            if self._client is not None:
+                with contextlib.suppress(Exception):
+                    await self._thread.call(self._client.close, CLOSE_S)
+        finally:
+            self._thread.close()
+
+    async def _open(self) -> None:
+        if self._client is not None:
+            return
+        method = self._workload.instance.client
+        try:
+            client = await self._thread.call(partial(method, self.node), CONNECT_S)
+        except Exception as error:
+            raise self._file.failure(error, method) from None
+        if client is None:
+            raise self._file.wrong_result(method, client, "an object with invoke() and close()")
+        if mistakes := self._file.signature_mistakes(client, CLIENT_METHODS):
+            raise CallFailedError("; ".join(mistakes), is_mistake=True)
+        self._client = client
+
+
+def _failed(kind: str, code: str, failure: CallFailedError, *, breaks_contract: bool = False) -> Reply:
+    completion = Completion(kind, {"error": fault_text(code, "request", str(failure))}, failure.is_refusal)
+    return Reply(completion, failure=failure, breaks_contract=breaks_contract)

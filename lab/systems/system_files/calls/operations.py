@@ -1,0 +1,120 @@
+"""Takes the operations of one logical client from a workload's generator, and checks them."""
+
+import inspect
+import math
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from random import Random
+from typing import Any, Final
+
+from lab.errors import SetupError
+from lab.systems.system_files.calls.values import json_copy
+from lab.systems.system_files.calls.workload import FileWorkload
+from lab.systems.system_files.failure_texts import short
+from lab.workloads.api import Operation, Outcome, Pause
+from lab.workloads.load_clock import LoadClock
+from lab.workloads.recorded_calls import key_suffix
+
+KEY_S: Final = 3
+NAME_MAX: Final = 200
+SKIPS_MAX: Final = 100
+"""A client that only reads gives up its turn after so many other operations in a row."""
+
+
+@dataclass(slots=True, kw_only=True)
+class LogicalProcess:
+    """Implements `lab.workloads.api.Process`."""
+
+    number: int
+    random: Random
+    only_reads: bool
+    settings: Mapping[str, str]
+    run: str
+    clock: LoadClock
+    unused_numbers: Iterator[int]
+
+    @property
+    def elapsed_s(self) -> float:
+        """See `Process`."""
+        return max(0, self.clock.now()) / 1e9
+
+    @property
+    def key(self) -> str:
+        """See `Process`."""
+        return f"k{int(self.elapsed_s // KEY_S)}{key_suffix(self.run)}"
+
+    def fresh(self) -> int:
+        """See `Process`."""
+        return next(self.unused_numbers)
+
+
+class Operations:
+    """One call of a workload's operations(). Raises SetupError with the line of a mistake in it.
+
+    Set ``outcome`` after each operation; the generator gets it when it is resumed.
+    """
+
+    def __init__(self, workload: FileWorkload, process: LogicalProcess) -> None:
+        self._workload = workload
+        self._only_reads = process.only_reads
+        self.outcome: Outcome | None = None
+        method = workload.instance.operations
+        try:
+            self._generator: Any = method(process)
+        except (Exception, SystemExit) as error:
+            raise SetupError(str(workload.file.failure(error, method))) from None
+        if not inspect.isgenerator(self._generator):
+            raise SetupError(str(workload.file.wrong_result(method, self._generator, "a generator")))
+
+    def next_step(self) -> Operation | Pause | None:
+        """Return what the client does in its turn; None if the generator has ended."""
+        for _ in range(SKIPS_MAX):
+            step = self._resume()
+            self.outcome = Outcome(ok=isinstance(step, Pause))
+            if not isinstance(step, Operation) or not self._only_reads or step.name in self._workload.reads:
+                return step
+        return Pause(0)
+
+    def _resume(self) -> Operation | Pause | None:
+        try:
+            step: Operation | Pause = self._generator.send(self.outcome)
+        except StopIteration:
+            return None
+        except (Exception, SystemExit) as error:
+            raise SetupError(str(self._workload.file.failure(error, self._workload.instance.operations))) from None
+        if expected := _expected_instead(step):
+            raise SetupError(f"{self._place()}: operations() yielded {short(step)}; {expected} is expected")
+        return step
+
+    def _place(self) -> str:
+        """Return the file's name, with the line of the last yield."""
+        file = self._workload.file
+        place = file.name
+        generator = self._generator
+        while inspect.isgenerator(generator) and generator.gi_frame is not None:
+            if generator.gi_code.co_filename == str(file.path):
+                place = f"{file.name}:{generator.gi_frame.f_lineno}"
+            generator = generator.gi_yieldfrom
+        return place
+
+
+def _expected_instead(step: object) -> str:
+    """Return what a generator should have yielded in place of this; empty if it is correct."""
+    if isinstance(step, Pause):
+        is_time = isinstance(step.seconds, int | float) and 0 <= step.seconds < math.inf
+        return "" if is_time else "a number of seconds from 0 on"
+    if not isinstance(step, Operation):
+        return "an Operation or a Pause"
+    if not _is_name(step.name):
+        return f"a name of 1 to {NAME_MAX} printable characters"
+    if step.key is not None and type(step.key) is not int and not _is_name(step.key):
+        return f"a key that is a whole number or has 1 to {NAME_MAX} printable characters"
+    try:
+        json_copy(step.value)
+    except ValueError as error:
+        return str(error)
+    return ""
+
+
+def _is_name(text: object) -> bool:
+    return isinstance(text, str) and 0 < len(text) <= NAME_MAX and text.isprintable()

@@ -1,0 +1,45 @@
+"""Checks and completes the workload of a plan with what only its executed files know."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from lab.plans.mistakes import Mistake
+from lab.plans.plan import Plan
+from lab.plans.synonyms import nearest
+from lab.plans.workload_needs import WORKLOAD
+from lab.systems.system_files.system_file import SystemFile
+from lab.workload_catalogue.lookup import WORKLOADS
+
+
+def with_default_workload(plan: Plan, file: SystemFile) -> Plan:
+    """Return the plan with the only workload of a system file that cannot send messages, in place of the usual one."""
+    if file.has("client") or not plan.load.declared.is_plain or len(file.workloads) != 1:
+        return plan
+    (name,) = file.workloads
+    return replace(plan, load=replace(plan.load, workload=name))
+
+
+def workload_mistakes(plan: Plan, file: SystemFile) -> Iterator[Mistake]:
+    """Yield a mistake if the system lacks the plan's workload, or the plan has too few clients for it. Raises PlanError
+    for a mistake in the workload itself."""
+    name = plan.load.workload
+    if plan.load.sends_messages:
+        if name in file.workloads:
+            place = file.attribute_place("workloads")
+            yield Mistake(f"{place}: {name!r} is the name of a built-in workload; choose another one", WORKLOAD)
+        elif not file.has("client"):
+            choices = " or ".join([*file.workloads, "FILE.py"])
+            lack = f"{file.name}: class System lacks the method client(self, nodes)"
+            yield Mistake(f"{lack}, which workload {name} needs; or use --workload {choices}", WORKLOAD)
+        return
+    workload = file.workload(plan)
+    if workload is None:
+        known = [*file.workloads, *(WORKLOADS if file.has("client") else ["FILE.py"])]
+        yield Mistake(f"load.workload: {file.name} has no workload {name!r}{nearest(name, known)}", WORKLOAD)
+        return
+    needed = plan.cluster.replicas * (2 if workload.reads else 1)
+    if plan.load.clients < needed:
+        each = "a client that writes and one that only reads" if workload.reads else "a client"
+        text = f"load.clients = {plan.load.clients}: each node needs {each}, so write {needed} or more"
+        yield Mistake(text, ("load", "clients"))

@@ -1,0 +1,90 @@
+"""Records and counts the operations of one client thread of a workload without messages."""
+
+import asyncio
+
+from lab.errors import SetupError
+from lab.generator.threads import Thread
+from lab.recording.event import fault_text
+from lab.systems.system_files.api import Node
+from lab.systems.system_files.calls.connection import NodeConnection, Reply
+from lab.systems.system_files.calls.values import json_copy
+from lab.systems.system_files.calls.workload import FileWorkload
+from lab.workloads.api import Operation
+from lab.workloads.client_process import RecordedProcess, WorkerContext
+from lab.workloads.outcomes import Completion
+from lab.workloads.recorded_calls import CALL
+
+
+class CallProcess(RecordedProcess):
+    """A process of the history with the client of a workload.
+
+    ``served`` has the names of the operations that have worked in this worker. An exception in one of these may follow
+    from a fault, and is not taken for a mistake in the file.
+    """
+
+    def __init__(self, context: WorkerContext, thread: Thread, workload: FileWorkload, served: set[str]) -> None:
+        super().__init__(context, thread.number)
+        self._queues = [str(queue) for queue in thread.queues]
+        self._workload = workload
+        self._served = served
+        self._connection: NodeConnection | None = None
+
+    async def call(
+        self, node: Node, operation: Operation, *, round_number: int | None = None, **schedule: int | None
+    ) -> Reply:
+        """Carry out an operation through a node, and record it. ``schedule`` has further fields for its invocation.
+        Raises SetupError after a mistake in the workload, which ends the run."""
+        if self._connection is None or self._connection.node is not node:
+            self.drop_client()
+            self._connection = NodeConnection(self._workload, node)
+        fields: dict[str, object] = {"node": node.name, "round": round_number}
+        if operation.key is not None:
+            fields["key"] = str(operation.key)
+        if isinstance(operation.key, int):
+            fields["key_is_number"] = True
+        value = [operation.name, json_copy(operation.value)]
+        self.invoke(CALL, value, **fields, **schedule)
+        try:
+            reply = await self._connection.invoke(operation, self.context.plan.load.operation_timeout.s)
+        except asyncio.CancelledError:
+            error = fault_text("CANCELLED", "lab", "the run was stopped")
+            self.complete(CALL, value, Completion("info", {"error": error}), **fields)
+            raise
+        is_read = operation.name in self._workload.reads
+        if reply.is_ok and (is_read or reply.result is not None):
+            value = [operation.name, reply.result]
+        self.complete(CALL, value, reply.completion, **fields)
+        self._count(reply, is_read=is_read)
+        if reply.failure is None:
+            self._served.add(operation.name)
+            return reply
+        self.drop_client()
+        if reply.breaks_contract or (reply.failure.is_mistake and operation.name not in self._served):
+            raise SetupError(str(reply.failure))
+        return reply
+
+    def drop_client(self) -> None:
+        """See `RecordedProcess`."""
+        if self._connection is not None:
+            self.context.close_in_background(self._connection.close())
+        self._connection = None
+
+    def _count(self, reply: Reply, *, is_read: bool) -> None:
+        """Add a reply to the worker's counts. Only a successful change shows that the cluster serves."""
+        tally = self.context.tally
+        if reply.completion.is_refusal:
+            tally.refusals = tally.refusals.including(reply.completion)
+        if reply.completion.unknown:
+            tally.info += 1
+        elif not reply.is_served:
+            tally.fail += 1
+        elif not reply.is_ok:
+            tally.rejected += 1
+        elif is_read:
+            tally.polled += 1
+        else:
+            tally.ok += 1
+            for queue in self._queues:
+                tally.acknowledged[queue] = tally.acknowledged.get(queue, 0) + 1
+            if tally.first_ack_ns is None:
+                tally.first_ack_ns = self.context.journal.now()

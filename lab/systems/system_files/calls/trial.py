@@ -1,0 +1,68 @@
+"""Tries the operations of a workload without messages for `lab try-system`. No model judges their results."""
+
+import itertools
+import time
+from collections.abc import Sequence
+from random import Random
+from typing import Final
+
+from lab.systems.system_files.calls.ability import FileCalls
+from lab.systems.system_files.calls.operations import LogicalProcess, Operations
+from lab.systems.system_files.failure_texts import CallFailedError
+from lab.workloads.api import Operation, Outcome
+from lab.workloads.load_clock import LoadClock
+
+TURNS: Final = 20
+TIMEOUT_S: Final = 5.0
+
+
+class OperationsTrial:
+    """Runs one client at a time. Its keys end with ``run``."""
+
+    def __init__(self, calls: FileCalls, run: str) -> None:
+        self._calls = calls
+        self._run = run
+        self._clock = LoadClock(time.monotonic_ns())
+        self._numbers = itertools.count(1)
+
+    async def expect_change(self, nodes: Sequence[str]) -> None:
+        """Call some operations through each node. Raises CallFailedError unless one that is no read succeeds, and
+        SetupError for a mistake in the generator."""
+        changes = 0
+        last_failure = CallFailedError("no operation but reads has succeeded", is_mistake=False)
+        for node in nodes:
+            try:
+                changes += await self._count_changes(node)
+            except CallFailedError as failure:
+                if failure.is_mistake:
+                    raise
+                last_failure = failure
+        if not changes:
+            raise last_failure
+
+    async def _count_changes(self, node: str) -> int:
+        workload = self._calls.workload
+        number = next(self._numbers)
+        process = LogicalProcess(
+            number=number,
+            random=Random(number),
+            only_reads=False,
+            settings=self._calls.settings,
+            run=self._run,
+            clock=self._clock,
+            unused_numbers=self._numbers,
+        )
+        operations = Operations(workload, process)
+        connection = self._calls.connection(node)
+        changes = 0
+        try:
+            for _ in range(TURNS):
+                if isinstance(step := operations.next_step(), Operation):
+                    reply = await connection.invoke(step, TIMEOUT_S)
+                    if reply.failure is not None:
+                        raise reply.failure
+                    operations.outcome = Outcome(reply.is_ok, reply.result)
+                    changes += reply.is_ok and step.name not in workload.reads
+        finally:
+            await connection.close()
+        return changes

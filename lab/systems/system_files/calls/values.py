@@ -1,0 +1,22 @@
+"""Checks that the arguments and results of a workload's operations fit into a history."""
+
+import json
+from typing import Any, Final
+
+import msgspec
+
+BYTES_MAX: Final = 1_000_000
+
+
+def json_copy(value: object) -> Any:
+    """Return a value as a reader of the history will get it. Raises ValueError with what is expected instead.
+
+    The standard library encodes it, because msgspec would turn bytes, dates and NaN into other values.
+    """
+    try:
+        text = json.dumps(value, allow_nan=False, separators=(",", ":"))
+        if len(text) <= BYTES_MAX:
+            return msgspec.json.decode(text)
+    except (TypeError, ValueError, RecursionError, msgspec.DecodeError):
+        raise ValueError("a JSON value (None, a boolean, number or string, or a list or dict of those)") from None
+    raise ValueError(f"a value of at most {BYTES_MAX:,} bytes")

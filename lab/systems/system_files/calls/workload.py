@@ -1,0 +1,117 @@
+"""Loads a workload without messages, and checks its members."""
+
+import inspect
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from checkers.workload_traits import ModelTraits
+from lab.errors import PlanError
+from lab.plans.plan import WORKLOAD_DIGEST_KEY, Plan
+from lab.plans.synonyms import nearest
+from lab.plans.topology import property_text
+from lab.systems.system_files.failure_texts import FileSource, short
+from lab.systems.system_files.source_files import digest_of, executed_module, source_of
+
+METHODS: Final = {"operations": ("process",), "client": ("node",)}
+OPTIONAL_METHODS: Final = {"create": ("node", "topic"), "disclaimer": ("settings",)}
+MODEL_METHODS: Final = {"init": (), "step": ("state", "op")}
+_loaded: Final[dict[tuple[Path, str], "FileWorkload"]] = {}
+"""The workload files that this process has executed, by their path and digest."""
+
+
+class FileWorkload:
+    """A checked workload: ``instance`` is the user's object, and ``file`` words its mistakes.
+
+    The constructor takes the workload's class or an instance of it, and raises PlanError.
+    """
+
+    def __init__(self, file: FileSource, definition: Any) -> None:
+        self.file = file
+        self.digest = digest_of(file.source)
+        self.instance: Any = file.call_now("__init__", definition) if callable(definition) else definition
+        model = self._member("model", None)
+        self.model: Any = file.call_now("model", model) if isinstance(model, type) else model
+        if mistakes := [*self._method_mistakes(), *self._model_mistakes(), *self._attribute_mistakes()]:
+            raise PlanError("\n  ".join(mistakes))
+        self.reads: tuple[str, ...] = tuple(sorted(self._member("reads", ())))
+        self.topic: str = self._member("topic", "")
+        self.settings = {key: property_text(value) for key, value in self._member("settings", {}).items()}
+
+    @property
+    def own_model(self) -> Any:
+        """The user's model; None if the workload names a built-in one."""
+        return None if isinstance(self.model, str) else self.model
+
+    def has(self, method: str) -> bool:
+        """Return whether the workload has an optional method."""
+        return callable(self._member(method, None))
+
+    def traits(self, settings: Mapping[str, str]) -> ModelTraits:
+        """Return what the checks must know about a run with these settings. Raises PlanError."""
+        disclaimer = ""
+        if self.has("disclaimer"):
+            disclaimer = self.file.call_now("disclaimer", lambda: self.instance.disclaimer(settings)) or ""
+        if not isinstance(disclaimer, str):
+            raise PlanError(str(self.file.wrong_result(self.instance.disclaimer, disclaimer, "a string")))
+        is_own = self.own_model is not None
+        name = type(self.model).__name__ if is_own else self.model
+        return ModelTraits(name=name, is_own=is_own, reads=self.reads, disclaimer=disclaimer)
+
+    def _member(self, name: str, default: Any) -> Any:
+        return self.file.call_now(name, lambda: getattr(self.instance, name, default))
+
+    def _place(self, attribute: str) -> str:
+        return self.file.attribute_place(attribute, type(self.instance).__name__)
+
+    def _method_mistakes(self) -> Iterator[str]:
+        present = {name: arguments for name, arguments in OPTIONAL_METHODS.items() if self.has(name)}
+        yield from self.file.signature_mistakes(self.instance, {**METHODS, **present})
+        operations = self._member("operations", None)
+        if inspect.iscoroutinefunction(operations) or inspect.isasyncgenfunction(operations):
+            yield f"{self.file.place(operations)}: operations() talks to no node and cannot be async"
+
+    def _model_mistakes(self) -> Iterator[str]:
+        from checkers.linearizability.models import NAMES  # imported late, since most plans have no model
+
+        if self.model is None:
+            yield f'{self._place("model")}: the workload needs a model, such as model = "cas-register"'
+        elif not isinstance(self.model, str):
+            yield from self.file.signature_mistakes(self.model, MODEL_METHODS)
+        elif self.model not in NAMES:
+            yield f"{self._place('model')}: unknown model {short(self.model)}{nearest(self.model, NAMES)}"
+
+    def _attribute_mistakes(self) -> Iterator[str]:
+        reads = self._member("reads", ())
+        if not isinstance(reads, set | frozenset | list | tuple) or not all(isinstance(name, str) for name in reads):
+            yield f'{self._place("reads")}: reads must be a set of names, such as {{"read"}}'
+        topic = self._member("topic", "")
+        if not isinstance(topic, str) or not re.fullmatch(r"[\w.:-]{0,127}", topic, re.ASCII):
+            yield f"{self._place('topic')}: topic must be a string of letters, digits, '_', '.', ':' and '-'"
+        settings = self._member("settings", {})
+        if not isinstance(settings, Mapping) or not all(_is_setting(*entry) for entry in settings.items()):
+            yield f"{self._place('settings')}: settings must be a dictionary of strings, numbers and booleans"
+
+
+def _is_setting(key: object, value: object) -> bool:
+    return isinstance(key, str) and isinstance(value, str | int | float)
+
+
+def workload_in_file(plan: Plan) -> FileWorkload:
+    """Execute the plan's workload file, once for each content. Raises PlanError.
+
+    A checked plan has the digest of the file, and keeps that content although the file is edited during its run.
+    """
+    path = Path(plan.load.workload).absolute()
+    if (workload := _loaded.get((path, plan.versions.get(WORKLOAD_DIGEST_KEY, "")))) is not None:
+        return workload
+    source = source_of(path, "workload file")
+    key = (path, digest_of(source))
+    if key not in _loaded:
+        file = FileSource(path, source, is_shipped=False)
+        definition = getattr(executed_module(file), "Workload", None)
+        if not callable(definition):
+            raise PlanError(f"{path}: it defines no class Workload")
+        _loaded[key] = FileWorkload(file, definition)
+    return _loaded[key]

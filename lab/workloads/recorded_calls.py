@@ -1,0 +1,91 @@
+"""Finds in the workers' journals what the drain of a workload without messages has to read, and what it has read.
+
+The journals also have the operations of workers that a fault has killed.
+"""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from checkers.workload_traits import ModelTraits
+from lab.workloads.api import Operation
+
+CALL: Final = "call"
+REJECTED: Final = "REJECTED"
+_MODELS_WITH_PAIRS: Final = ("kv", "kv-append")
+"""Their arguments are pairs of a key and a value."""
+
+
+@dataclass(frozen=True, slots=True)
+class FinalReads:
+    """Rule D6 without messages: make these reads through all brokers but the ``excluded``; answer `Unread`."""
+
+    operations: tuple[Operation, ...]
+    round: int
+    deadline_ns: int
+    excluded: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Unread:
+    """How many of the final reads no broker has answered, and the last error."""
+
+    count: int = 0
+    error: str = ""
+
+
+class _Call(msgspec.Struct):
+    type: str
+    value: tuple[str, Any]
+    key: str | None = None
+    key_is_number: bool = False
+    round: int = 0
+
+    def operation(self) -> Operation:
+        return Operation(*self.value, key=int(self.key) if self.key and self.key_is_number else self.key)
+
+
+def key_suffix(run: str) -> str:
+    """Return the end of each `Process.key`, by which the data of a run is found in the nodes' files."""
+    return f"-{run}"
+
+
+def needed_reads(journals: Iterable[Path], model: ModelTraits) -> list[Operation]:
+    """Return each distinct read of the load, and one for each key that it has only changed."""
+    if not model.reads:
+        return []
+    reads: dict[bytes, Operation] = {}
+    keys: dict[str | int | None, None] = {}
+    for call in _calls(journals):
+        if call.type != "invoke":
+            continue
+        operation = call.operation()
+        keys[operation.key] = None
+        if model.name in _MODELS_WITH_PAIRS and isinstance(operation.value, list) and operation.value:
+            operation = Operation(model.reads[0], [operation.value[0], None], key=operation.key)
+        if operation.name in model.reads:
+            reads[msgspec.json.encode(operation)] = operation
+    example = next(iter(reads.values()), Operation(model.reads[0]))
+    read_keys = {read.key for read in reads.values()}
+    return [*reads.values(), *(replace(example, key=key) for key in keys if key not in read_keys)]
+
+
+def final_results(journals: Iterable[Path]) -> list[tuple[Operation, Any]]:
+    """Return each successful read of the drain with its last result. One thread has made them all."""
+    results: dict[bytes, tuple[Operation, Any]] = {}
+    for call in _calls(journals):
+        if call.round and call.type == "invoke":
+            read = call.operation()
+        elif call.round and call.type == "ok":
+            results[msgspec.json.encode(read)] = (read, call.value[1])
+    return list(results.values())
+
+
+def _calls(journals: Iterable[Path]) -> Iterator[_Call]:
+    decode = msgspec.json.Decoder(_Call).decode
+    for path in journals:
+        with path.open("rb") as lines:
+            yield from (decode(line) for line in lines if line.endswith(b"\n"))
