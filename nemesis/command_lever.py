@@ -75,3 +75,7 @@ class TopicWatch(Protocol):
     async def after_removal(self) -> None:
         """Record what the command has left in the topic."""
         ...
+
+    def note_step(self) -> None:
+        """Note that a step has just been injected or healed, so a reading that is under way may be outdated."""
+        ...

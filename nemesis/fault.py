@@ -268,6 +268,8 @@ class FaultRun:
         is_missed = False
         try:
             done = await act()
+            if self.world.topic_watch is not None:
+                self.world.topic_watch.note_step()
             proof = await prove()
         except UnsupportedError as error:
             proof = Proof(Verified.UNSUPPORTED, {"reason": str(error)})

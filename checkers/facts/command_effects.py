@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 
 from checkers.facts.commands import ONSET_NS
-from checkers.facts.extents import extents_by_queue
+from checkers.facts.extents import extents_by_queue, without_overlaps
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
@@ -94,6 +94,6 @@ def _deletions(facts: Facts) -> Iterator[_Change]:
     for recreation in facts.logs.recreations:
         yield _Change(recreation.evidence, facts.history.time_of(recreation.evidence), is_deletion=True)
     for extents in extents_by_queue(facts.history).values():
-        for earlier, later in pairwise(extents):
+        for earlier, later in pairwise(without_overlaps(extents)):
             if earlier.end and later.end == 0:
                 yield _Change(later.index, later.time, is_deletion=True)

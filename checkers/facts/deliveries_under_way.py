@@ -9,6 +9,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.client_absences import EVENT, runs_on, spares_load
+from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.message_order import first_of_later, passed_by_consumers, receipts
 from checkers.history.columns import History, Int, Mask
@@ -65,12 +66,15 @@ def under_way(
 
 def caught_by_fault_of_consumer(history: History, faults: Sequence[Window], queue: Int, rows: Int) -> Mask:
     """Mark the sends in `rows` whose messages a fault of a consumer's host may have caught on their way, and which no
-    fault of the cluster can have taken."""
+    fault of the cluster can have taken. A command, or a step that disturbs no node, counts only for the messages that
+    the group had not gone past, since the others had left the queue."""
+    passed = passed_by_consumers(history, queue, rows, None)
     clients = set(history.meta.clients)
     caught, exposed = np.zeros(len(rows), dtype=bool), np.zeros(len(rows), dtype=bool)
     for fault, mask in zip(faults, under_way(history, faults, queue, rows), strict=True):
         if not set(fault.targets or ["*"]) <= clients:
-            exposed |= mask
+            breaks_connections = not fault.has_only(Effect.RUNS_COMMAND, Effect.ADDS_PARTITIONS, *TOLERATED)
+            exposed |= mask & (breaks_connections | (passed >= fault.inject_begin))
         elif hits_consumer(history, fault):
             caught |= mask
     return caught & ~exposed

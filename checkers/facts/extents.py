@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 import msgspec
@@ -22,16 +23,24 @@ class RecordedExtent(msgspec.Struct, frozen=True, kw_only=True):
     end: int | None = None
     count: int | None = None
     values: list[str] | None = None  # of the load's messages in the queue
+    asleep_since: dict[str, int] = {}  # by step id: since when a command has neither run nor had a socket
     index: int = 0  # of the event; like its time, this is no part of the recorded value
     time: int = 0
 
 
 def extents_by_queue(history: History) -> dict[str, list[RecordedExtent]]:
-    """Return the extents of each queue in the order of time, by the queue's name. Of two readings that overlap, only
-    the first counts, since the other may show an older state."""
+    """Return the extents of each queue in the order of time, by the queue's name. Of two readings that overlap, the
+    second may show the older state."""
     by_queue: dict[str, list[RecordedExtent]] = {}
     for extent in recorded_values(history, EXTENT, RecordedExtent):
-        earlier = by_queue.setdefault(extent.queue, [])
-        if not earlier or earlier[-1].time <= extent.t_asked:
-            earlier.append(extent)
+        by_queue.setdefault(extent.queue, []).append(extent)
     return by_queue
+
+
+def without_overlaps(extents: Iterable[RecordedExtent]) -> list[RecordedExtent]:
+    """Return extents of one queue of which each shows a later state than the one before."""
+    consecutive: list[RecordedExtent] = []
+    for extent in extents:
+        if not consecutive or consecutive[-1].time <= extent.t_asked:
+            consecutive.append(extent)
+    return consecutive

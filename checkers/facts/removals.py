@@ -133,12 +133,13 @@ class QueueRemovals:
 
     def _left_during_command(self, step: Window) -> Mask:
         """Mark the messages that left between two close extents around their command, while a longer fault neither
-        began nor ended. Another command can act at any time while it runs."""
+        began nor ended. Another command can act at any time, unless it is recorded to have been asleep."""
         intact_until = self._sightings.intact_until
         gone_by = self._sightings.gone_by
         is_close = ~self._has_outlasted_command() & (gone_by <= intact_until + ONSET_NS)
-        is_within_step = (step.inject_end <= intact_until) & (gone_by <= step.heal_begin)
-        return is_close & is_within_step & (not step.is_command)
+        if step.is_command:
+            return is_close & self._sightings.left_during_sleep_of(step)
+        return is_close & (step.inject_end <= intact_until) & (gone_by <= step.heal_begin)
 
     def _is_interrupted_by(self, fault: Window) -> Mask:
         """Mark the consumed messages whose command has failed because this fault struck while it ran. Nobody needs them

@@ -31,7 +31,7 @@ from checkers.facts.queue_logs import QueueLogs
 from checkers.facts.removals import QueueRemovals, Removals, rivals_of_limits
 from checkers.facts.sightings import Sightings, sightings_of
 from checkers.facts.stored_messages import StoredMessages
-from checkers.history.columns import HANDLE, NEVER, OK, POLL, History, Int, Mask, mask_of
+from checkers.history.columns import NEVER, OK, History, Int, Mask, mask_of
 
 LONGEST_NS: Final = int(NEVER) // 2
 
@@ -182,7 +182,7 @@ class _Queue(StoredMessages):
         read_ns = history.events.time[reads.returned[final]]
         gone_ns = np.where(self.logs.drained[values], read_ns.max(), read_ns.min())
 
-        received = self._first_reads((reads.group >= 0) & ((reads.kind == POLL) | (reads.kind == HANDLE)))
+        received = self.received
         passed = self._first_of_newer(received)
         requeued = np.zeros(len(values), dtype=bool)
         missing = ~has_stayed
@@ -191,7 +191,7 @@ class _Queue(StoredMessages):
             missing &= received == NEVER
             gone_ns = np.minimum(gone_ns, passed)
         gone_ns = np.minimum(gone_ns, self.missed_by_readers())
-        expected = self._earliest_with_right_clocks()
+        expected = self.earliest_expiry()
         gone_ns = np.where(sightings.gone_by < expected, sightings.gone_by, gone_ns)
         first_command = min((command.inject_begin for command in removing_commands(self.windows)), default=NEVER)
         may_be_early = sightings.uncounted_by < np.minimum(expected, first_command)
@@ -209,13 +209,6 @@ class _Queue(StoredMessages):
         result.too_late[values] = too_late
 
     def earliest_expiry(self) -> Int:
-        """Return from when on a limit may remove each message of a log; NEVER in a work queue, where that depends on
-        the backlog."""
-        if self.history.meta.claims.consuming_removes:
-            return np.full_like(self.sent, NEVER)
-        return self._earliest_with_right_clocks()
-
-    def _earliest_with_right_clocks(self) -> Int:
         """Return from when on a limit may remove each message if no clock is wrong. A wrong clock may explain an
         earlier removal, but is no evidence for it."""
         earliest = np.full_like(self.sent, NEVER)

@@ -37,6 +37,15 @@ class Sightings:
         without_them = set(np.unique(self.gone_by[rows]).tolist())
         return [extent.index for extent in self.extents if extent.t_asked in with_them or extent.time in without_them]
 
+    def left_during_sleep_of(self, command: Window) -> Mask:
+        """Mark the messages that left the queue while a command was asleep all the time."""
+        asleep = [extent for extent in self.extents if command.id in extent.asleep_since]
+        end_by_begin = {extent.asleep_since[command.id]: extent.time for extent in asleep}
+        has_left = np.zeros(len(self.gone_by), dtype=bool)
+        for begin, end in end_by_begin.items():
+            has_left |= (begin <= self.intact_until) & (self.gone_by <= end)
+        return has_left
+
 
 def sightings_of(
     queue: StoredMessages, extents: Sequence[RecordedExtent], faults: Sequence[Window], expiry: Int
@@ -53,13 +62,24 @@ def sightings_of(
     return sightings
 
 
+def _overlapped_by_later(extents: Sequence[RecordedExtent]) -> set[int]:
+    """Return the indices of the extents that were recorded while another reading was under way."""
+    overlapped = set()
+    next_asked = int(NEVER)
+    for extent in reversed(extents):
+        if next_asked < extent.time:
+            overlapped.add(extent.index)
+        next_asked = min(next_asked, extent.t_asked)
+    return overlapped
+
+
 class _Comparison:
     """Fills in `sightings` from one extent after the other. Each costs time for the messages that the queue held."""
 
     def __init__(self, queue: StoredMessages, extents: Sequence[RecordedExtent], expiry: Int) -> None:
         self._queue = queue
         self._expiry = expiry
-        asked = np.array([-1, *(extent.t_asked for extent in extents)], dtype=np.int64)
+        asked = np.array([-1, *sorted(extent.t_asked for extent in extents)], dtype=np.int64)
         stored = np.where(queue.answered < NEVER, queue.answered, queue.sent)
         self.sightings = Sightings(
             extents=extents,
@@ -68,11 +88,13 @@ class _Comparison:
             uncounted_by=np.full_like(stored, NEVER),
         )
         self._replaced = queue.replaced_at()
+        self._rewound = queue.rewound_at()
         self._leaves_from, self._leaves_by = queue.consumption_span()
         self._is_missing = ~queue.logs.drained[queue.values] & (self._leaves_by == NEVER)
         self._rows = np.zeros(0, dtype=np.int64)  # of the messages that are sent, and not known to be trimmed
         self._sent_count = 0
-        self._last_end = 0
+        self._overlapped = _overlapped_by_later(extents)
+        self._calm: list[RecordedExtent] = []  # the extents with positions that no fault has met
 
     def add(self, extent: RecordedExtent, *, is_calm: bool) -> None:
         """Take the next extent into account. Unless it `is_calm`, it may come from a node that is behind the others, so
@@ -85,29 +107,39 @@ class _Comparison:
             if extent.count is None:  # the ends do not show when a message has left from between them
                 rows = rows[~(self._is_missing[rows] & self._queue.follows_survivor[rows])]
             if extent.count is None or extent.count == extent.end - extent.first:
-                self._note_present(rows, extent)
+                may_be_cut_off = self._is_missing[rows] & (self._rewound[rows] <= extent.time)
+                self._note_present(rows[~may_be_cut_off], extent)
                 return
         else:
-            rows = self._rows = self._rows[self._expiry[self._rows] > extent.time]
+            if not self._queue.history.meta.claims.consuming_removes:  # there, an expiry depends on the backlog
+                self._rows = self._rows[self._expiry[self._rows] > extent.time]
+            rows = self._rows
         if extent.values is not None:
             self._compare_values(rows, extent, extent.values, is_calm=is_calm)
         elif extent.count is not None:
-            self._compare_count(rows[self.sightings.gone_by[rows] == NEVER], extent, extent.count, is_calm=is_calm)
+            rows = rows[self.sightings.gone_by[rows] > extent.t_asked]
+            self._compare_count(rows, extent, extent.count, is_calm=is_calm)
 
     def _between_ends(self, extent: RecordedExtent, first: int, end: int, *, is_calm: bool) -> Int:
         """Note the messages that are gone from either end of the queue, and return the rows of those in between.
 
-        The end may lag behind the acknowledgements, so it shows a removal only if it has moved back.
+        The end may lag behind the acknowledgements, so it shows a removal only if it has moved back. If the
+        beginning moves back, messages have become visible, for example those of a transaction that was open.
         """
         queue = self._queue
+        previous = next((other for other in reversed(self._calm) if other.time <= extent.t_asked), extent)
+        if is_calm and first < (previous.first or 0):
+            self._rows = np.arange(self._sent_count)
         is_trimmed = queue.place[self._rows] < first
         self._note_gone(self._rows[is_trimmed], extent)
-        rows = self._rows = self._rows[~is_trimmed]
+        rows = self._rows[~is_trimmed]
+        # A reading that overlaps this one may still count the trimmed messages.
+        self._rows = self._rows[~is_trimmed | (extent.index in self._overlapped)]
         is_inside = (queue.place[rows] < end) & (self._replaced[rows] > extent.time)
-        if is_calm and end < self._last_end:
+        if is_calm and end < (previous.end or 0):
             self._note_gone(rows[~is_inside & (queue.answered[rows] < extent.t_asked)], extent)
         if is_calm:
-            self._last_end = end
+            self._calm.append(extent)
         inside: Int = rows[is_inside]
         return inside
 
@@ -125,6 +157,9 @@ class _Comparison:
         queue = self._queue
         possible = rows[self._leaves_by[rows] >= extent.t_asked - ACKNOWLEDGING_NS]
         owed = rows[(queue.answered[rows] < extent.t_asked) & (self._leaves_from[rows] > extent.time)]
+        # A limit may remove a message from a work queue while a consumer is handling it.
+        may_have_expired = np.maximum(self._expiry[owed], queue.received[owed]) <= extent.time
+        owed = owed[~may_have_expired | (self._leaves_by[owed] == NEVER)]
         if count >= len(possible):
             self._note_present(possible, extent)
         elif is_calm and count <= np.count_nonzero(~self._is_missing[owed]):
@@ -134,8 +169,9 @@ class _Comparison:
 
     def _note_present(self, rows: Int, extent: RecordedExtent) -> None:
         np.maximum.at(self.sightings.intact_until, rows, extent.t_asked)
-        self.sightings.gone_by[rows] = NEVER
-        self.sightings.uncounted_by[rows] = NEVER
+        for missed_at in (self.sightings.gone_by, self.sightings.uncounted_by):
+            is_refuted = missed_at[rows] <= extent.t_asked
+            missed_at[rows[is_refuted]] = NEVER
 
     def _note_gone(self, rows: Int, extent: RecordedExtent) -> None:
         np.minimum.at(self.sightings.gone_by, rows, extent.time)

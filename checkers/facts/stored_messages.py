@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import heapq
+from collections import deque
 from collections.abc import Sequence
 from functools import cached_property
 
@@ -74,9 +76,7 @@ class StoredMessages:
 
     def skipped_by_consumers(self) -> Int:
         """Return for each message that no consumer received when one got a newer message; NEVER for all others."""
-        reads = self.history.reads
-        received = self._first_reads((reads.group >= 0) & ((reads.kind == POLL) | (reads.kind == HANDLE)))
-        return np.where(received == NEVER, self._first_of_newer(received), NEVER)
+        return np.where(self.received == NEVER, self._first_of_newer(self.received), NEVER)
 
     def missed_by_readers(self) -> Int:
         """Return for each message that nobody ever read when the lab's own readers, which read in order and had begun
@@ -110,11 +110,35 @@ class StoredMessages:
         replaced[order[:-1][is_same]] = self.sent[order[1:][is_same]]
         return replaced
 
+    def rewound_at(self) -> Int:
+        """Return for each message when the first send after its acknowledgement began that got no higher position;
+        NEVER if none did. Where positions have gaps, a lost message's own position need not be used again."""
+        rewound = np.full_like(self.sent, NEVER)
+        first_later = np.searchsorted(self.sent, self.answered, side="right")
+        lowest_from = np.append(np.minimum.accumulate(self.place[::-1])[::-1], NEVER)
+        affected = np.flatnonzero(lowest_from[first_later] <= self.place)
+        unanswered = deque(affected[np.argsort(first_later[affected])].tolist())
+        highest_first: list[tuple[int, int]] = []  # a heap of negated positions, each with its row
+        for later in range(len(self.sent) if unanswered else 0):
+            while unanswered and first_later[unanswered[0]] <= later:
+                row = unanswered.popleft()
+                heapq.heappush(highest_first, (-int(self.place[row]), row))
+            while highest_first and -highest_first[0][0] >= self.place[later]:
+                _, row = heapq.heappop(highest_first)
+                rewound[row] = self.sent[later]
+        return rewound
+
     @cached_property
     def follows_survivor(self) -> Mask:
         """Marks the messages that are newer than one in the final read."""
         is_newer: Mask = self.place > self.last_place[self.logs.drained[self.values]].min(initial=NEVER)
         return is_newer
+
+    @cached_property
+    def received(self) -> Int:
+        """For each message the time at which a consumer first got it, or NEVER."""
+        reads = self.history.reads
+        return self._first_reads((reads.group >= 0) & ((reads.kind == POLL) | (reads.kind == HANDLE)))
 
     @cached_property
     def consumed(self) -> Int:

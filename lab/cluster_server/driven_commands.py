@@ -5,6 +5,7 @@ user's terminal.
 """
 
 import asyncio
+import contextlib
 import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -51,7 +52,9 @@ class DrivenCommands:
             environment = {**call.variables, **request.env}
             program = await self._programs.start(replace(request, argv=argv, host=host, env=environment))
             started.set_result(program)
-            state = await self._await_exit(request.name)
+            commands = self._cluster.commands
+            with contextlib.nullcontext() if commands is None else commands.watching(step_id, program.pid):
+                state = await self._await_exit(request.name)
             return self._masked_result(call.argv, host, state.code, state.signal or "", Path(program.output))
 
         any_target = self._cluster.topology.brokers[0] if step.target else ""

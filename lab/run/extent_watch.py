@@ -12,6 +12,7 @@ from typing import Final
 
 from checkers.claims import Limit
 from checkers.facts.extents import EXTENT
+from lab.cluster.processes.sleeping import SleepState
 from lab.plans.topology import Queue
 from lab.run.testcluster import TestCluster
 from lab.systems.interface.contract import Extent, TopicUnreadError
@@ -23,6 +24,8 @@ READINGS_PER_LIFETIME: Final = 20
 SHORTEST_PAUSE_S: Final = 0.25
 PATIENCE_S: Final = 2.0
 """A command waits for so long for a reading. One that takes longer is still recorded."""
+RUNNING_PAUSES_S: Final = (0.05,) * 10 + (0.25,) * 10 + (1.0,) * 30
+"""The pauses between the readings while a command runs. They separate its removal from other steps of that time."""
 LATER_PAUSES_S: Final = (0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 16.0)
 """The pauses between further readings after a command, whose removal the brokers may carry out later."""
 LISTED_VALUES: Final = 10_000
@@ -63,6 +66,9 @@ class ExtentWatch:
         self._record = record
         self._now_ns = now_ns
         self._tasks: list[asyncio.Task[None]] = []
+        self._running_removals = 0
+        self._step_count = 0  # of the injections and healings so far
+        self._asleep_since: dict[tuple[str, SleepState], int] = {}  # by the id and the state of a command
 
     def start(self) -> None:
         """Begin the periodic readings, if the topic has a limit. Where consuming removes messages, a limit excuses
@@ -83,12 +89,19 @@ class ExtentWatch:
 
     async def before_removal(self) -> None:
         """See `TopicWatch`."""
-        await asyncio.wait([self._begin(self._read_conclusively())], timeout=PATIENCE_S)
+        await asyncio.wait([self._begin(self._read_after_last_step())], timeout=PATIENCE_S)
+        self._running_removals += 1
+        self._begin(self._read_while_removing())
 
     async def after_removal(self) -> None:
         """See `TopicWatch`."""
+        self._running_removals -= 1
         await asyncio.wait([self._begin(self._read_conclusively())], timeout=PATIENCE_S)
         self._begin(self._read_after(LATER_PAUSES_S))
+
+    def note_step(self) -> None:
+        """See `TopicWatch`."""
+        self._step_count += 1
 
     async def _cancel(self) -> None:
         for task in self._tasks:
@@ -106,6 +119,21 @@ class ExtentWatch:
             await asyncio.sleep(pause_s)
             await self._read()
 
+    async def _read_after_last_step(self) -> None:
+        """Record readings until no step has acted during one. Only that one shows what the steps have left."""
+        earlier_steps = None
+        while earlier_steps != self._step_count:
+            earlier_steps = self._step_count
+            await self._read_conclusively()
+
+    async def _read_while_removing(self) -> None:
+        """Record readings for as long as a command runs that may remove messages."""
+        for pause_s in RUNNING_PAUSES_S:
+            await asyncio.sleep(pause_s)
+            if not self._running_removals:
+                return
+            await self._read()
+
     async def _read_conclusively(self) -> None:
         """Record one reading, and some more if it has failed or has no positions."""
         for _ in range(COUNTINGS):
@@ -116,14 +144,26 @@ class ExtentWatch:
     async def _read(self) -> Mapping[Queue, Extent]:
         """Record and return the extent of each queue; nothing if the brokers do not tell."""
         read = self._cluster.system.abilities.extents
+        self._observe_commands()
         asked_ns = self._now_ns()
         try:
             extents = {} if read is None else await read()
         except TopicUnreadError:
             extents = dict.fromkeys(self._cluster.topology.queues, NO_TOPIC) if await self._is_deleted() else {}
+        self._observe_commands()
+        times: dict[str, object] = {"t_asked": asked_ns}
+        if self._asleep_since:
+            times["asleep_since"] = {step_id: since_ns for (step_id, _), since_ns in self._asleep_since.items()}
         for queue, extent in extents.items():
-            self._record(EXTENT, {"queue": str(queue), "t_asked": asked_ns, **_recorded_fields(extent)})
+            self._record(EXTENT, {"queue": str(queue), **times, **_recorded_fields(extent)})
         return extents
+
+    def _observe_commands(self) -> None:
+        """Note which commands are asleep, and since when each has not run."""
+        commands = self._cluster.commands
+        states = {} if commands is None else commands.sleep_states()
+        now_ns = self._now_ns()
+        self._asleep_since = {sleep: self._asleep_since.get(sleep, now_ns) for sleep in states.items()}
 
     async def _is_deleted(self) -> bool:
         """Return whether every broker answers that it does not have the topic."""

@@ -6,13 +6,14 @@ import os
 import shlex
 import shutil
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import command_secrets, masked_program_arguments, masked_text, secrets_in
 from lab.cluster.processes.output_pipe import OutputPipe
+from lab.cluster.processes.sleeping import SleepState, sleep_state
 from lab.errors import PlanError
 from lab.generator.faults import FaultPlan
 from lab.infrastructure import NodeExit, NodeSpec
@@ -36,6 +37,7 @@ class HostCommands:
         self._infrastructure = infrastructure
         self._folder = folder.absolute()
         self._numbers = itertools.count(1)
+        self._pids: dict[str, int] = {}  # of the running commands, by the id of the step
 
     def check(self, faults: Iterable[FaultPlan]) -> None:
         """Raise PlanError if the command of a step uses a variable that the started cluster lacks, or if its program
@@ -98,12 +100,26 @@ class HostCommands:
             omitted_bytes=output.omitted_bytes,
         )
 
+    @contextlib.contextmanager
+    def watching(self, step_id: str, pid: int) -> Iterator[None]:
+        """Include the process of a step in `sleep_states` while the block runs."""
+        self._pids[step_id] = pid
+        try:
+            yield
+        finally:
+            del self._pids[step_id]
+
+    def sleep_states(self) -> dict[str, SleepState]:
+        """Return the state of each running command that is asleep and has no socket, by the id of its step."""
+        states = {step_id: sleep_state(pid) for step_id, pid in self._pids.items()}
+        return {step_id: state for step_id, state in states.items() if state is not None}
+
     async def _run_process(self, spec: NodeSpec, step_id: str, timeout_s: float) -> NodeExit | None:
         """Start a process, wait for it, and return how it has ended; None if it was killed at its time limit."""
         supervisor = self._infrastructure.processes
         try:
-            await supervisor.spawn(spec)
-            return await supervisor.wait_exit(spec.name, timeout_s)
+            with self.watching(step_id, await supervisor.spawn(spec)):
+                return await supervisor.wait_exit(spec.name, timeout_s)
         except TimeoutError:
             return None
         finally:

@@ -4,11 +4,13 @@ import asyncio
 
 from nemesis.command_lever import CommandResult
 from tests.model.record import Command
-from tests.model.scenario import TRIM_CONSUMED, TRIM_TO_LENGTH, CommandStep
+from tests.model.scenario import SLEEP, TRIM_CONSUMED, TRIM_TO_LENGTH, CommandStep
 from tests.model.system import BROKER
 
 REQUEST_S = 0.05
 """How long the broker takes for a change of a topic."""
+START_S = 0.02
+"""How long a program runs before it can fall asleep."""
 
 FILE_ENDING = """
 
@@ -29,15 +31,26 @@ class ModelCommands:
         self._host = host
         steps = (step for step in broker.scenario.steps if isinstance(step, CommandStep))
         self._steps = {step.argv: step for step in steps}
+        self._sleeps = {}  # the record of each command `sleep`, by the id of its step
 
     def check(self, faults):
         """Do nothing: the model's commands need no program."""
+
+    def sleep_states(self):
+        """Only `sleep` is ever asleep. A trim has a connection all the time, even if it removes nothing."""
+        return {
+            step_id: frozenset()
+            for step_id, sleep in self._sleeps.items()
+            if sleep.begun_s + START_S <= self._broker.now < sleep.ended_s
+        }
 
     async def run(self, step_id, command, target_node):
         step = self._steps[tuple(command.argv)]
         now = self._broker.now
         recorded = Command(step.may_remove, begun_s=now, at_s=now + step.lasting_s / 2, ended_s=now + step.lasting_s)
         self._broker.record.commands.append(recorded)
+        if step.action == SLEEP:
+            self._sleeps[step_id] = recorded
         await asyncio.sleep(step.lasting_s / 2)
         for partition in self._broker.partitions:
             if step.partition in (None, partition.number) and partition.server(self._host) == partition.leader:

@@ -21,6 +21,16 @@ RARE_SEEDS = {
     "a forbidden trim while a permitted one runs": 60666,
     "a handled message returns after a power cut, and is counted in place of a lost one": 60730,
     "sends get no answer after a step that disturbs no node": 70851,
+    "a takeover has lost a message whose position is not used again": 80084,
+    "a finalize after a consumer has lost a message": 60285,
+    "a limit removes a job that is being handled": 70909,
+    "an open transaction makes a partition look empty": 80335,
+}
+RARE_SOUND_SEEDS = {
+    "a command sleeps during a trim": 80742,
+    "the reading before a trim overlaps another": 80262,
+    "a command begins just before a trim ends": 80455,
+    "a step acts during the reading before a trim": 80962,
 }
 
 STREAM = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, consumers=1, readers=0))
@@ -58,6 +68,12 @@ def test_the_property_holds_in_a_rare_case(seed):
     pair = pair_of(seed)
     assert pair.extended.why_not_valid()
     assert pair.wrong == ()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", RARE_SOUND_SEEDS.values(), ids=RARE_SOUND_SEEDS)
+def test_the_recorded_evidence_keeps_a_sound_run_valid(seed):
+    assert pair_of(seed).counts()["sound valid"] == 1
 
 
 @pytest.mark.parametrize(("scenario", "addition"), HIDDEN_HARM.values(), ids=HIDDEN_HARM)

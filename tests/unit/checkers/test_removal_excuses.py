@@ -29,6 +29,11 @@ def step(at_s, name="other", may_remove="nothing", lasts=0.1, exit_code=0):
     return f"at {at_s} s; {command(name, may_remove, exit_code=exit_code)} lasts={lasts}"
 
 
+def asleep(reading, since_s, name="other"):
+    return f'{reading} asleep_since={{"{name}":{round(since_s * 1e9)}}}'
+
+
+LONG_COMMAND = step(15, lasts=20)
 RIVALS_OF_A_TRIM = {
     "alone": ([], ()),
     "alone, and carried out later": ([BEFORE, UNCHANGED], ()),
@@ -42,7 +47,10 @@ RIVALS_OF_A_TRIM = {
     "later kill, none is counted": ([extent(20.5, 0, 2, 0), kill(30, 31)], ()),
     "later kill, one is counted": ([extent(20.5, 0, 2, 1), kill(30, 31)], ("kill",)),
     "later kill, another queue is empty": ([extent(20.5, 2, 2, queue="t/broker-a/1"), kill(30, 31)], ("kill",)),
-    "later kill, an overlapping extent": ([UNCHANGED, extent(20.505, 2, 2), kill(30, 31)], ("kill",)),
+    "later kill, an overlapping extent": ([UNCHANGED, extent(20.505, 2, 2), kill(30, 31)], ()),
+    "later kill, an overlapping older state": ([EMPTIED, extent(20.505, 0, 2), kill(30, 31)], ()),
+    "later kill, an overlapping lower end": ([UNCHANGED, extent(20.505, 0, 0), kill(30, 31)], ("kill",)),
+    "later kill, visible again before it": ([EMPTIED, extent(22, 0, 2), kill(30, 31)], ("kill",)),
     "later command": ([UNCHANGED, step(30)], ("other",)),
     "later command that may remove them": ([step(30, may_remove="all")], ()),
     "later command that may remove others": ([step(30, may_remove="consumed")], ("other",)),
@@ -58,7 +66,12 @@ RIVALS_OF_A_TRIM = {
     "earlier command, no extent": ([step(10)], ("other",)),
     "earlier command, there after it": ([step(10), BEFORE], ()),
     "kill around the trim": ([kill(15, 40), BEFORE, EMPTIED], ()),
-    "command around the trim": ([step(15, lasts=20), BEFORE, EMPTIED], ("other",)),
+    "command around the trim": ([LONG_COMMAND, BEFORE, EMPTIED], ("other",)),
+    "command around it, asleep": ([LONG_COMMAND, BEFORE, asleep(EMPTIED, 19.9)], ()),
+    "command around it, asleep too late": ([LONG_COMMAND, BEFORE, asleep(EMPTIED, 20)], ("other",)),
+    "command around it, awake too early": ([LONG_COMMAND, asleep(BEFORE, 16), EMPTIED], ("other",)),
+    "command around it, awake in between": ([LONG_COMMAND, asleep(BEFORE, 16), asleep(EMPTIED, 20)], ("other",)),
+    "command around it, another is asleep": ([LONG_COMMAND, BEFORE, asleep(EMPTIED, 16, "third")], ("other",)),
     "kill around it, distant extents": ([kill(15, 40), BEFORE, extent(35, 2, 2)], ("kill",)),
     "kill around it, left by the trim": ([kill(15, 40), UNCHANGED, extent(22, 2, 2)], ("kill",)),
     "kill around it, a low end": ([extent(10, 0, 2), kill(15, 40), BEFORE, extent(20.5, 0, 0)], ("kill",)),

@@ -1,6 +1,7 @@
 """When the lab records the extent of the topic, and what it records if the brokers do not tell."""
 
 import asyncio
+import itertools
 import math
 from types import SimpleNamespace
 
@@ -32,6 +33,7 @@ def cluster_with(answer, holdings=(None,), limits=()):
         topology=SimpleNamespace(queues=[QUEUE], brokers=range(len(holdings)), groups=()),
         plan=SimpleNamespace(load=SimpleNamespace(rate=100)),
         at_close=[],
+        commands=None,
     )
 
 
@@ -64,6 +66,17 @@ def test_only_the_values_of_the_load_are_listed_and_only_for_a_short_queue(forei
     cluster = cluster_with(Extent(bodies=[b"r/0/1 ...", *[b"other"] * foreign]))
     asyncio.run(ExtentWatch(cluster, lambda _, value: events.append(value), lambda: 7).before_removal())
     assert events[0].get("values") == values
+
+
+def test_a_command_is_asleep_since_its_state_last_changed():
+    events = []
+    cluster = cluster_with(Extent(first=0, end=1))
+    states = iter([{"quiet": 1, "woken": 1, "awake": 1}, {"quiet": 1, "woken": 2}])
+    cluster.commands = SimpleNamespace(sleep_states=lambda: next(states))
+    clock = itertools.count()
+    asyncio.run(ExtentWatch(cluster, lambda _, value: events.append(value), lambda: next(clock)).before_removal())
+    assert events[0]["t_asked"] == 1
+    assert events[0]["asleep_since"] == {"quiet": 0, "woken": 2}
 
 
 def test_a_limit_starts_readings_whose_error_is_raised_at_the_end():
