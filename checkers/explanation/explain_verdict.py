@@ -12,6 +12,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.consumers.unsubscribed_messages import MISROUTED
 from checkers.checks.order.operations_linearizable import NOT_LINEARIZABLE
 from checkers.explanation.call_explanations import call_sentences
 from checkers.explanation.command_explanations import excused_text
@@ -38,6 +39,7 @@ from checkers.explanation.restart_explanations import (
 )
 from checkers.explanation.restart_hazards import restart_hazard_sentences
 from checkers.explanation.risk_explanations import riskless_fault_sentences
+from checkers.explanation.route_sentences import routes_sentence
 from checkers.explanation.transaction_explanations import (
     advice_for_transactions,
     are_transactions_broken,
@@ -133,6 +135,7 @@ def explain(
     why: list[Sentence | str] = [
         counted or Sentence(SentenceKind.RESULT, result[0]),
         *result[1:],
+        routes_sentence(facts),
         *differences_of(facts.history),
         *(() if valid is Validity.INVALID else riskless_fault_sentences(facts)),
         Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
@@ -390,6 +393,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
     failing = [record.checker for record in records if record.valid is Validity.INVALID]
     if failing:
         beginning = f"{missing} may be lost, and" if undecided else "No acknowledged message is known to be lost, but"
+        if any(record.counts.get(MISROUTED) for record in records):
+            return f"{beginning} consumers got messages that they had not subscribed to."
         if failing == [MONITORING]:
             return f"{beginning} the monitoring did not keep its bound."
         if failing == [CheckCode.PROGRAMS_GO_ON]:

@@ -20,6 +20,7 @@ from checkers.facts.lost_leaders import LOST_LEADER, LostLeader
 from checkers.facts.machine_pauses import machine_pauses
 from checkers.facts.restarts import recorded_values
 from checkers.facts.serving_conditions import Span
+from checkers.facts.subscriptions import queues_of_topic
 from checkers.history.columns import DRAIN, OK
 from checkers.text.formatting import at, between, joined, many
 from checkers.verdict import Record
@@ -126,13 +127,15 @@ def _fault_advice(facts: Facts, waits: ClientWaits, window: Window, required: fl
 
 def _usual_outcome(facts: Facts, group: str, span: Span, required: float) -> str:
     """Return a text with the commonest outcome of the sends in a span, if enough were tried and nearly none of them
-    was acknowledged; else an empty text. `group` is empty for all groups."""
+    was acknowledged; else an empty text. `group` names a replica group or a topic, and is empty for all."""
     history = facts.history
     sends = history.sends
     begun = history.events.time[sends.invoked]
     tried = (sends.sentinel == 0) & (begun >= span[0]) & (begun <= span[1])
-    if group:
+    if group in history.meta.groups:
         tried &= send_groups(facts) == sorted(history.meta.groups).index(group)
+    elif group:
+        tried &= np.isin(facts.send_queue, queues_of_topic(history, group))
     total, rows = int(np.count_nonzero(tried)), np.flatnonzero(tried & ~facts.promised)
     if total < required or len(rows) <= MOST * total:
         return ""

@@ -9,6 +9,11 @@ from checkers.history.columns import History, Mask
 from checkers.history.meta import Meta
 
 
+def queues_of_topic(history: History, topic: str) -> list[int]:
+    """Return the numbers of a topic's queues."""
+    return [number for number, name in enumerate(history.queues) if split_queue(name)[0] == topic]
+
+
 def unsubscribed_values(history: History, group: str) -> Mask:
     """Mark the values of the messages that a consumer group must not get: they were sent to another topic than its
     own, or its filter rejects their label. Nothing is marked in a history without subscriptions."""
@@ -20,8 +25,7 @@ def unsubscribed_values(history: History, group: str) -> Mask:
     queues = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)
     subscriptions = {subscription.topic: subscription for subscription in routes.of_group(group)}
     for topic in routes.topics:
-        numbers = [number for number, name in enumerate(history.queues) if split_queue(name)[0] == topic.name]
-        values = sends.value[np.isin(queues, numbers)]
+        values = sends.value[np.isin(queues, queues_of_topic(history, topic.name))]
         subscription = subscriptions.get(topic.name)
         if subscription is None:
             marked[values] = True

@@ -11,6 +11,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.facts import Facts
+from checkers.facts.subscriptions import unsubscribed_values
 from checkers.facts.text import value_text
 from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
@@ -49,6 +50,19 @@ def _follows_consumed(facts: Facts, entries: Int) -> Mask:
     waiting = np.cumsum(logs.settled & ~np.isin(logs.value, received))
     result: Mask = waiting[logs.entry_row[entries] - 1] == waiting[logs.entry_row[entries - 1]]
     return result
+
+
+def _has_only_filtered_between(facts: Facts, earlier: Int, later: Int) -> Mask:
+    """Mark the pairs of entries between which the queue has only messages that the reading group's filter rejects."""
+    history = facts.history
+    logs = facts.logs
+    marked = np.zeros(len(later), dtype=bool)
+    groups = history.reads.group[history.entries.read[later]]
+    for number, group in enumerate(history.groups if history.meta.traits.routes else ()):
+        is_rejected = (logs.value >= 0) & unsubscribed_values(history, group)[logs.value]
+        wanted = np.cumsum(logs.settled & ~is_rejected)
+        marked |= (groups == number) & (wanted[logs.entry_row[later] - 1] == wanted[logs.entry_row[earlier]])
+    return marked
 
 
 def _entry_text(facts: Facts, entry: int) -> str:
@@ -144,8 +158,9 @@ def report_between_polls(facts: Facts, findings: Findings) -> None:
     last_entry = reads.stop[order[previous]] - 1
     first_rank, last_rank = rank[first_entry], rank[last_entry]
     delta = np.where((first_rank >= 0) & (last_rank >= 0), first_rank - last_rank, 1)
+    may_skip = _follows_removal(facts, first_entry) | _has_only_filtered_between(facts, last_entry, first_entry)
     for kind, bad, description in (
-        ("poll-skip", (delta > 1) & ~_follows_removal(facts, first_entry), "skipping what stands between"),
+        ("poll-skip", (delta > 1) & ~may_skip, "skipping what stands between"),
         ("nonmonotonic-poll", delta < 1, "going backwards"),
     ):
         bad_pairs = np.flatnonzero(bad)

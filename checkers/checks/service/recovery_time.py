@@ -334,7 +334,7 @@ def check_recovery_time(facts: Facts) -> Record:
         )
     ]
     findings.excuses += standstills.excuses
-    if _retries_at_any_queue(facts):
+    if _retries_at_any_queue(facts) or facts.history.meta.traits.routes is not None:
         measured = [_while_messages_waited(row, load[1]) for row in measured]
     named = {scope.name: scope for scope in among}
     by_group = _sends_by_group(facts, named)
@@ -395,7 +395,7 @@ def _named_for_workload(downtime: Downtime, facts: Facts) -> Downtime:
 
 def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
     """Limit the row of one queue's consumers to the time in which messages waited. A queue that producers avoid has no
-    deliveries, although its consumers work."""
+    deliveries, although its consumers work. The same holds while a filter rejects the queue's messages."""
     begin, end = row.possible
     if not _queues_of([row], DELIVERY) or row.began_before or end > load_end:
         return row

@@ -23,7 +23,7 @@ from checkers.facts.group_changes import added_at, is_removed
 from checkers.facts.registrations import registered_at
 from checkers.facts.served_writes import FaultSuccesses
 from checkers.facts.serving_conditions import exits, merge_spans, restarts
-from checkers.facts.subscriptions import gate_for
+from checkers.facts.subscriptions import gate_for, queues_of_topic
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
 from checkers.history.calls import CALL
 from checkers.history.columns import DRAIN, FAIL, INFO, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
@@ -358,7 +358,7 @@ def _each_topic(facts: Facts, good: Mask, gate: _Gate) -> None:
     """Demand an acknowledged send to each of several topics."""
     meta = facts.history.meta
     for topic in meta.traits.routes.topic_names if meta.traits.routes else ():
-        queues = [number for number, name in enumerate(facts.history.queues) if split_queue(name)[0] == topic]
+        queues = queues_of_topic(facts.history, topic)
         count = int(np.count_nonzero(good & np.isin(facts.send_queue, queues)))
         message = f"no send to {topic} was {meta.words.acknowledged}, so the run shows nothing of it"
         gate(f"send_ok {topic}", count, min(1, meta.gate_values().send_ok), message=message)

@@ -140,7 +140,10 @@ class RocketMQ:
     async def observe(self, node: str, topic: str) -> Views | None:
         """See `System`. A broker belongs to one group."""
         status, group = await self.nodes.status(node), self._topology.group_of(node)
-        return None if status is None or group is None else {group.name: view_of(status, topic, group.name)}
+        if status is None or group is None:
+            return None
+        first_topic, *further_topics = routes_of(self._plan.load).topic_names
+        return {group.name: view_of(status, topic, group.name, further_topics if topic == first_topic else ())}
 
     def guarantees(self, copies_at_most: Mapping[str, int]) -> dict[str, Guarantee]:
         """Return what each broker guarantees before it answers SEND_OK."""

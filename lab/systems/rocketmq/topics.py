@@ -61,7 +61,10 @@ class Topics:
         extents = {}
         async with self._client(TopicUnreadError) as client:
             consumer = PullConsumer(client, GROUP)
-            for queue in await consumer.queues(self._topology.queues[0].topic):
+            queues: list[MessageQueue] = []
+            for topic in dict.fromkeys(queue.topic for queue in self._topology.queues):
+                queues += await consumer.queues(topic)
+            for queue in queues:
                 first, end = await consumer.bounds(queue, broker="master")
                 extents[Queue(*queue)] = Extent(first=max(0, first), end=max(0, end))
         return extents

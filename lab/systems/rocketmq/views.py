@@ -4,6 +4,7 @@ In master/slave mode, epochs take the place of terms, and the end that a slave a
 commit position.
 """
 
+from collections.abc import Sequence
 from typing import Any, Final
 
 from lab.systems.interface.contract import View
@@ -26,7 +27,7 @@ STATUS_FIELDS: Final = (
 )
 
 
-def view_of(status: NodeStatus, topic: str, group: str) -> View:
+def view_of(status: NodeStatus, topic: str, group: str, further_topics: Sequence[str] = ()) -> View:
     """Return what a broker's status says about its group; the status itself is the view's ``detail``."""
     shared: dict[str, Any] = {
         "term": status.epoch[0],
@@ -34,7 +35,7 @@ def view_of(status: NodeStatus, topic: str, group: str) -> View:
         "trimmed": tuple(
             f"{name} of {status.node} begins at {bounds.get('min')}"
             for name, bounds in status.queues.items()
-            if name.partition("@")[0] == topic and int(bounds.get("min", 0)) > 0
+            if name.partition("@")[0] in (topic, *further_topics) and int(bounds.get("min", 0)) > 0
         ),
         "gave_up": status.raw.get("state") == "failed",
         "waiting_requests": status.raw.get("requests"),
@@ -48,7 +49,8 @@ def view_of(status: NodeStatus, topic: str, group: str) -> View:
         )  # fmt: skip
     return View(
         status.node, status.master, status.serving or not status.master, raft.leader or "", commit=raft.commit,
-        voters=raft.voters, learners=raft.learners, is_settled=raft.settled, event=raft_status(status, topic, group),
+        voters=raft.voters, learners=raft.learners, is_settled=raft.settled,
+        event=raft_status(status, topic, group, further_topics),
         **shared,
     )  # fmt: skip
 
@@ -74,7 +76,7 @@ def _disk_usage(status: NodeStatus) -> dict[str, float]:
     return {} if status.disk_used is None else {"disk_used": round(status.disk_used, 3)}
 
 
-def raft_status(status: NodeStatus, topic: str, group: str) -> dict[str, Any]:
+def raft_status(status: NodeStatus, topic: str, group: str, further_topics: Sequence[str] = ()) -> dict[str, Any]:
     """Return the status of a member of a group that elects its leader, in the format of the history; unknown values are
     left out."""
     view = status.raft
@@ -84,7 +86,7 @@ def raft_status(status: NodeStatus, topic: str, group: str) -> dict[str, Any]:
         f"{name}/{group}/{number}": [int(bounds["min"]), int(bounds["max"])]
         for key, bounds in status.queues.items()
         for name, _, number in [key.rpartition("@")]
-        if name == topic
+        if name in (topic, *further_topics)
     }
     value: dict[str, Any] = {
         "role": view.role,

@@ -14,15 +14,14 @@ _METHODS_THAT_KNOW_LABELS: Final = ("create", "declare", "client", "consumer")
 def with_possible_routes(file: SystemFile, plan: Plan) -> Plan:
     """Return the plan with the values of load.filters and load.sharing that the system allows.
 
-    A topic with a limit gets no labels, since the limit may count each label separately.
+    A topic with a limit gets no labels: the checks of limits rely on consumers that get its messages in their order.
     """
     if not plan.load.declared.has_routes:
         return plan
     promise = file.promise(plan)
     possible_sharing = promise.sharing or (UNSHARED if promise.consuming_removes else OVERLAPPING)
     sharing = max(plan.load.sharing, possible_sharing, key=SHARINGS.index)
-    counts_messages = any(limit.age_s is None for limit in promise.limits)
-    filters = plan.load.filters and _can_filter(file) and not counts_messages
+    filters = plan.load.filters and _can_filter(file) and not promise.limits
     return replace(plan, load=replace(plan.load, filters=filters, sharing=sharing))
 
 

@@ -1,0 +1,29 @@
+"""Says which topics and consumer groups a run had, and which of them lack messages."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import numpy as np
+
+from checkers.checks.consumers.delivery_to_consumer_groups import never_handled
+from checkers.facts.drain import split_queue
+from checkers.facts.facts import Facts
+from checkers.text.formatting import joined, many
+
+
+def routes_sentence(facts: Facts) -> str:
+    """Return one sentence for a load with several topics or groups; for any other load an empty string."""
+    meta = facts.history.meta
+    routes = meta.traits.routes
+    if routes is None:
+        return ""
+    text = f"The load had {many(len(routes.topics), meta.words.topic)}"
+    if routes.groups:
+        has_filters = any(subscription.labels for subscription in routes.subscriptions)
+        text += f" and {many(len(routes.groups), 'consumer group')} {'with' if has_filters else 'without'} filters"
+    lost_queues = facts.send_queue[np.concatenate([facts.lost.lost, facts.lost.vanished])]
+    lost = Counter(split_queue(facts.queue_name(queue))[0] for queue in lost_queues.tolist())
+    harms = [f"{topic} lost {count:,}" for topic, count in lost.items()]
+    harms += [f"the group {group} missed {len(missed):,}" for group, missed in never_handled(facts).items() if missed]
+    return f"{text}; {joined(harms)}." if harms else f"{text}."

@@ -1,0 +1,123 @@
+"""The workload routing against the model broker: each topic is judged by its own leader, each group by its filter."""
+
+from dataclasses import replace
+
+import pytest
+
+from lab.plan_checks.checked_plan import NOWHERE, check_tables
+from tests.model.answer import answer_about
+from tests.model.routing_system import ROUTER, Router
+from tests.model.scenario import DROP, ELECTION_S, STALL, UNREADABLE, Defect, Fault
+from tests.model.test_comparison import POWER_CUT
+from tests.model.virtual_run import recorded_plan, write_system_file
+
+SOUND = replace(
+    POWER_CUT.with_settings({"sync": "true", "copies": "majority"}),
+    shape=replace(POWER_CUT.shape, partitions=4, replicas=3, consumers=1, readers=0),
+    behaviour=replace(POWER_CUT.behaviour, has_replica_method=True),
+    faults=(Fault("kill:leader", 3.0, 2.0),),
+    sends=200,
+)
+WORK_QUEUE = replace(SOUND, shape=replace(SOUND.shape, is_work_queue=True))
+SECOND_TOPIC = 1
+IDLE_TOPIC = 2
+
+
+def answer_and_record(folder, scenario, router=None, system="SystemWithFilters"):
+    """The model's node with the number of a topic is its first leader."""
+    ROUTER.set(router or Router())
+    system_file = write_system_file(scenario, folder)
+    system_file.write_text(f"from tests.model.routing_system import {system} as System\n")
+    tables = scenario.plan_tables(system_file)
+    tables["load"] |= {"workload": "routing", "queues": 1}
+    if scenario.shape.is_work_queue:
+        tables["load"]["consumer_lag"] = "1s"
+    run, record = recorded_plan(scenario, check_tables(tables, NOWHERE), folder)
+    answer = answer_about(run)
+    assert not answer.crashes
+    return answer, record
+
+
+def violations(answer):
+    return {finding.kind for finding in answer.violations}
+
+
+@pytest.mark.slow_after_first
+@pytest.mark.parametrize(
+    ("scenario", "sharing", "system", "groups_by_topic"),
+    [
+        (SOUND, "", "SystemWithFilters", [3, 1, 1]),
+        (SOUND, "", "SystemWithTopics", [3, 1, 1]),
+        (WORK_QUEUE, "overlapping", "SystemWithFilters", [3, 1, 1]),
+        (WORK_QUEUE, "disjoint", "SystemWithFilters", [2, 1, 1]),
+        (WORK_QUEUE, "", "SystemWithTopics", [1, 1, 1, 1]),
+    ],
+)
+def test_a_correct_broker_is_valid(tmp_path, scenario, sharing, system, groups_by_topic):
+    router = Router(sharing=sharing)
+    answer, record = answer_and_record(tmp_path, scenario, router, system)
+    assert answer.summary.verdict == "valid", answer.summary.why
+    assert [len(router.filters[topic]) for topic in router.topics] == groups_by_topic
+    assert bool(router.labels) == (system == "SystemWithFilters")
+    assert record.hits[0].hosts == {"broker-a-0"}
+
+
+@pytest.mark.slow_after_first
+@pytest.mark.parametrize("topic", [SECOND_TOPIC, IDLE_TOPIC])
+def test_a_loss_in_a_further_topic_is_invalid_and_not_blamed_on_the_first_leader(tmp_path, topic):
+    answer, record = answer_and_record(tmp_path, replace(SOUND, defects=(Defect(DROP, 0.0, 3.0, 4, topic),)))
+    assert answer.summary.verdict == "invalid"
+    assert set(answer.lost) == {message.value for message in record.acknowledged if message.taken} != set()
+    assert {faults for _, faults in answer.lost.values()} == {()}
+
+
+@pytest.mark.slow
+def test_a_takeover_in_the_second_topic_is_the_cause_of_its_loss(tmp_path):
+    scenario = replace(
+        SOUND.with_settings({"copies": "one"}),
+        behaviour=replace(SOUND.behaviour, lag_s=0.5),
+        faults=(Fault("kill:broker-a-1", 3.0, 2.0),),
+    )
+    answer, record = answer_and_record(tmp_path, scenario)
+    assert {record.messages[value].partition for value in answer.lost} == {SECOND_TOPIC}
+    assert {faults for _, faults in answer.lost.values()} == {("f1",)}
+
+
+@pytest.mark.slow_after_first
+@pytest.mark.parametrize("system", ["SystemWithFilters", "SystemWithTopics"])
+def test_messages_that_only_the_second_group_misses_are_invalid(tmp_path, system):
+    router = Router(skipping="readers-shipping")
+    answer, _ = answer_and_record(tmp_path, SOUND, router, system)
+    assert violations(answer) == {"skipped"}
+    assert answer.summary.never_handled == len(router.skipped)
+
+
+def test_a_broker_that_ignores_one_filter_is_invalid(tmp_path):
+    answer, _ = answer_and_record(tmp_path, SOUND, Router(unfiltered="readers-shipping"))
+    assert violations(answer) == {"misrouted"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("unserved", "defects"), [("readers-shipping", ()), ("", (Defect(UNREADABLE, 0, 999, 1, IDLE_TOPIC),))]
+)
+def test_a_group_or_a_topic_that_was_not_read_is_not_safe(tmp_path, unserved, defects):
+    answer, _ = answer_and_record(tmp_path, replace(SOUND, defects=defects), Router(unserved=unserved))
+    assert answer.summary.verdict != "valid"
+    assert not answer.lost
+
+
+@pytest.mark.slow
+def test_a_stall_of_the_second_topic_is_not_hidden_by_the_first(tmp_path):
+    scenario = replace(SOUND, time_limit_s=25, faults=(), defects=(Defect(STALL, 8.0, 14.0, 1, SECOND_TOPIC),))
+    answer, _ = answer_and_record(tmp_path, scenario)
+    assert {finding.check for finding in answer.violations} == {"progress-with-quorum"}
+
+
+@pytest.mark.slow_after_first
+@pytest.mark.parametrize("at_s", [4.9, 2.0])
+def test_the_pauses_of_the_idle_topic_are_no_downtime(tmp_path, at_s):
+    """Its second and last send is due after 5 s."""
+    answer, _ = answer_and_record(tmp_path, replace(SOUND, faults=(Fault("kill:broker-a-2", at_s, 2.0),)))
+    assert answer.summary.verdict == "valid", answer.summary.why
+    assert answer.faults[0]["rto"]["rto"][1] <= ELECTION_S
