@@ -169,7 +169,8 @@ class History:
 
         Unless it counts as `from_file`, its initial state is certain, as in a history that a program made.
         """
-        return replace(History.of(operations), path=self.path if from_file else "", _reads_alone=self._reads_alone)
+        path = self.path if from_file else ""
+        return replace(History.of(operations), path=path, format=self.format, _reads_alone=self._reads_alone)
 
     @property
     def is_ambiguous(self) -> bool:
@@ -203,7 +204,7 @@ class History:
     ) -> Decision:
         """Decide the history with `judge`, under every interpretation of its file that can change the verdict."""
         file = self._open
-        if file is None and not self.path:
+        if file is None and (not self.path or self.format == "lab"):  # the initial state is certain
             return judge(self, delivery, init)
         defaults = self._default_interpretation(delivery)
 
@@ -265,7 +266,7 @@ class History:
         """
         ambiguities = self._ambiguities(delivery)
         if not ambiguities:
-            return History(self.operations, self.path), delivery
+            return History(self.operations, self.path, self.format), delivery
         permissive = {
             ambiguity.name: ambiguity.loose.value if ambiguity.ordered else ambiguity.usual_value
             for ambiguity in ambiguities
@@ -291,7 +292,14 @@ def _with_doubts(decision: Decision, file: AmbiguousHistory) -> Decision:
 
 
 def judged_as(history: History, model: ModelLike) -> ModelLike:
-    """Return the model that decides a history: transactions on a key-value store are those of `multi-register`."""
+    """Return the model that decides a history: transactions on a key-value store are those of `multi-register`.
+
+    In a run of the lab, a user's model judges each key separately.
+    """
+    if history.format == "lab":
+        from checkers.linearizability.formats.lab_calls import model_by_key  # only runs need its many imports
+
+        model = model_by_key(model)
     return "multi-register" if model == "kv" and len(history) and history.operations[0].f == "txn" else model
 
 
@@ -425,7 +433,7 @@ def minimal(
 
     def is_invalid(operations: list[Operation]) -> bool:
         """Tell whether these operations alone show the same kind of anomaly."""
-        part_decision = judge(replace(History.of(operations), path=permissive.path), contract)
+        part_decision = judge(replace(History.of(operations), path=permissive.path, format=permissive.format), contract)
         has_anomaly = anomaly is None or part_decision.counts.get(anomaly, 0) > 0
         return part_decision.validity is Validity.INVALID and has_anomaly
 

@@ -11,7 +11,9 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.node_samples import all_samples
+from checkers.history.calls import CALL
 from checkers.history.columns import INFO, INVOKE, OK, History, Int
+from checkers.history.event import Event
 
 MIN_SHARE: Final = 0.9
 """Share of the requested rate that counts as reached."""
@@ -27,6 +29,9 @@ FEW_ANSWERS: Final = 10
 """Answers are slow if there are at least FEW_ANSWERS, and their median is above the share QUICK of the timeout."""
 
 SECOND: Final = 1_000_000_000
+
+PAUSED_MAX: Final = 1000
+"""So many turns count for one pause of a client at most, which bounds the memory."""
 
 BUSY: Final = 0.7
 """A Python process that runs or waits for a CPU for this share of the time delays its operations."""
@@ -86,12 +91,32 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     managed = np.count_nonzero((begun >= first_load) & (begun < first_load + seconds * SECOND)) / seconds
     if managed >= MIN_SHARE * rate or _waited_for_silence(facts, calm_until):
         return None
+    has_calls = history.meta.traits.model is not None
+    if has_calls and _are_calls_on_time(history, rate, calm_until):
+        return None
     bottleneck = _bottleneck(facts, first_load + SECOND, calm_until - SECOND)
-    return Shortfall(rate, float(managed), bottleneck, "operations" if history.meta.traits.senders_read else "sends")
+    unit = "operations" if has_calls or history.meta.traits.senders_read else "sends"
+    return Shortfall(rate, float(managed), bottleneck, unit)
+
+
+def _calls_of_load(history: History) -> list[Event]:
+    return [event for event in history.lab(CALL) if event.type == "invoke" and not event.round]
+
+
+def _are_calls_on_time(history: History, rate: float, until: int) -> bool:
+    """Tell whether nearly all calls began before their client's next turn. If the rate is low nevertheless, the
+    workload had nothing to do for some clients."""
+    period_ns = (history.meta.threads or 1) * SECOND / rate
+    delays = [call.time - call.intended for call in _calls_of_load(history) if call.intended and call.time < until]
+    return bool(delays) and sum(delay < period_ns for delay in delays) >= MIN_SHARE * len(delays)
 
 
 def _start_times(history: History) -> Int:
     """Return when each operation of the schedule began: the sends, the rollbacks, and the reads of the senders."""
+    if history.meta.traits.model is not None:  # a turn that a client left out on purpose counts as made
+        calls = _calls_of_load(history)
+        turns = np.array([1 + min(call.paused or 0, PAUSED_MAX) for call in calls], dtype=np.int64)
+        return np.repeat(np.array([call.time for call in calls], dtype=np.int64), turns)
     events = history.events
     sends = history.sends.invoked[history.sends.sentinel == 0]
     if history.meta.traits.senders_read:

@@ -78,6 +78,10 @@ class Event(msgspec.Struct, gc=False, omit_defaults=True):
     sentinel: bool | int | None = None
     key: str | None = None
 
+    # calls
+    key_is_number: bool | None = None
+    paused: int | None = None
+
     # reads
     mode: str | None = None
     group: str | None = None

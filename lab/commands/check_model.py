@@ -16,6 +16,7 @@ from checkers.api import (
     History,
     HistoryError,
     check,
+    judged_as,
     minimal,
 )
 from checkers.linearizability.compiled import MissingCoreError
@@ -35,12 +36,14 @@ from lab.commands.check_model_output import (
     result_text,
     svg_text,
 )
+from lab.commands.run_models import meta_of_calls, run_model
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError
 
 
 def check_model(path: Path, options: CheckOptions, *, as_json: bool) -> tuple[ExitCode, str]:
     """Judge a file; return the exit code and the text for stdout. Raises PlanError for every mistake of the user."""
-    model = load_model(options.model)
+    is_run_file = options.model.endswith(".py") and meta_of_calls(path)
+    model = run_model(options.model, path) if is_run_file else load_model(options.model)
     own = not isinstance(model, str)
     judging: dict[str, Any] = {
         "init": parse_init(options.init), "null_read": options.null_read, "budget": parse_budget(options.budget),
@@ -58,6 +61,7 @@ def check_model(path: Path, options: CheckOptions, *, as_json: bool) -> tuple[Ex
             skip=options.skip,
             assume=parse_assumptions(options.assume),
         )
+        model = judged_as(history, model) if own else model
         result = ModelResult(history, check(history, model, **judging))
         invalid = result.decision.validity is Validity.INVALID
         if invalid and options.minimize:

@@ -32,8 +32,8 @@ LOST_SHOWN = 30
 CONFIGURATIONS_SHOWN = 3
 DRAWN_MAX = 24
 LAB_NOTE = (
-    "judged as one strict object a queue, whatever the configuration promises; whether promises were kept, faults were "
-    "proven and enough was done is judged by `lab check` without --model"
+    "judged as one strict object a queue or key, whatever the configuration promises; whether promises were kept, "
+    "faults were proven and enough was done is judged by `lab check` without --model"
 )
 
 

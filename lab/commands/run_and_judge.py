@@ -194,9 +194,11 @@ def history_of(path: Path) -> Path:
     return history
 
 
-def check_history(path: Path, only: Sequence[str], *, as_json: bool, verbose: bool = False) -> tuple[ExitCode, str]:
+def check_history(
+    path: Path, only: Sequence[str], *, as_json: bool, verbose: bool = False, model: str | None = None
+) -> tuple[ExitCode, str]:
     """Carry out `lab check`. A truncated history is judged up to its last event, and its verdict is at best unknown."""
-    verdict, folder = judge_history(path, only)
+    verdict, folder = judge_history(path, only, model)
     code = VERDICT_EXIT[verdict.valid.word]
     if as_json:
         return code, json_text(verdict, folder)
@@ -206,13 +208,14 @@ def check_history(path: Path, only: Sequence[str], *, as_json: bool, verbose: bo
     return code, "\n\n".join([text, *(check_text(verdict, name) for name in only)])
 
 
-def judge_history(path: Path, only: Sequence[str]) -> tuple[Verdict, RunDir | None]:
-    """Judge a stored history.
+def judge_history(path: Path, only: Sequence[str], model: str | None = None) -> tuple[Verdict, RunDir | None]:
+    """Judge a stored history. `model` is the value of --model.
 
     Returns the verdict, and the run's folder if the history belongs to one. Raises PlanError.
     """
     from checkers.check_names import NAMES
     from checkers.judgement import check_words
+    from lab.commands.run_models import run_model
     from lab.run.judging import judge_file
 
     for name in only:
@@ -221,7 +224,7 @@ def judge_history(path: Path, only: Sequence[str]) -> tuple[Verdict, RunDir | No
     folder = path if path.is_dir() else None
     path = history_of(path)
     try:
-        verdict = judge_file(path, list(only) or None, folder)
+        verdict = judge_file(path, list(only) or None, folder, run_model(model, path))
     except HistoryError as error:
         from lab.commands.model_hint import missing_model_text
 
@@ -253,17 +256,20 @@ def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str 
     return (path if path.exists() else require_run(name, RUNS).path), check
 
 
-def show_run(path: Path, check: str | None) -> str:
+def show_run(path: Path, check: str | None, model: str | None = None) -> str:
     """Carry out `lab show`: render one check in full, or all tables of a run."""
     from lab.commands.result_screen import check_text, result_text
 
-    verdict, folder = judge_history(path, () if check is None else (check,))
+    verdict, folder = judge_history(path, () if check is None else (check,), model)
     return result_text(verdict, folder, verbose=True) if check is None else check_text(verdict, check)
 
 
-def report_again(path: Path, *, as_json: bool = False, verbose: bool = False) -> tuple[ExitCode, str]:
+def report_again(
+    path: Path, *, as_json: bool = False, verbose: bool = False, model: str | None = None
+) -> tuple[ExitCode, str]:
     """Carry out `lab report`: judge a run again and replace its verdict and report."""
     from lab.commands.result_screen import result_text
+    from lab.commands.run_models import run_model
     from lab.run.judging import judge_run
 
     folder = RunDir(path.resolve())
@@ -272,7 +278,7 @@ def report_again(path: Path, *, as_json: bool = False, verbose: bool = False) ->
     history_of(path)
     stored = stored_plan(folder)
     try:
-        verdict = judge_run(folder, stored.judge.remove)
+        verdict = judge_run(folder, stored.judge.remove, run_model(model, folder.history))
     except HistoryError as error:
         raise PlanError(str(error)) from None
     except OSError as error:

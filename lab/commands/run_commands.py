@@ -155,7 +155,8 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
 def check(history: Path, checkers: tuple[str, ...], verbose: bool, as_json: bool, **judging: Any) -> None:
     """Judge a stored history (a file, or a run as `lab runs` names it; by default the latest run).
 
-    With --model a history of any harness. `lab report` also writes the run's report.html anew.
+    With --model a history of any harness. If a run's workload has a model of its own, --model FILE.py names the
+    workload's file. `lab report` also writes the run's report.html anew.
     """
     code, text = check_any(history, checkers, judging, as_json=as_json, verbose=verbose)
     end(code, text)
@@ -164,7 +165,8 @@ def check(history: Path, checkers: tuple[str, ...], verbose: bool, as_json: bool
 @click.command()
 @click.argument("run", required=False)
 @click.argument("check", required=False)
-def show(run: str | None, check: str | None) -> None:
+@click.option("--model", metavar="FILE.py", help="The file of the run's workload, if that has a model of its own.")
+def show(run: str | None, check: str | None, model: str | None) -> None:
     """Show one check of a run in full (as read-as-written), or all tables; by default of the latest run.
 
     Ends with 0 whatever the verdict is.
@@ -175,7 +177,7 @@ def show(run: str | None, check: str | None) -> None:
 
     path, shown_check = parse_show_arguments(run, check)
     try:
-        end(ExitCode.VALID, show_run(path, shown_check))
+        end(ExitCode.VALID, show_run(path, shown_check, model))
     finally:  # below the tables, which fill several screens
         if run in (None, "latest", shown_check):
             print_newer_work(RunDir(path).history, RUNS)
@@ -185,11 +187,12 @@ def show(run: str | None, check: str | None) -> None:
 @click.argument("folder", metavar="RUN", type=RunPath(), default="latest")
 @verbose_option
 @click.option("--json", "as_json", is_flag=True, help="The verdict as JSON on stdout.")
-def report(folder: Path, verbose: bool, as_json: bool) -> None:
+@click.option("--model", metavar="FILE.py", help="The file of the run's workload, if that has a model of its own.")
+def report(folder: Path, verbose: bool, as_json: bool, model: str | None) -> None:
     """Judge a run again and write its report.html anew."""
     from lab.commands.run_and_judge import report_again
 
-    code, text = report_again(folder, as_json=as_json, verbose=verbose)
+    code, text = report_again(folder, as_json=as_json, verbose=verbose, model=model)
     end(code, text)
 
 
@@ -246,11 +249,16 @@ def check_any(
         from lab.commands.run_and_judge import check_history
 
         return check_history(path, only, as_json=as_json, verbose=verbose)
-    if only:
-        raise PlanError("--checker and --model exclude each other: a model is judged alone")
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # no model uses BLAS threads, and they take time to start
     from lab.commands.check_model import CheckOptions, check_model
+    from lab.commands.run_models import meta_of_calls
 
+    if model_options.keys() == {"model"} and meta_of_calls(_history(path)):
+        from lab.commands.run_and_judge import check_history
+
+        return check_history(path, only, as_json=as_json, verbose=verbose, model=model_options["model"])
+    if only:
+        raise PlanError("--checker and --model exclude each other: a model is judged alone")
     return check_model(_history(path), CheckOptions(**model_options), as_json=as_json)
 
 

@@ -39,13 +39,15 @@ def _changed(folder: RunDir) -> str | None:
         return None
 
 
-def judge_file(path: Path, only: Sequence[str] | None = None, folder: Path | None = None) -> Verdict:
+def judge_file(
+    path: Path, only: Sequence[str] | None = None, folder: Path | None = None, model: object = None
+) -> Verdict:
     """Judge a stored history. With ``folder``, which somebody may have passed on, the file must be inside that folder.
 
     Raises HistoryError, KeyError for an unknown checker, OSError.
     """
     history = load_history(path, folder=folder)
-    return judge(history, folder or path.parent, only=only, recognize=recognizer_for(history.meta))
+    return judge(history, folder or path.parent, only=only, model=model, recognize=recognizer_for(history.meta))
 
 
 def summary_of(verdict: Verdict, folder: RunDir | None) -> Summary:

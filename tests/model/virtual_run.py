@@ -15,6 +15,7 @@ from lab.recording.rundir import RunDir
 from lab.run.planned_run import Run
 from lab.show import Silent
 from lab.systems.system_files.api import NoSuchTopic, NotStored
+from lab.workloads.api import NotApplied, Rejected
 from lab.workloads.handling import handle
 from nemesis.effects import Need
 from nemesis.vocabulary import kinds_with
@@ -22,7 +23,7 @@ from tests.model import operations, transaction_system
 from tests.model.infrastructure import ModelInfrastructure
 from tests.model.system import BROKER, SCENARIO, system_file_text
 
-USERS_OF_THREADS = ("node_calls", "connection", "consumers", "transactors")
+USERS_OF_THREADS = ("node_calls", "connection", "consumers", "transactors", "calls.connection")
 SHORTCUTS = {
     "lab.run.planned_run.log_workers": lambda *_, **__: None,
     "lab.systems.system_files.system_file.SystemFile.method_mistakes": lambda *_: [],
@@ -115,7 +116,7 @@ class InlineCalls:
             result = call()
             return await result if inspect.iscoroutine(result) else result
         except Exception as error:
-            is_meant = isinstance(error, OSError | NotStored | NoSuchTopic | AttributeError)
+            is_meant = isinstance(error, OSError | NotStored | NoSuchTopic | NotApplied | Rejected | AttributeError)
             if not is_meant or getattr(error, "obj", None) is not None:
                 self._errors.append(error)
             raise

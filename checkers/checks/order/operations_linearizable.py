@@ -162,7 +162,7 @@ def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits,
         names = {name: name_in_model(name, traits.name) for name in {call.f for call in calls}}
         read_keys = {call.key for call in writes if names[call.f] not in STORING}
         read_keys |= {call.key for call in calls if names[call.f] == "cas" and call.kind != INFO and not call.error}
-    if unread := sorted(key or "(no key)" for key in {call.key for call in writes} - read_keys):
+    if unread := sorted("(no key)" if key is None else str(key) for key in {call.key for call in writes} - read_keys):
         text = f"no read shows the final state of {many(len(unread), 'key')}: {joined(unread, 3)}"
         findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(unread[:32])))
 

@@ -45,7 +45,7 @@ def recorded_calls(history: History, keys: Collection[str | None] | None = None)
         invoked = recorded.invoked
         name, argument = invoked.value
         call = Call(name, recorded.process, recorded.begin, invoked.index + 1, argument)
-        call.key = invoked.key
+        call.key = int(invoked.key) if invoked.key and invoked.key_is_number else invoked.key
         call.time = invoked.time
         call.node = recorded.field("node")
         calls.append(call)

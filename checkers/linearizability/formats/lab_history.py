@@ -31,6 +31,7 @@ from checkers.history.event import SEND_OK, Event, HistoryError
 from checkers.history.files import decode_block
 from checkers.history.meta import MetaError
 from checkers.linearizability.formats import json_lines
+from checkers.linearizability.formats.lab_calls import ModelOperations, model_operations, recorded_calls
 from checkers.linearizability.formats.source import Source
 from checkers.linearizability.operations import NEVER, NULL, Code, Int, LazyOperations, Operation, Operations, Outcome
 
@@ -55,20 +56,35 @@ _NAMES: Final = {
 _OUTCOMES: Final[Mapping[int, Outcome]] = {OK: "ok", FAIL: "fail", INFO: "info"}
 
 
-def read(source: Source, model: str, *, reader: CompiledReader | None = COMPILED_READER) -> LabOperations:
-    """Read a history of the lab for one of `MODELS`. Raises `FormatError` with the line of the first mistake.
+def read(
+    source: Source, model: str | None, *, reader: CompiledReader | None = COMPILED_READER
+) -> LabOperations | ModelOperations:
+    """Read a history of the lab for one of `MODELS`, or for any model if its workload has no messages.
+
+    Raises `FormatError` with the line of the first mistake.
 
     Values that were sent twice or belong to another run, and processes that go on after an unknown outcome, break rules
     of check C0, but do not keep a queue from being decided.
     """
     builder, lines = _events(source, reader)
+    has_calls = builder.meta.traits.model is not None
+    if model not in MODELS and not has_calls:
+        models = " or ".join(MODELS)
+        raise source.error(
+            0,
+            f"a history of the lab is judged as {models}, not as {model or 'a model of yours'}; without --model all "
+            "checkers of the lab judge it",
+        )
     history = builder.build()
     mistakes = [(breach.index, breach.text) for breach in history.breaches if breach.rule < RULE_RETIRED]
-    mistakes += [(index, SHAPE) for index in (*builder.malformed, *_out_of_range(history, model))]
+    if model is not None and not has_calls:
+        mistakes += [(index, SHAPE) for index in (*builder.malformed, *_out_of_range(history, model))]
     mistakes += [(event.index, NO_MESSAGES) for name in (SET_READ, REGISTER_READ) for event in history.lab(name)]
     if mistakes:
         index, reason = min(mistakes)
         raise source.error(lines[index], reason)
+    if has_calls:
+        return model_operations(recorded_calls(history), model, str(source.path))
     return as_logs(history, lines) if model == "append-log" else LabOperations(history, _fifo(history), lines)
 
 

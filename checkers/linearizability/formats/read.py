@@ -239,15 +239,12 @@ def _objects(source: Source, fields: Fields, *, whole_structs: bool) -> RawHisto
 def _lab(source: Source, model: str | None) -> Imported:
     from checkers.linearizability.formats import lab_history  # a third of all imports, which only runs of the lab need
 
-    if model not in lab_history.MODELS:
-        models = " or ".join(lab_history.MODELS)
-        raise source.error(
-            0,
-            f"a history of the lab is judged as {models}, not as {model or 'a model of yours'}; without --model all "
-            "checkers of the lab judge it",
-        )
     lab_operations = lab_history.read(source, model)
     path = str(source.path)
+    if not isinstance(lab_operations, lab_history.LabOperations):
+        calls = lab_operations.operations
+        doubts = "; ".join(lab_operations.doubts)
+        return Imported(path, "lab", [] if doubts else calls, None, len(calls), not_judged=doubts)
     count = len(lab_operations)
     if model == "append-log" and (reason := lab_history.why_no_logs(lab_operations.history)):
         return Imported(path, "lab", [], None, count, not_judged=reason)

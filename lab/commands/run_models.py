@@ -1,0 +1,65 @@
+"""Loads the model that `--model` names for a stored run whose workload has no messages."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from lab.commands.check_model_loading import load_model
+from lab.errors import PlanError
+
+if TYPE_CHECKING:
+    from checkers.history.meta import Meta
+
+
+def meta_of_calls(history: Path) -> Meta | None:
+    """Return the meta event of a run without messages; None for any other file, also one that cannot be read."""
+    from checkers.linearizability.formats.history_files import open_history
+    from checkers.linearizability.formats.read import LIMITS, FormatError, detect
+
+    if not history.is_file():  # a pipe can be read only once
+        return None
+    try:
+        with open_history(history, LIMITS) as source:
+            if detect(source) != "lab":
+                return None
+    except (FormatError, OSError):
+        return None
+    from checkers.history.event import HistoryError  # imported late, since other histories do without them
+    from checkers.history.files import read_events
+    from checkers.history.meta import MetaError, parse_meta
+
+    try:
+        meta = parse_meta(next(read_events(history)).value)
+    except (HistoryError, MetaError, OSError):
+        return None
+    return None if meta.traits.model is None else meta
+
+
+def run_model(name: str | None, history: Path) -> Any:
+    """Return the model for a run's history; None without a name. Raises PlanError.
+
+    `name` is a built-in model, `module:Class`, or the file with the run's workload, which is executed.
+    """
+    if name is None:
+        return None
+    if (meta := meta_of_calls(history)) is None:
+        raise PlanError(f"--model is for a workload without messages, which {history} does not have")
+    return _model_in_file(Path(name), meta.workload) if name.endswith(".py") else load_model(name)
+
+
+def _model_in_file(path: Path, workload: str) -> Any:
+    """Return the model of a workload file, or that of the named workload in a system file."""
+    from lab.systems.system_files.calls.workload import FileWorkload
+    from lab.systems.system_files.failure_texts import FileSource
+    from lab.systems.system_files.source_files import executed_module, source_of
+
+    file = FileSource(path.absolute(), source_of(path, "workload file"), is_shipped=False)
+    module = executed_module(file)
+    definition = getattr(module, "Workload", None)
+    if callable(system := getattr(module, "System", None)):
+        of_system = file.call_now("workloads", lambda: dict(getattr(system(), "workloads", {})))
+        definition = of_system.get(workload, definition)
+    if definition is None:
+        raise PlanError(f"--model {path}: it has neither a class Workload nor a System with the workload {workload}")
+    return FileWorkload(file, definition).model
