@@ -12,7 +12,7 @@ CALL_GATES: Final[Mapping[str, str]] = {
     "warm_send_ok": "successful writes before the first fault",
     "recovered_send_ok": "successful writes after the last fault",
     "ok_per_fault": "successful writes during",
-    "attempts_per_fault": "attempted writes during",
+    "attempts_per_fault": "attempted operations during",
 }
 """What the gates count in a workload without messages."""
 

@@ -11,9 +11,8 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.node_samples import all_samples
-from checkers.history.calls import CALL
+from checkers.history.calls import calls_of_load
 from checkers.history.columns import INFO, INVOKE, OK, History, Int
-from checkers.history.event import Event
 
 MIN_SHARE: Final = 0.9
 """Share of the requested rate that counts as reached."""
@@ -99,22 +98,18 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     return Shortfall(rate, float(managed), bottleneck, unit)
 
 
-def _calls_of_load(history: History) -> list[Event]:
-    return [event for event in history.lab(CALL) if event.type == "invoke" and not event.round]
-
-
 def _are_calls_on_time(history: History, rate: float, until: int) -> bool:
     """Tell whether nearly all calls began before their client's next turn. If the rate is low nevertheless, the
     workload had nothing to do for some clients."""
     period_ns = (history.meta.threads or 1) * SECOND / rate
-    delays = [call.time - call.intended for call in _calls_of_load(history) if call.intended and call.time < until]
+    delays = [call.time - call.intended for call in calls_of_load(history) if call.intended and call.time < until]
     return bool(delays) and sum(delay < period_ns for delay in delays) >= MIN_SHARE * len(delays)
 
 
 def _start_times(history: History) -> Int:
     """Return when each operation of the schedule began: the sends, the rollbacks, and the reads of the senders."""
     if history.meta.traits.model is not None:  # a turn that a client left out on purpose counts as made
-        calls = _calls_of_load(history)
+        calls = calls_of_load(history)
         turns = np.array([1 + min(call.paused or 0, PAUSED_MAX) for call in calls], dtype=np.int64)
         return np.repeat(np.array([call.time for call in calls], dtype=np.int64), turns)
     events = history.events

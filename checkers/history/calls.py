@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from checkers.history.columns import History
 from checkers.history.event import Event
 
 CALL: Final = "call"
@@ -19,6 +20,11 @@ REJECTED: Final = "REJECTED"
 def has_call_shape(event: Event) -> bool:
     """Tell whether the value of an event is a name with one further value."""
     return isinstance(event.value, list) and len(event.value) == 2 and isinstance(event.value[0], str)
+
+
+def calls_of_load(history: History) -> list[Event]:
+    """Return the invocations of all calls but the final reads."""
+    return [event for event in history.lab(CALL) if event.type == "invoke" and not event.round]
 
 
 def is_rejection(event: Event) -> bool:

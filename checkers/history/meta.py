@@ -132,7 +132,8 @@ class Gates(msgspec.Struct, frozen=True):
     `send_ok` and `deliveries` over the whole run; `warm_send_ok` before the first fault and `recovered_send_ok` after
     the last heal, both per broker group; `attempts_per_fault` sends tried during each fault; `info_ratio` is the
     largest share of unknown outcomes outside fault windows. `faults_with_risk` faults of brokers, or all if there are
-    fewer, must have put messages at risk.
+    fewer, must have put messages at risk. In a workload without messages, writes take the place of sends and reads
+    that of deliveries, and `ok_per_fault` writes must succeed during each fault.
     """
 
     send_ok: float = 100
@@ -142,6 +143,7 @@ class Gates(msgspec.Struct, frozen=True):
     attempts_per_fault: float = 20
     info_ratio: float = 0.05
     faults_with_risk: float = 1
+    ok_per_fault: float = 10
 
 
 ODD_SETTING: Final = "effective-settings"

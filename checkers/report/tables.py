@@ -34,7 +34,7 @@ def tables(verdict: Verdict) -> list[Table]:
     """Return the tables of a verdict that have rows."""
     all_tables = (
         _durability(verdict),
-        _terms(_details(verdict, CheckCode.ONE_LEADER_PER_TERM), verdict.words),
+        _terms(_details(verdict, CheckCode.ONE_LEADER_PER_TERM), verdict.words, verdict.has_messages),
         _obligations(_details(verdict, CheckCode.PROGRESS_WITH_QUORUM)),
         _latency(verdict),
         _taken_over(verdict),
@@ -127,7 +127,7 @@ def _durability(verdict: Verdict) -> Table:
     )  # fmt: skip
 
 
-def _terms(details: Mapping[str, Any], words: Words) -> Table:
+def _terms(details: Mapping[str, Any], words: Words, has_messages: bool) -> Table:
     overlaps = {(row["group"], row["terms"][1]): row["overlap"] for row in details.get("overlaps", ())}
     table_rows: list[tuple[str, ...]] = []
     bad: set[int] = set()
@@ -137,7 +137,8 @@ def _terms(details: Mapping[str, Any], words: Words) -> Table:
             bad.add(len(table_rows))
         table_rows.append(
             (row["group"], term_text(row["term"]), row["leader"], _seconds(row["first"]), _seconds(row["last"]),
-             str(row["acknowledged"]), _span(overlap) if overlap is not None and overlap != [0.0, 0.0] else "–")
+             str(row["acknowledged"]) if has_messages else "–",
+             _span(overlap) if overlap is not None and overlap != [0.0, 0.0] else "–")
         )  # fmt: skip
     return Table(
         f"Leaders by {words.term}",

@@ -1,6 +1,7 @@
 """A register on the log of the model broker, as a workload without messages. The newest entry of a key is its value."""
 
 import asyncio
+import json
 from itertools import count
 
 from brokerlab.workload import NotApplied, Operation, Rejected
@@ -67,11 +68,12 @@ class Client:
         if expected != stored:
             raise Rejected("the value differs")
         message = self.broker.message(b"%d" % next(self.numbers), 0)
-        self.broker.store(leader, message, (operation.key, value))
+        self.broker.store(leader, message, json.dumps([operation.key, value]).encode())
         return None
 
     def _value(self, node, key):
-        return next((entry.body[1] for entry in reversed(self.log.readable(node)) if entry.body[0] == key), None)
+        writes = (json.loads(entry.body) for entry in reversed(self.log.readable(node)))
+        return next((value for written_key, value in writes if written_key == key), None)
 
     def close(self):
         """Do nothing: the model does not notice that a client has left."""

@@ -45,6 +45,9 @@ MODEL_MISMATCH: Final = "model-mismatch"
 VACUOUS: Final = "vacuous"
 
 BUDGET: Final = api.Budget(wall_ms=45_000)
+KEY_MS: Final = 5_000
+"""Built-in models search key by key. Each key gets its share of the budget's time, and at least this much."""
+
 OPERATIONS_SHOWN: Final = 6
 
 
@@ -85,11 +88,14 @@ def _counted(calls: Sequence[Call], model: str) -> CallResult:
 
 def _checked(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHistory | None:
     """Decide the calls, and add what keeps them from being valid. Returns None if the model cannot judge them."""
+    budget = BUDGET
+    if isinstance(model, str) and calls and BUDGET.wall_ms:
+        budget = replace(BUDGET, wall_ms=max(KEY_MS, BUDGET.wall_ms // len({call.key for call in calls})))
     try:
         with garbage_collection_paused():
             converted = model_operations(calls, model if isinstance(model, str) else None)
         history = api.History(converted.operations)
-        decision = api.check(history, model, budget=BUDGET)
+        decision = api.check(history, model, budget=budget)
     except (api.FormatError, api.HistoryError) as error:
         findings.found(Anomaly(MODEL_MISMATCH, Severity.UNDECIDED, str(error).splitlines()[0]))
         return None
@@ -105,7 +111,7 @@ def _checked(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHi
         findings.doubt(f"the operations were not decided: {'; '.join(decision.reasons[:3])}")
     if decision.is_vacuous:
         findings.found(Anomaly(VACUOUS, Severity.UNDECIDED, "no operation showed what was stored"))
-    return CheckedHistory(history, model, decision, {"budget": BUDGET})
+    return CheckedHistory(history, model, decision, {"budget": budget})
 
 
 def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Facts, findings: Findings) -> CallResult:

@@ -25,13 +25,12 @@ from checkers.facts.served_writes import FaultSuccesses
 from checkers.facts.serving_conditions import exits, merge_spans, restarts
 from checkers.facts.subscriptions import gate_for, queues_of_topic
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
-from checkers.history.calls import CALL
+from checkers.history.calls import CALL, calls_of_load
 from checkers.history.columns import DRAIN, FAIL, INFO, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
 from checkers.history.event import SEND_OK, WEAK_STATUSES
 from checkers.history.meta import GATE_NAMES
 from checkers.reasons import ReasonKind
 from checkers.verdict import Anomaly, Findings, Record, Severity
-from checkers.workload_traits import ModelTraits
 
 NAME: Final = CheckCode.HISTORY_SOUND
 TITLE: Final = "history and activity"
@@ -207,7 +206,7 @@ def _activity(facts: Facts, findings: Findings) -> None:
     if history.meta.traits.model is None:
         _message_gates(facts, gate)
     else:
-        _call_gates(facts, history.meta.traits.model, gate)
+        _call_gates(facts, gate)
     _attempt_gates(facts, gate)
     unanswered, normal = unanswered_outside_faults(facts)
     unknown = len(unanswered)
@@ -395,7 +394,7 @@ def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
             )  # fmt: skip
 
 
-def _call_gates(facts: Facts, model: ModelTraits, gate: _Gate) -> None:
+def _call_gates(facts: Facts, gate: _Gate) -> None:
     """Apply the gates of a workload without messages. Neither reads nor rejections count as successful writes."""
     history = facts.history
     gates = history.meta.gate_values()
@@ -405,8 +404,7 @@ def _call_gates(facts: Facts, model: ModelTraits, gate: _Gate) -> None:
 
     begun = history.events.time[history.sends.invoked[facts.promised]]
     require("send_ok", len(begun), gates.send_ok, "writes succeeded")
-    of_load = (event for event in history.lab(CALL) if event.type == "invoke" and not event.round)
-    if reads := [event.index for event in of_load if event.value[0] in model.reads]:
+    if reads := _read_calls(history):
         completions = history.events.partner[reads]
         answered = int(np.count_nonzero(history.events.type[completions[completions >= 0]] == OK))
         require("deliveries", answered, min(gates.deliveries, len(reads) // 2), "reads succeeded")
@@ -417,10 +415,16 @@ def _call_gates(facts: Facts, model: ModelTraits, gate: _Gate) -> None:
     successes = FaultSuccesses(facts)
     for window in _faults_under_load(facts):
         what = f"writes succeeded during {window.kind} ({window.id})"
-        require(f"ok_per_fault {window.id}", successes.during(window), gates.attempts_per_fault // 2, what)
+        require(f"ok_per_fault {window.id}", successes.during(window), gates.ok_per_fault, what)
     if (last := last_change(facts)) is not None and not recovers_while_idle(facts):
         after = int(np.count_nonzero(begun > last))
         require("recovered_send_ok", after, gates.recovered_send_ok, "writes succeeded after the last fault")
+
+
+def _read_calls(history: History) -> list[int]:
+    """Return the invocations of the reads in the load of a workload without messages."""
+    model = history.meta.traits.model
+    return [event.index for event in calls_of_load(history) if model and event.value[0] in model.reads]
 
 
 def _faults_under_load(facts: Facts) -> list[Window]:
@@ -429,19 +433,22 @@ def _faults_under_load(facts: Facts) -> list[Window]:
 
 
 def _attempt_gates(facts: Facts, gate: _Gate) -> None:
-    """Apply the gate on the sends that were tried during each fault."""
+    """Apply the gate on the sends or calls that were tried during each fault."""
     if not facts.windows:
         return
     meta = facts.history.meta
     gates = meta.gate_values()
     waits = ClientWaits(facts)
+    read_times = facts.history.events.time[_read_calls(facts.history)]
+    noun = "sends" if meta.traits.model is None else "operations"
     for window in _faults_under_load(facts):
         inside = waits.under_way(window)
         if inside < gates.attempts_per_fault:
             inside = max(inside, waits.held_back(window))
+        inside += int(np.count_nonzero((read_times >= window.inject_end) & (read_times <= window.heal_begin)))
         gate(
             f"attempts_per_fault {window.id}", inside, gates.attempts_per_fault,
-            message=f"only {inside} {meta.send_word}s were attempted while {window.kind} ({window.id}) lasted; "
+            message=f"only {inside} {noun} were attempted while {window.kind} ({window.id}) lasted; "
             f"{gates.attempts_per_fault:g} are needed",
         )  # fmt: skip
 
