@@ -75,8 +75,6 @@ class Partition:
         """Cut. Raises FaultError if the shape cuts nothing here, LeverError if the lever refuses."""
         roles = await roles_for(self._word, world)  # asked before the moment comes, since asking takes time
         self._word, seen = await resolve_moments(self._word, world, self._after_s)
-        if world.clients_stay_connected and not self._places_clients:
-            self._clients = Stand.FREE
         cut = self.plan(world, roles)
         async with world.ledger.network_lock:
             self._fault_id, self._pairs = fault_id, cut.pairs
@@ -154,6 +152,13 @@ class Partition:
 
     def plan(self, world: World, roles: Mapping[str, RoleReport]) -> Cut:
         """Lay the shape over the hosts. Raises FaultError, TargetError."""
+        if world.clients_stay_connected and not self._places_clients:
+            default = self._clients
+            self._clients = Stand.FREE
+            try:
+                return self.cut_among(list(world.network.hosts()), roles, world.rng)
+            except (FaultError, ValueError):  # there are too few nodes for this shape without the clients
+                self._clients = default
         return self.cut_among(list(world.network.hosts()), roles, world.rng)
 
     def cut_among(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:

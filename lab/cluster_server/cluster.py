@@ -15,8 +15,6 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self
 
-import msgspec
-
 from checkers.programs.handling import handled_counts
 from checkers.programs.observations import MissingKeys, Observation
 from checkers.programs.result import ProgramFinding
@@ -24,7 +22,7 @@ from checkers.programs.standstill import RESUME_MIN_S
 from lab.cluster_server.background_process import BackgroundProcess
 from lab.cluster_server.blocking_clients import BlockingConsumer, BlockingProducer
 from lab.cluster_server.clients_of_test import ClientsOfTest
-from lab.cluster_server.cluster_arguments import tables_of_arguments
+from lab.cluster_server.cluster_arguments import tables_of_arguments, tables_with_workload
 from lab.cluster_server.differences import warn_of
 from lab.cluster_server.driven_load import Load
 from lab.cluster_server.experiment import Experiment
@@ -41,6 +39,7 @@ from lab.control.request import AnswerT, Request
 from lab.control.topic_requests import EmptyTopics, ExamineStores, FollowTopic
 from lab.errors import LabError, PlanError, ProgramError
 from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
+from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
 from lab.programs.application_history import Handling
 from lab.programs.application_report import ApplicationRecording
@@ -439,8 +438,7 @@ class Cluster:
 
     def _change_workload(self, workload: str) -> None:
         """Start new nodes for another workload, which may need other settings and another topic. Raises PlanError."""
-        load = msgspec.structs.replace(self.plan.load, workload=workload)
-        checked = check_plan(msgspec.structs.replace(self.plan, load=load))
+        checked = check_tables(tables_with_workload(self._checked.plan, workload), Source("load(…)"))
         if checked.plan.load == self.plan.load:
             return
         if self._is_used():

@@ -7,6 +7,8 @@ from typing import Any
 from lab.errors import PlanError
 from lab.plan_checks.options import set_value
 from lab.plans.mistakes import Source
+from lab.plans.plan import Plan
+from lab.plans.planfile import plan_tables
 from lab.plans.shipped_plans import find_plan
 from lab.plans.system_names import OWN_NODES, stands_for_a_plan
 from lab.plans.toml_reader import read_source
@@ -32,6 +34,15 @@ def with_proxy(tables: Mapping[str, Any]) -> dict[str, Any]:
 
 def _product(tables: Mapping[str, Any]) -> Product:
     return product_named(str(tables.get("cluster", {}).get("system", OWN_NODES)))
+
+
+def tables_with_workload(plan: Plan, workload: str) -> dict[str, Any]:
+    """Return the tables of a plan with another workload, which decides anew about the consumers of a system file."""
+    tables = plan_tables(plan)
+    tables["load"]["workload"] = workload
+    if plan.cluster.has_system_file and plan.load.handling is None:
+        del tables["load"]["handling"], tables["load"]["consumers"]
+    return tables
 
 
 def tables_of_arguments(

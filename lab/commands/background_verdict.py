@@ -11,9 +11,23 @@ from lab.control.control_socket import ask, stop_cluster
 from lab.errors import ExitCode, LabBugError, LabError
 from lab.finished_runs.index_page import write_index
 from lab.finished_runs.settings import stored_plan
+from lab.plan_checks.checked_plan import check_plan
+from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir
 from lab.run.judging_phase import judge_recording, own_model
-from lab.show import show_for
+from lab.show import Show, show_for
+
+
+def _model_of(plan: Plan, show: Show) -> object:
+    """Return the user's model for the plan of the cluster that has just stopped. If its file cannot be loaded here, say
+    why and return None: the run is then judged as far as it can be."""
+    if plan.load.sends_messages:
+        return None
+    try:
+        return own_model(check_plan(plan).plan if plan.cluster.names_compose_file else plan)
+    except LabError as error:
+        show.line(str(error))
+        return None
 
 
 def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -> tuple[ExitCode, str]:
@@ -31,9 +45,7 @@ def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -
             raise
         stop_cluster(folder)
         plan = stored_plan(folder)
-        # Only the process that has surveyed a compose file can load it; `lab report --model` judges such a run.
-        model = None if plan.cluster.names_compose_file else own_model(plan)
-        verdict = judge_recording(folder, sizes, plan.judge.remove, show, model)
+        verdict = judge_recording(folder, sizes, plan.judge.remove, show, _model_of(plan, show))
         write_index(out)
         if others := still_running_text(out):
             show.line(others.strip())

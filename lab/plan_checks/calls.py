@@ -12,7 +12,7 @@ from lab.plans.workload_needs import WORKLOAD
 from lab.workload_catalogue.lookup import WORKLOADS
 from nemesis.command_lever import Removal
 
-LOAD_KEYS: Final = ("workload", "rate", "clients", "hosts", "operation_timeout", "topic")
+LOAD_KEYS: Final = ("workload", "rate", "clients", "hosts", "operation_timeout", "topic", "queues")
 """The keys of [load] that have an effect."""
 BOUNDS: Final = ("rto_s", "detect_s", "repairs")
 """The bounds that such a run measures."""

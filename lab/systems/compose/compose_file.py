@@ -120,7 +120,9 @@ class ComposeFile(SystemFile):
     def settings(self, plan: Plan, role: str = "") -> Settings:
         """See `SystemFile`. Raises PlanError for a setting of the servers that differs from what they run with."""
         running = {key: property_text(value) for key, value in getattr(self.system, "settings", {}).items()}
-        given = self._chosen(plan)
+        wanted = {**self._workload_defaults(plan), **self._chosen(plan)}
+        hidden = self._keys_of_workload_only(plan)
+        given = {key: value for key, value in wanted.items() if key not in hidden}
         for key, edit in self.edits(
             [{key: value for key, value in given.items() if running.get(key) != value}]
         ).items():

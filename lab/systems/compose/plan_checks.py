@@ -18,6 +18,7 @@ def with_services(plan: Plan, source: Source, tables: Mapping[str, Any], *, may_
     before the start. With ``may_start`` the services are started for a survey if that is needed. The plan must have the
     absolute path of the file. Raises PlanError and SetupError."""
     from lab.systems.compose.compose_file import compose_file_at
+    from lab.systems.system_files.calls.plan_checks import with_default_workload
 
     file, remarks = compose_file_at(Path(plan.cluster.system), may_start=may_start)
     roles, name = file.findings.roles(file.project), file.project.path.name
@@ -36,7 +37,7 @@ def with_services(plan: Plan, source: Source, tables: Mapping[str, Any], *, may_
         remarks.insert(0, f"{name}, its mounted files or its images have changed since this plan was stored")
     cluster = replace(plan.cluster, services=roles, replicas=len(roles[BROKER]), roles=counts, version="")
     versions = {DIGEST_KEY: file.digest} | {IMAGE_KEY + image: id_ for image, id_ in file.project.image_ids().items()}
-    load = replace(plan.load, queues=partitions or plan.load.queues)
+    load = replace(with_default_workload(plan, file).load, queues=partitions or plan.load.queues)
     return replace(plan, cluster=cluster, load=load, versions=versions), [*remarks, *file.topic_remarks(plan)]
 
 

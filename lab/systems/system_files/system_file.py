@@ -198,11 +198,14 @@ class SystemFile(FileSource):
         workload = self.workload(plan)
         return {} if workload is None else workload.settings
 
+    def _keys_of_workload_only(self, plan: Plan) -> set[str]:
+        defaults = self._attribute("settings", {})
+        return {key for key in self._workload_defaults(plan) if key not in defaults and key not in self.declared}
+
     def _resolved_for_system(self, plan: Plan) -> Resolved:
         """Return `resolved` without the settings that only the workload has, which a server would refuse."""
         resolved = self.resolved(plan)
-        defaults = self._attribute("settings", {})
-        hidden = {key for key in self._workload_defaults(plan) if key not in defaults and key not in self.declared}
+        hidden = self._keys_of_workload_only(plan)
         if not hidden:
             return resolved
         return Resolved(self.declared, [one for one in resolved.assignments if one.key not in hidden], resolved.context)
