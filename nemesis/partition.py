@@ -157,7 +157,7 @@ class Partition:
             self._clients = Stand.FREE
             try:
                 return self.cut_among(list(world.network.hosts()), roles, world.rng)
-            except (FaultError, ValueError):  # there are too few nodes for this shape without the clients
+            except FaultError:  # there are too few nodes for this shape without the clients
                 self._clients = default
         return self.cut_among(list(world.network.hosts()), roles, world.rng)
 

@@ -7,7 +7,7 @@ from typing import Any
 from lab.errors import PlanError
 from lab.plan_checks.options import set_value
 from lab.plans.mistakes import Source
-from lab.plans.plan import Plan
+from lab.plans.plan import Load, Plan
 from lab.plans.planfile import plan_tables
 from lab.plans.shipped_plans import find_plan
 from lab.plans.system_names import OWN_NODES, stands_for_a_plan
@@ -37,9 +37,11 @@ def _product(tables: Mapping[str, Any]) -> Product:
 
 
 def tables_with_workload(plan: Plan, workload: str) -> dict[str, Any]:
-    """Return the tables of a plan with another workload, which decides anew about the consumers of a system file."""
+    """Return the tables of a plan with another workload, whose defaults replace those of the former one."""
     tables = plan_tables(plan)
     tables["load"]["workload"] = workload
+    if plan.load.sends_messages and plan.load.clients == Load().clients:
+        del tables["load"]["clients"]
     if plan.cluster.has_system_file and plan.load.handling is None:
         del tables["load"]["handling"], tables["load"]["consumers"]
     return tables

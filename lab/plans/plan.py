@@ -330,7 +330,7 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         DEFAULT_WORKLOAD
     )
     rate: Annotated[int, Meta(ge=1, le=100_000), key_doc("operations a second, of all clients together", 500)] = 200
-    clients: Annotated[int, Meta(ge=1, le=256), key_doc("clients that send (workload log: all clients)", 8)] = 20
+    clients: Annotated[int, Meta(ge=1, le=256), key_doc("clients that send; 12 without messages", 8)] = 20
     consumers: Annotated[int, Meta(ge=0, le=64), key_doc("clients that consume (not in workload log)", 4)] = 2
     handling: Annotated[
         Duration | None,

@@ -28,6 +28,7 @@ from lab.plans.plan import (
 from lab.plans.plan_keys import plan_keys, property_table, takes, value_types
 from lab.plans.spellings import as_meant
 from lab.plans.synonyms import OTHER_WORDS, did_you_mean, meant_word, nearest
+from lab.workload_catalogue.calls import DEFAULT_CLIENTS
 from lab.workload_catalogue.lookup import workload_named
 from nemesis.suggest import synonym
 
@@ -86,6 +87,8 @@ def _by_system(tables: Mapping[str, Any]) -> Mapping[str, Any]:
     load = given.get("load", {})
     if workload_named(str(load.get("workload"))).has_routes and load.get("consumers") != 0:
         filled["load"].setdefault("handling", "0s")  # its groups consume unless the plan says otherwise
+    if "workload" in load and not Load(workload=str(load["workload"])).sends_messages:
+        filled["load"].setdefault("clients", DEFAULT_CLIENTS)
     if filled.get("load", {}).get("handling") is not None:
         filled["load"]["consumers"] = given["load"].get("consumers", Load().consumers)
     if cluster.get("mode") == DLEDGER:  # as earlier releases have written it into stored plans

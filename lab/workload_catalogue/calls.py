@@ -6,6 +6,8 @@ from checkers.workload_traits import ModelTraits, Traits
 from lab.workload_catalogue.declaration import Workload
 
 FILE_SUFFIX: Final = ".py"
+DEFAULT_CLIENTS: Final = 12
+"""Fewer than for messages, since the time of a check grows exponentially with the operations that overlap."""
 CALLS: Final = Workload(
     name=f"FILE{FILE_SUFFIX}",
     says="call the operations of your own workload, which a model judges",

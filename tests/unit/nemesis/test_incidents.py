@@ -1,6 +1,7 @@
 """Every fault, from asking to proven healing; and every lie of a lever, caught by the proof."""
 
 import asyncio
+import dataclasses
 import itertools
 from dataclasses import replace
 
@@ -632,6 +633,16 @@ def test_targets_are_resolved_when_the_fault_happens() -> None:
         assert (await kill.inject()).targets == ("broker-a-1",)
 
     asyncio.run(story())
+
+
+@pytest.mark.parametrize(
+    ("shape", "cuts_clients"),
+    [("isolate-master", False), ("halves", False), ("isolate-master,clients=against", True), ("isolate-client", True)],
+)
+def test_clients_that_stay_connected_are_cut_off_only_on_request(shape: str, cuts_clients: bool) -> None:
+    world = dataclasses.replace(FakeWorld().world, clients_stay_connected=True)
+    asyncio.run(parse(f"partition:{shape}").fault().inject(world, "f1"))
+    assert any(source.startswith("client") for source, _ in world.ledger.intended()) == cuts_clients
 
 
 def test_a_world_without_the_lever_says_unsupported_and_a_broken_one_does_not_raise() -> None:

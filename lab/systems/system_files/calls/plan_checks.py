@@ -5,10 +5,11 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import Plan
+from lab.plans.plan import Load, Plan
 from lab.plans.synonyms import nearest
 from lab.plans.workload_needs import WORKLOAD
 from lab.systems.system_files.system_file import SystemFile
+from lab.workload_catalogue.calls import DEFAULT_CLIENTS
 from lab.workload_catalogue.lookup import WORKLOADS
 
 
@@ -17,7 +18,8 @@ def with_default_workload(plan: Plan, file: SystemFile) -> Plan:
     if file.has("client") or not plan.load.declared.is_plain or len(file.workloads) != 1:
         return plan
     (name,) = file.workloads
-    return replace(plan, load=replace(plan.load, workload=name))
+    clients = DEFAULT_CLIENTS if plan.load.clients == Load().clients else plan.load.clients
+    return replace(plan, load=replace(plan.load, workload=name, clients=clients))
 
 
 def workload_mistakes(plan: Plan, file: SystemFile) -> Iterator[Mistake]:

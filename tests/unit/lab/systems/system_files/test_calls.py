@@ -178,7 +178,7 @@ def test_a_mistake_is_reported_with_its_line(tmp_path, old, new, message):
 
 
 def test_the_only_workload_of_a_system_without_messages_is_its_default():
-    assert checked().load.workload == "register"
+    assert checked().load == checked(load={"workload": "register"}).load
 
 
 @pytest.mark.parametrize(
