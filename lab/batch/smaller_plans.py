@@ -59,7 +59,7 @@ def smaller(plan: Plan, *, keeps_pauses: bool = False) -> Iterator[Plan]:
     length = _needed_limit(plan) if plan.is_open_ended else plan.time_limit  # such a load lasts as long as its faults
     much_shorter = [shorter for shorter in shorter_plans if shorter.time_limit.ns <= MUCH_SHORTER * length.ns]
     for shorter in much_shorter:
-        yield from _with(shorter, LEAST_LOAD, LEAST_CLUSTER)
+        yield from _with(shorter, _least_load(plan), LEAST_CLUSTER)
         yield shorter
     # A plan with fewer faults has as little time between them as this one has. The pauses between faults that wait
     # for each other stay, since nothing has shown yet that the failure does not need them.
@@ -68,7 +68,7 @@ def smaller(plan: Plan, *, keeps_pauses: bool = False) -> Iterator[Plan]:
     if plan.aging.is_wanted:
         yield replace(plan, aging=Plan().aging)
     yield from (shorter for shorter in shorter_plans if shorter not in much_shorter)
-    yield from _with(plan, LEAST_LOAD, LEAST_CLUSTER)
+    yield from _with(plan, _least_load(plan), LEAST_CLUSTER)
     yield from fewer_clients(plan)
 
 
@@ -242,10 +242,15 @@ def _with_only(plan: Plan, kept: Sequence[FaultStep]) -> Plan:
 
 def fewer_clients(plan: Plan) -> Iterator[Plan]:
     """Yield the plan with the smallest number of one kind of client or node after the other."""
-    for key, least in {"hosts": 1, **LEAST_LOAD}.items():
+    for key, least in {"hosts": 1, **_least_load(plan)}.items():
         yield from _with(plan, {key: least}, {})
     for key, least in LEAST_CLUSTER.items():
         yield from _with(plan, {}, {key: least})
+
+
+def _least_load(plan: Plan) -> Mapping[str, int]:
+    """Return the smallest numbers of clients. Without messages, each node keeps one that writes and one that reads."""
+    return LEAST_LOAD if plan.load.sends_messages else {"clients": 2 * plan.cluster.replicas}
 
 
 def _with(plan: Plan, load: Mapping[str, int], cluster: Mapping[str, int]) -> Iterator[Plan]:
@@ -280,5 +285,7 @@ def render_size(plan: Plan) -> str:
     load, cluster = plan.load, plan.cluster
     name_servers = len(topology_of(plan).namesrvs)
     servers = [many(sum(cluster.nodes), "broker"), *([many(name_servers, "name server")] if name_servers else [])]
-    clients = [many(load.clients, "producer"), many(load.consumers, "consumer"), many(load.hosts, "client host")]
-    return ", ".join([*servers, *clients])
+    clients = [many(load.clients, "producer"), many(load.consumers, "consumer")]
+    if not load.sends_messages:
+        clients = [many(load.clients, "client")]
+    return ", ".join([*servers, *clients, many(load.hosts, "client host")])

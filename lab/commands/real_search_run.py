@@ -78,8 +78,10 @@ def run_real_search(
     if not checked.cluster.version and (download := product_of(checked).download()):  # a finding must name its release
         checked = replace(checked, cluster=replace(checked.cluster, version=download.default_version))
     base = replace(checked, versions={})
-    secrets, system = secrets_in(plan_tables(checked)), product_of(checked).kept_file(checked)
-    envelope, signs = envelope_of(checked), product_of(checked).aging_signs(checked)
+    secrets = secrets_in(plan_tables(checked))
+    sources = _users_sources(checked)
+    envelope = envelope_of(checked)
+    signs = product_of(checked).aging_signs(checked) if checked.load.sends_messages else {}
     if (milestone := checked.aging.until) and milestone not in signs:
         choice = f"try {' or '.join(signs)}" if signs else "aging.messages works with every system"
         raise PlanError(f"aging: the lab cannot see a {milestone} in the stores of this cluster; {choice}")
@@ -108,7 +110,7 @@ def run_real_search(
         def written_result(search: Search, ending: str = GOES_ON) -> RealSearchResult:
             promised, runs = None if as_written else envelope, search.runs
             result = result_of(subject, promised, runs.all, search.groups, folder, runs.elapsed_s, ending)
-            return write_result(result, secrets, system)
+            return write_result(result, secrets, sources)
 
         with _executor(scheduler, jobs, folder / RUNS) as executor:
             for sentence in (*_announcement(subject, limits, executor.slots), *render_before_batch(base)):
@@ -136,6 +138,17 @@ def run_real_search(
         if not ending:
             results.finish()
         return result
+
+
+def _users_sources(plan: Plan) -> dict[str, bytes]:
+    """Return the content of the user's system file and workload file by their names, as far as the plan has them."""
+    product = product_of(plan)
+    sources = {}
+    if (system := product.kept_file(plan)) is not None:
+        sources[Path(plan.cluster.system).name] = system
+    if plan.load.names_file and (workload := product.workload(plan)) is not None:
+        sources[Path(plan.load.workload).name] = workload.file.source
+    return sources
 
 
 def _possible_here(envelope: Envelope, base: Plan) -> Envelope:
@@ -198,6 +211,8 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
         command=command,
         fetch=f"lab fetch {cluster.system} {cluster.version}" if is_release else "",
         system_file=Path(cluster.system).name if Path(cluster.system).is_absolute() else "",
+        workload_file=Path(checked.load.workload).name if checked.load.names_file else "",
+        sends_messages=checked.load.sends_messages,
     )
 
 

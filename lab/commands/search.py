@@ -24,6 +24,7 @@ PLAN_OPTIONS: Final = (
     "replicas",
     "settings",
     "nemesis",
+    "workload",
     "rate",
     "time_limit",
     "aging",
@@ -97,6 +98,7 @@ def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "
     metavar="FAULT[:TARGET]",
     help="Draw faults from these and those of the plan; repeatable.",
 )
+@click.option("--workload", help="What clients do, as for `lab run`.")
 @click.option("--rate", type=int, metavar="N", help="Sends a second; fewer make a seed cheaper.")
 @click.option("--time-limit", metavar="TIME", help="How long the load of each run lasts.")
 @click.option(

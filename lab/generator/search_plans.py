@@ -47,6 +47,8 @@ RATE: Final = 25
 CLIENTS: Final = 12
 CLIENTS_FOR_TAIL: Final = 36
 """A leader that is cut off stores only one send of each client in each timeout."""
+CALL_RATE: Final = 60
+CALLERS_PER_NODE: Final = 4
 BYTES_PER_S: Final = 1_500_000
 ELECTIONS_PER_RUN: Final = 3
 LOAD_S: Final = (45, 120)
@@ -94,11 +96,17 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
         cluster=promoting_cluster(base.cluster, promotion.returns) if promotion else base.cluster,
         fault=(),
         nemesis=nemesis,
-        load=load,
+        load=load if base.load.sends_messages else _load_without_messages(base),
         drain=_with_unset(base.drain, Drain(), ready_for=Duration.seconds(1)),
         judge=replace(base.judge, expect=""),
     )
     return aged(plan, milestone, signs[milestone]) if milestone in signs else plan
+
+
+def _load_without_messages(base: Plan) -> Load:
+    """Return the load of a workload that a model judges. Short timeouts keep its clients active during short faults."""
+    clients = CALLERS_PER_NODE * base.cluster.replicas
+    return _with_unset(base.load, Load(), rate=CALL_RATE, clients=clients, operation_timeout=Duration.seconds(1))
 
 
 def _drawn_faults(

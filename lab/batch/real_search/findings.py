@@ -47,10 +47,12 @@ class Group:
 
 
 def group_of(run: SearchRun, base: Plan) -> Group:
-    """Return the group of one failed run. Its plan names the system as `base` does, not the run's copy of a file."""
+    """Return the group of one failed run. Its plan names the files that `base` names, not the run's copies."""
     assert run.outcome.symptom is not None
     plan = build_plan(tomllib.loads(run.outcome.schedule), f"the schedule of seed {run.seed}")
-    return Group(run.outcome.symptom, [run], replace(plan, cluster=replace(plan.cluster, system=base.cluster.system)))
+    cluster = replace(plan.cluster, system=base.cluster.system)
+    load = replace(plan.load, workload=base.load.workload)
+    return Group(run.outcome.symptom, [run], replace(plan, cluster=cluster, load=load))
 
 
 def merged(groups: Sequence[Group]) -> list[Group]:

@@ -20,7 +20,7 @@ from lab.batch.real_search.search_runs import SearchRun
 from lab.errors import ExitCode
 from lab.generator.admin_operations import operations_among
 from lab.generator.tolerated_faults import Envelope, Reach
-from lab.plans.plan import Plan
+from lab.plans.plan import Load, Plan
 from lab.plans.planfile import write_short_plan
 from lab.plans.system_names import is_system_file
 
@@ -40,6 +40,8 @@ class Subject(msgspec.Struct, frozen=True, kw_only=True):
     fetch: str  # the command that gets this release, if the lab has one
     spared: str = ""  # a clause, if the assumptions keep faults away from the leader or from the power
     system_file: str = ""  # the name of the user's system file or compose file, if the plan has one
+    workload_file: str = ""  # likewise that of the user's workload
+    sends_messages: bool = True
 
 
 class FailureGroup(msgspec.Struct, frozen=True, kw_only=True):
@@ -105,6 +107,7 @@ class Tried(msgspec.Struct, frozen=True, kw_only=True):
     last_new_log_line: int  # the number of the last run that logged a new kind
     operations: dict[str, int] = {}  # by name: the runs in which each was proven
     file_operations: FileCoverage = FileCoverage()
+    successful_calls: int | None = None  # of a workload without messages
 
 
 class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -170,7 +173,6 @@ def _assumptions(group: Group, envelope: Envelope | None) -> tuple[str, ...]:
 def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions: tuple[str, ...]) -> FailureGroup:
     first, repetitions = group.runs[0], group.repetitions(runs)
     failed = [run for run in repetitions if run.outcome.symptom == group.symptom]
-    load = group.plan.load
     shown = min((run.outcome for run in (*failed, *group.runs)), key=lambda outcome: outcome.has_posix_state)
     why, evidence = _explanation(shown, group.symptom.category)
     usual = {kind for run in runs if run.outcome.passed for kind in run.outcome.log_lines}
@@ -200,11 +202,11 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
         promise=shown.promise,
         assumptions=assumptions,
         first_leader=group.plan.nemesis.first_leader,
-        load=f"{many(load.clients, 'client')} sent {load.rate:,} messages of {load.message_bytes:,} bytes a second.",
+        load=_load_sentence(group.plan.load),
         configuration=shown.configuration,
         timeline=shown.timeline,
         unusual_log_lines=tuple(unusual[:SHOWN_LINES]),
-        plan_text=write_short_plan(_with_system_beside(group.plan)),
+        plan_text=write_short_plan(_with_files_beside(group.plan)),
         plan=str(folder / f"{name}.toml"),
         markdown=str(folder / f"{name}.md"),
         folder=shown.folder,
@@ -217,9 +219,17 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
     )
 
 
-def _with_system_beside(plan: Plan) -> Plan:
-    """Return the plan for the search's folder, which has a copy of the user's system file. A compose file stays where
-    it is, since it needs its folder and may hold passwords."""
+def _load_sentence(load: Load) -> str:
+    clients = many(load.clients, "client")
+    if load.sends_messages:
+        return f"{clients} sent {load.rate:,} messages of {load.message_bytes:,} bytes a second."
+    return f"{clients} called up to {load.rate:,} operations of the workload {Path(load.workload).name} a second."
+
+
+def _with_files_beside(plan: Plan) -> Plan:
+    """Return the plan for the search's folder, which has copies of the user's system file and workload. A compose
+    file stays where it is, since it needs its folder and may hold passwords."""
+    plan = replace(plan, load=replace(plan.load, workload=Path(plan.load.workload).name))
     if not is_system_file(plan.cluster.system):
         return plan
     return replace(plan, cluster=replace(plan.cluster, system=Path(plan.cluster.system).name))
@@ -233,7 +243,8 @@ def _explanation(run: ExaminedRun, category: Category) -> tuple[tuple[str, ...],
     taken = 0 if category in (Category.LOSS, Category.CRASH_DAMAGE) else 1
     sentences = (sentence if sentence.endswith(".") else f"{sentence}." for sentence in (*why, *run.evidence[:taken]))
     of_crashes = [line.strip() for report in run.crashes[:1] for line in report.render()]
-    return tuple(sentences), (*of_crashes, *run.evidence[taken:])
+    example = [operation.render() for operation in run.operations.example] if run.operations else []
+    return tuple(sentences), (*of_crashes, *example, *run.evidence[taken:])
 
 
 def _tried(all_runs: Sequence[SearchRun]) -> Tried:
@@ -247,11 +258,13 @@ def _tried(all_runs: Sequence[SearchRun]) -> Tried:
             kinds.update(run.outcome.log_lines)
             last_new = number
     met = Counter(" + ".join(sorted(run.outcome.proven)) for run in runs if run.outcome.proven)
+    calls = [run.outcome.operations.succeeded for run in runs if run.outcome.operations]
     return Tried(
         runs=len(runs),
         verdicts=dict(Counter(run.outcome.verdict for run in runs).most_common()),
         repetitions=len(all_runs) - len(runs),
         acknowledged=sum(run.outcome.acknowledged or 0 for run in runs),
+        successful_calls=sum(calls) if calls else None,
         proven_faults=proven.total(),
         proven_by_kind=dict(proven.most_common()),
         proven_a_minute=round(proven.total() / minutes, 1) if minutes else 0.0,

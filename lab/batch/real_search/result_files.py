@@ -3,7 +3,7 @@
 import os
 import re
 import shlex
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from checkers.safe_files import replace_file
@@ -16,14 +16,14 @@ from lab.errors import SetupError
 from lab.finished_runs.html_pages import render_page
 
 
-def write_result(result: RealSearchResult, secrets: Collection[str], system: bytes | None) -> RealSearchResult:
+def write_result(result: RealSearchResult, secrets: Collection[str], sources: Mapping[str, bytes]) -> RealSearchResult:
     """Write all files of the result, and remove those of findings that have joined another. Only the plans keep the
-    ``secrets``; ``system`` is the content of the user's system file. Returns the result without the secrets. Raises
+    ``secrets``; ``sources`` has the user's own files by name. Returns the result without the secrets. Raises
     SetupError."""
     folder, shown = Path(result.page).parent, without_secrets(result, secrets)
     files = {Path(finding.plan): finding.plan_text.encode() for finding in (*result.findings, *result.stalls)}
-    if files and system is not None:
-        files[folder / result.subject.system_file] = system
+    if files:
+        files |= {folder / name: source for name, source in sources.items()}
     files[Path(result.page)] = _page(shown, folder)
     for finding in (*shown.findings, *shown.stalls):
         files[Path(finding.markdown)] = render_markdown(finding, shown.subject).encode()
@@ -50,6 +50,7 @@ def render_markdown(finding: FailureGroup, subject: Subject) -> str:
     title = f"{subject.system}: {result_text.render_title(finding)}"
     plan = Path(finding.plan).name
     versions = ", ".join(f"{name} {version}" for name, version in subject.versions.items())
+    needed_files = dict.fromkeys((subject.system_file, subject.workload_file))
     parts = [
         f"# {markdown_cell(title)}",
         markdown_cell(" ".join(finding.why)),
@@ -88,7 +89,7 @@ def render_markdown(finding: FailureGroup, subject: Subject) -> str:
             "brokerlab runs the nodes in network namespaces of one Linux machine, and checks that each fault had its "
             f"effect. Save the plan below as `{plan}`. A failed run keeps the logs and data folders of all nodes."
         ),
-        f"It needs the file {markdown_cell(subject.system_file)} in the same folder." if subject.system_file else "",
+        *(f"It needs the file {markdown_cell(name)} in the same folder." for name in needed_files if name),
         f"Put passwords of your own in place of `{MASK}`." if MASK in finding.plan_text else "",
         _fenced(f"{subject.fetch}\nlab run {plan}\nlab replay {plan} --times 10", "sh"),
         markdown_cell(result_text.render_names(finding)),

@@ -66,10 +66,13 @@ def render_caveats(result: RealSearchResult) -> Iterator[str]:
     """Yield the sentences that limit what the headline says."""
     if result.ending:
         yield result.ending
+    sends_messages = result.subject.sends_messages
     if not result.findings and not result.has_enough_verdicts:
-        yield "Too few runs reached a verdict, so this search says nothing about lost messages."
+        question = "lost messages" if sends_messages else "linearizability"
+        yield f"Too few runs reached a verdict, so this search says nothing about {question}."
     elif not result.findings:
-        yield "These runs are a sample: other seeds, faults or settings may still lose messages."
+        harm = "lose messages" if sends_messages else "violate the model"
+        yield f"These runs are a sample: other seeds, faults or settings may still {harm}."
 
 
 CRASH_DAMAGES: Final = {
@@ -165,9 +168,12 @@ def tried_rows(tried: Tried) -> list[tuple[str, str]]:
     operations = [f"{name} in {many(count, 'run')}" for name, count in tried.operations.items()]
     more = len(combinations) - SHOWN_COMBINATIONS
     last_new = f"; the last new one came in run {tried.last_new_log_line}" if tried.log_line_kinds else ""
+    load_row = ("messages", f"{tried.acknowledged:,} acknowledged")
+    if tried.successful_calls is not None:
+        load_row = ("calls", f"{tried.successful_calls:,} successful")
     return [
         ("runs", f"{_counted(tried.verdicts) or 'none'}{repetitions}"),
-        ("messages", f"{tried.acknowledged:,} acknowledged"),
+        load_row,
         ("faults", f"{tried.proven_faults:,} proven{by_kind}: {rate}"),
         ("operations", ", ".join(operations) or "none"),
         *(("moments", line) for line in _coverage_lines(tried.file_operations)),

@@ -26,7 +26,9 @@ from lab.plans.duration import Duration
 from lab.plans.plan import FaultStep, Nemesis
 from lab.plans.planfile import build_plan, write_plan
 from lab.systems.system_files.templates import first_system_file
+from tests.live.judged import ROOT
 from tests.simulated import SMALL, simulate
+from tests.transcripts import save_files
 
 LOSS = Symptom(Category.LOSS, "acknowledged-survive")
 STALL = Symptom(Category.STALL, "progress-with-quorum", "stall")
@@ -376,3 +378,18 @@ def test_lines_from_one_place_in_a_server_are_one_kind(tmp_path):
     (tmp_path / "a" / "store" / "000.log").write_text("a message")
     (tmp_path / "a" / "stderr").write_text(f"{first}\n\tat a.frame\n{second}\n")
     assert list(log_kinds(tmp_path).values()) == [f"a: {first}"]
+
+
+@pytest.mark.slow
+def test_a_finding_of_a_workload_file_is_shrunk_and_gets_a_copy_of_the_file(played, search, tmp_path):
+    save_files((ROOT / "docs/workloads.md").read_text(), tmp_path)
+    (system := tmp_path / "own.py").write_text(first_system_file(None))
+    violation = Symptom(Category.VIOLATION, "operations-linearizable", "not-linearizable")
+    played.rule = lambda plan: violation if has(plan, "kill:all") else "valid"
+    played.drawn = lambda seed: ("pause:broker-a-0", "kill:all")
+    called = search(f"--system {system} --workload {tmp_path / 'values.py'} --json")
+    (finding,) = json.loads(called.stdout)["findings"]
+    plan = Path(finding["plan"])
+    assert finding["fault_kinds"] == ["kill"]
+    assert tomllib.loads(plan.read_text())["load"]["workload"] == "values.py"
+    assert plan.with_name("values.py").read_text() == (tmp_path / "values.py").read_text()
