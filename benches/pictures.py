@@ -40,7 +40,7 @@ def _page_of(name: str, pattern: str, command: Sequence[str]) -> Path:
     folder = RUNS / name
     folder.mkdir(parents=True, exist_ok=True)
     if not any(folder.glob(pattern)):
-        subprocess.run(command, cwd=folder, check=False)  # these runs lose messages, so they exit with 1
+        subprocess.run(command, cwd=folder, check=False)  # these runs are invalid, so they exit with 1
     if not (pages := sorted(folder.glob(pattern))):
         raise click.ClickException(f"{' '.join(command)} wrote no {pattern} in {folder}")
     return pages[-1]
@@ -101,6 +101,11 @@ def _history_page(browser: Browser) -> bytes:
     return _first_screen(browser, _page_of("history", "history.html", command), 1220, 860)
 
 
+def _stale_read(browser: Browser) -> bytes:
+    command = (*LAB, "run", "nats-register", "--set", "client.reads=direct")
+    return _first_screen(browser, _page_of("stale-read", "runs/*/2*/report.html", command), 1280, 885)
+
+
 def _assessment(browser: Browser) -> bytes:
     command = (*LAB, "assess", str(ROOT / "examples/audit/nats"))
     return _first_screen(browser, _page_of("assessment", "runs/*/assessment.html", command), 1100, 650)
@@ -118,6 +123,7 @@ PICTURES: Final[dict[str, Callable[[Browser], bytes]]] = {
     "report": _report,
     "message": _message,
     "history-page": _history_page,
+    "stale-read": _stale_read,
     "application-report": _application_report,
     "assessment": _assessment,
 }

@@ -25,7 +25,7 @@ FOLDER: Final = Path(__file__).resolve().parents[2] / "docs" / "reference"
 MARK: Final = "<!-- Written by `make reference` from the code. Do not edit. -->"
 PAGES: Final[Mapping[str, tuple[str, Callable[[], Iterable[Table | Section]]]]] = {
     "plan-keys.md": ("Keys of a plan", plan_keys.tables),
-    "workloads.md": ("Workloads", workloads.tables),
+    "workload-tables.md": ("Workloads", workloads.tables),
     "faults.md": ("Faults", faults.tables),
     "checks.md": ("Checks and findings", checks.tables),
     "verdicts.md": ("Rules and keys of a verdict", verdicts.tables),

@@ -2,7 +2,7 @@
 
 import ast
 import inspect
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from checkers.claims import Remedy
@@ -36,16 +36,21 @@ EXCEPTIONS: Final = (api.NotStored, api.NoSuchTopic, api.NeverComplete)
 
 
 def tables() -> Iterator[Table]:
-    """Yield a table for each class of the contract; its first row describes the class as a whole."""
-    for title, protocol in PROTOCOLS.items():
+    """Yield the tables of the contract's classes and functions."""
+    yield from class_tables(PROTOCOLS, VALUES, EXCEPTIONS)
+    yield Table("Functions", ("function", "meaning"), [(code("shipped_system"), _markdown(shipped_system.__doc__))])
+
+
+def class_tables(protocols: Mapping[str, type], values: Iterable[type], exceptions: Iterable[type]) -> Iterator[Table]:
+    """Yield a table for each protocol and value, whose first row describes the class, and one for the exceptions."""
+    for title, protocol in protocols.items():
         rows = [(name, meaning) for name, _, meaning in _members(protocol)]
         yield Table(title, ("member", "meaning"), [("*all*", _markdown(protocol.__doc__)), *rows])
-    for value in VALUES:
+    for value in values:
         whole = (f"**{value.__name__}**", "", _markdown(value.__doc__))
         yield Table(value.__name__, ("field", "default", "meaning"), [whole, *_members(value)])
-    exceptions = [(code(exception.__name__), _markdown(exception.__doc__)) for exception in EXCEPTIONS]
-    yield Table("Exceptions", ("exception", "meaning"), exceptions)
-    yield Table("Functions", ("function", "meaning"), [(code("shipped_system"), _markdown(shipped_system.__doc__))])
+    meanings = [(code(exception.__name__), _markdown(exception.__doc__)) for exception in exceptions]
+    yield Table("Exceptions", ("exception", "meaning"), meanings)
 
 
 def _members(kind: type) -> Iterator[tuple[str, str, str]]:

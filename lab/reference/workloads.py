@@ -1,4 +1,4 @@
-"""The tables of the workloads: what each does, and on which systems it runs."""
+"""The tables of the workloads: what each does, on which systems it runs, and the classes for writing one."""
 
 from collections import ChainMap
 from collections.abc import Iterator, Mapping
@@ -6,11 +6,13 @@ from typing import Final
 
 from lab.plans.plan import GRPC, POP, ROCKETMQ, ClusterTable, Load, Plan
 from lab.plans.system_names import OWN_NODES, SHIPPED_SYSTEMS
+from lab.reference.system_files import class_tables
 from lab.reference.table import Table, code, codes
 from lab.systems.registry import product_of
 from lab.workload_catalogue.calls import CALLS
 from lab.workload_catalogue.declaration import Workload
 from lab.workload_catalogue.lookup import WORKLOADS
+from lab.workloads import api
 
 _PLAN_OF_COLUMN: Final[Mapping[str, Plan]] = {
     "RocketMQ, classic protocol": Plan(cluster=ClusterTable(system=ROCKETMQ)),
@@ -21,7 +23,7 @@ _PLAN_OF_COLUMN: Final[Mapping[str, Plan]] = {
 
 
 def tables() -> Iterator[Table]:
-    """Yield the table of the declarations, and that of the workloads by system."""
+    """Yield the table of the declarations, that of the workloads by system, and those of `brokerlab.workload`."""
     workloads = WORKLOADS.values()
     declarations = [(code(workload.name), workload.says, codes(workload.checks)) for workload in workloads]
     rows = [_row(workload) for workload in workloads]
@@ -34,6 +36,8 @@ def tables() -> Iterator[Table]:
     rows.append([code(CALLS.name), *takes_files])
     yield Table("What the clients do", ("`load.workload`", "clients", "additional checks"), declarations)
     yield Table("Workloads by system", ("workload", *_PLAN_OF_COLUMN), rows)
+    protocols = {"Workload": api.Workload, "Process": api.Process, "Client": api.Client}
+    yield from class_tables(protocols, (api.Operation, api.Pause, api.Outcome), (api.Rejected, api.NotApplied))
 
 
 def _row(workload: Workload) -> list[str]:

@@ -23,6 +23,7 @@ from lab.systems.nats.options import checked_values, stream_config
 from lab.systems.nats.pending import pending_messages
 from lab.systems.nats.promise import promise_of
 from lab.systems.nats.read_back import reported_settings
+from lab.systems.nats.register import Register
 from lab.systems.nats.servers import server_program, why_unsupported
 from lab.systems.nats.settings import DECLARED
 from lab.systems.nats.status import status_of, stream_state
@@ -57,6 +58,7 @@ class System:
     message_files = "jetstream/*/streams/**/*.blk"  # the Raft log has the messages, too
     hands_over_at_exit = True  # in lame duck mode
     topic_limit = LIMIT
+    workloads: Mapping[str, type] = {"register": Register}
     _clients_never_block = True  # this does not count in a subclass, whose clients may
 
     def promise(self, settings: Settings, node_count: int) -> Promise:

@@ -45,6 +45,7 @@ from lab.systems.valkey.connections import (
 from lab.systems.valkey.download import SERVER
 from lab.systems.valkey.handover import begin_failover, fail_over_to
 from lab.systems.valkey.lists import SORTED_SET, MovingWorker, PoppingWorker, jobs_of, schedules_of, why_incomplete
+from lab.systems.valkey.lock import Lock
 from lab.systems.valkey.manual_failover import masters_in, write_role
 from lab.systems.valkey.modes import MODES, WITHOUT_SENTINELS
 from lab.systems.valkey.node_values import discoverable, login_of
@@ -66,6 +67,7 @@ class System:
     words = Words(leader="master", follower="replica", term="epoch", topic="stream", queue="stream")
     roles = (Role("broker"), Role("sentinel", after=["broker"], reports_settings=True))
     modes = MODES
+    workloads: Mapping[str, type] = {"lock": Lock}
     election_s: float | None = election_s(Resolved(DECLARED))  # promise() follows the timers of the plan
     other_settings = True
     declared_settings = DECLARED

@@ -88,11 +88,11 @@ def test_the_commands_of_the_known_losses_pass_as_dry_runs(system, readers_folde
     assert failures(f"lab run {arguments}" for arguments in runs if arguments) == []
 
 
-@pytest.mark.parametrize("command", ["lab check ", "lab audit "])
-def test_the_readme_shows_what_its_commands_without_a_cluster_print(command, tmp_path, monkeypatch):
+@pytest.mark.parametrize(("page", "command"), [("docs/histories.md", "cat > "), ("README.md", "lab audit ")])
+def test_a_page_shows_what_its_commands_without_a_cluster_print(page, command, tmp_path, monkeypatch):
     """The block with the command is carried out in an empty folder; the next block has excerpts of its output."""
     monkeypatch.chdir(tmp_path)
-    blocks = BLOCK.findall((ROOT / "README.md").read_text())
+    blocks = BLOCK.findall((ROOT / page).read_text())
     ((commands, excerpts),) = (pair for pair in pairwise(blocks) if command in pair[0])
     for name, text in re.findall(r"^cat > (\S+) <<'END'\n(.*?)^END$", commands, re.MULTILINE | re.DOTALL):
         Path(name).write_text(text)

@@ -1,0 +1,169 @@
+"""The workload register: writes, compare-and-sets and reads on a bucket of NATS' key-value store."""
+
+import base64
+import json
+from collections import defaultdict, deque
+from collections.abc import Generator, Mapping
+from typing import Any, Final
+
+import nats.errors
+from nats.aio.client import Client as Connection
+
+from lab.systems.nats.connections import connect, request
+from lab.systems.nats.options import stream_config
+from lab.systems.nats.settings import DECLARED
+from lab.systems.system_files.api import Node, Settings
+from lab.workloads.api import NotApplied, Operation, Outcome, Process, Rejected
+
+STREAM: Final = "KV_registers"
+SUBJECTS: Final = "$KV.registers"
+BUCKET: Final = {
+    "name": STREAM,
+    "subjects": [f"{SUBJECTS}.>"],
+    "allow_direct": True,
+    "allow_rollup_hdrs": True,
+    "deny_delete": True,
+}
+
+READS: Final = "client.reads"
+NO_READS: Final = "none"
+DIRECT: Final = "direct"
+DISCLAIMERS: Final = {
+    NO_READS: "",
+    "leader": "NATS promises linearizability only for writes: a leader that has been replaced may still answer reads.",
+    DIRECT: "NATS promises linearizability only for writes: any replica may answer a direct get.",
+}
+
+NO_MESSAGE: Final = 10037
+WRONG_REVISION: Final = 10071
+CHANGE_IN_PROGRESS: Final = 10164
+"""The server describes this error as it does `WRONG_REVISION`, but has compared nothing."""
+
+Revisions = dict[int | None, int]
+"""The revision of each value that a client has written. No value is written twice."""
+
+
+class Register:
+    """write and compare-and-set keys of a key-value bucket; with client.reads = direct or leader, also read them"""
+
+    model = "cas-register"
+    reads = frozenset({"read"})
+    settings: Mapping[str, str] = {READS: NO_READS, "topic.max_msgs_per_subject": "1", "topic.discard": "new"}
+    topic = STREAM
+
+    def __init__(self) -> None:
+        # The clients of one host share what they know. Otherwise almost every comparison would fail.
+        self._latest_values: dict[str, deque[int | None]] = defaultdict(lambda: deque([None], maxlen=2))
+        self._revisions: Revisions = {None: 0}
+
+    def disclaimer(self, settings: Settings) -> str:
+        if settings[READS] not in DISCLAIMERS:
+            raise ValueError(f"{READS}={settings[READS]}: write {' or '.join(DISCLAIMERS)}")
+        return DISCLAIMERS[settings[READS]]
+
+    async def create(self, node: Node, topic: str) -> None:
+        config = stream_config(node.settings.resolved(DECLARED)) | BUCKET
+        await request(node, f"STREAM.CREATE.{topic}", config, timeout_s=2)
+
+    def operations(self, process: Process) -> Generator[Operation, Outcome, None]:
+        if not process.only_reads:
+            yield from self._changes(process)
+        while process.settings[READS] != NO_READS:
+            yield Operation("read", key=process.key)
+
+    def _changes(self, process: Process) -> Generator[Operation, Outcome, None]:
+        """Yield writes and comparisons. Some expect the value before the latest, which reveals a lost write."""
+        while True:
+            key = process.key
+            value = process.fresh()
+            latest = self._latest_values[key]
+            if process.random.random() < 1 / 3:
+                outcome = yield Operation("write", key=key, value=value)
+            else:
+                expected = latest[0] if process.random.random() < 1 / 4 else latest[-1]
+                outcome = yield Operation("cas", key=key, value=[expected, value])
+            if outcome.ok:
+                latest.append(value)
+
+    async def client(self, node: Node) -> "Client":
+        return Client(await connect(node), node.settings[READS], self._revisions)
+
+
+class Client:
+    """A connection to one server. NATS compares revisions, so the client translates each expected value into one."""
+
+    def __init__(self, connection: Connection, reads: str, revisions: Revisions) -> None:
+        self._connection = connection
+        self._reads = reads
+        self._revisions = revisions
+
+    async def invoke(self, operation: Operation, timeout_s: float) -> int | None:
+        subject = f"{SUBJECTS}.{operation.key}"
+        if operation.name == "read":
+            return await self._read(subject, timeout_s)
+        if operation.name == "write":
+            self._revisions[operation.value] = await self._put(subject, operation.value, None, timeout_s)
+        else:
+            expected, value = operation.value
+            self._revisions[value] = await self._put(subject, value, self._revisions[expected], timeout_s)
+        return None
+
+    async def close(self) -> None:
+        await self._connection.close()
+
+    async def _read(self, subject: str, timeout_s: float) -> int | None:
+        """Return a key's value. With `NO_READS` only the final read gets here. It must rely on writes alone, so it
+        confirms the leader's answer by storing the same value on the condition that the revision is unchanged."""
+        if self._reads == DIRECT:
+            return await self._direct_get(subject, timeout_s)
+        value, revision = await self._leader_get(subject, timeout_s)
+        if self._reads == NO_READS:
+            await self._put(subject, value, revision, timeout_s)
+        return value
+
+    async def _direct_get(self, subject: str, timeout_s: float) -> int | None:
+        reply = await self._connection.request(f"$JS.API.DIRECT.GET.{STREAM}.{subject}", b"", timeout_s)
+        status = (reply.headers or {}).get("Status")
+        if status == "404":
+            return None
+        if status:
+            raise RuntimeError(f"the direct get was answered with status {status}")
+        return int(reply.data)
+
+    async def _leader_get(self, subject: str, timeout_s: float) -> tuple[int | None, int]:
+        """Return a key's value and revision."""
+        query = json.dumps({"last_by_subj": subject}).encode()
+        reply = await self._connection.request(f"$JS.API.STREAM.MSG.GET.{STREAM}", query, timeout_s)
+        answer = json.loads(reply.data)
+        if "error" not in answer:
+            return json.loads(base64.b64decode(answer["message"]["data"])), answer["message"]["seq"]
+        if answer["error"].get("err_code") == NO_MESSAGE:
+            return None, 0
+        raise RuntimeError(answer["error"]["description"])
+
+    async def _put(self, subject: str, value: int | None, expected_revision: int | None, timeout_s: float) -> int:
+        """Store a value, and return its revision."""
+        headers = None if expected_revision is None else {"Nats-Expected-Last-Subject-Sequence": str(expected_revision)}
+        try:
+            reply = await self._connection.request(subject, json.dumps(value).encode(), timeout_s, headers=headers)
+        except nats.errors.NoRespondersError:
+            raise NotApplied("no server listens for the bucket") from None
+        answer = json.loads(reply.data)
+        if "error" in answer:
+            raise _exception_for(answer["error"], expected_revision or 0)
+        return int(answer["seq"])
+
+
+def _exception_for(error: Mapping[str, Any], expected_revision: int) -> Exception:
+    """Return the exception for the error with which a server has answered a write.
+
+    A leader compares revisions without asking its followers. Only a newer revision therefore proves that the key has
+    another value; an older one may come from a leader that has been replaced.
+    """
+    description = error["description"]
+    if error.get("err_code") == WRONG_REVISION:
+        found_revision = int(description.rpartition(" ")[2])
+        return Rejected(description) if found_revision > expected_revision else NotApplied(description)
+    if error.get("err_code") == CHANGE_IN_PROGRESS:
+        return NotApplied("another change of this key is in progress")
+    return RuntimeError(description)
