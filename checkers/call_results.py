@@ -44,8 +44,8 @@ class ExampleOperation:
         return f", during {' and '.join(self.faults)}" if self.faults else ""
 
     def render(self) -> str:
-        """Return it as one line of text."""
-        return f"{self.time_text}  process {self.process} at {self.node}: {self.text}{self.faults_text}"
+        """Return it as one line of text, without the faults."""
+        return f"{self.time_text}  process {self.process} at {self.node}: {self.text}"
 
 
 @dataclass(frozen=True, slots=True)

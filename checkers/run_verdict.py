@@ -118,8 +118,11 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
 
 
 def _has_loss(facts: Facts, records: Sequence[Record]) -> bool:
-    """Tell whether a check has failed because acknowledged messages are gone, or were never handled."""
+    """Tell whether a check has failed because acknowledged messages are gone or were never handled, or because
+    operations are not linearizable."""
     failed = [record for record in records if record.valid is Validity.INVALID]
+    if any(record.checker == CheckCode.OPERATIONS_LINEARIZABLE for record in failed):
+        return True
     are_gone = len(facts.lost.lost) + len(facts.lost.vanished) > 0
     return any(are_gone or record.counts.get(NEVER_HANDLED) for record in failed)
 

@@ -42,6 +42,7 @@ class Bottleneck(Enum):
     CLIENTS = "The lab's clients were the limit, since they lacked CPU time."
     SERVER_CPU = "The servers were the limit: they took most of this machine's CPU time."
     SERVER_LATENCY = "The servers were the limit: each producer waits for its answer, so more producers may help."
+    CALL_LATENCY = "The servers were the limit: each client waits for its answer, so more clients may help."
     MACHINE = "The lab's clients waited for CPUs that other processes of this machine used."
 
 
@@ -111,7 +112,8 @@ def _start_times(history: History) -> Int:
     if history.meta.traits.model is not None:  # a turn that a client left out on purpose counts as made
         calls = calls_of_load(history)
         turns = np.array([1 + min(call.paused or 0, PAUSED_MAX) for call in calls], dtype=np.int64)
-        return np.repeat(np.array([call.time for call in calls], dtype=np.int64), turns)
+        times: Int = np.repeat(np.array([call.time for call in calls], dtype=np.int64), turns)
+        return times
     events = history.events
     sends = history.sends.invoked[history.sends.sentinel == 0]
     if history.meta.traits.senders_read:
@@ -138,7 +140,7 @@ def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
     if not busy_shares:
         return None
     if max(busy_shares) < BUSY:
-        return Bottleneck.SERVER_LATENCY
+        return Bottleneck.SERVER_LATENCY if facts.history.meta.traits.model is None else Bottleneck.CALL_LATENCY
     if max(client_cpus, server_cpus) < BUSY:
         return Bottleneck.MACHINE
     is_one_saturated = client_cpus >= BUSY * len(busy_shares)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Mapping, Sequence
+from itertools import groupby
 from typing import Any, Final
 
 from checkers.call_results import CallResult
@@ -173,10 +174,13 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
 
 
 def example_lines(result: CallResult | None) -> list[str]:
-    """Return a line for each operation of a counter-example. A cross marks the one whose answer is impossible."""
+    """Return the operations of a counter-example below the faults of their time. A cross marks the impossible one."""
     if result is None:
         return []
-    lines = [f"{'✗' if one.is_impossible else ' '} {visible_line(one.render())}" for one in result.example]
+    lines = []
+    for faults, operations in groupby(result.example, lambda one: one.faults):
+        lines.append(visible_line(f"During {' and '.join(faults)}:") if faults else "While no fault was active:")
+        lines += [f"{'✗' if one.is_impossible else ' '} {visible_line(one.render())}" for one in operations]
     if hidden := result.example_size - len(result.example):
         lines.append(f"  and {hidden:,} more")
     return lines

@@ -28,6 +28,8 @@ def describe(
     """
     answered = sorted((op for op in example if not is_pending(op)), key=return_time, reverse=True)
     if model == "mutex":
+        if answered and answered[0].f == "acquire":
+            yield from _two_holders(answered[0], context)
         yield from _mutex(answered)
     elif model == "kv-append":
         yield from _string(answered, context)
@@ -170,6 +172,30 @@ def _string(answered: Sequence[Operation], context: Sequence[Operation]) -> Iter
                 "lost write" if shows_later else "stale read", sentence, read, (earlier,), suffices=True
             )
         return
+
+
+def _two_holders(second: Operation, context: Sequence[Operation]) -> Iterator[ExplainedAnomaly]:
+    """Yield the two acquires, if exactly one other process held the lock when `second` returned, and no release that
+    had begun by then can have freed it."""
+    now = return_time(second)
+    begun = sorted((op for op in context if op.invoked <= now and op.outcome != "fail"), key=lambda op: op.invoked)
+    holders: dict[int | str, Operation] = {}
+    surplus = 0
+    for op in begun:
+        if op.f == "release":
+            holders.pop(op.process, None)
+            surplus -= 1
+        elif not is_pending(op) and return_time(op) <= now:
+            holders[op.process] = op
+            surplus += 1
+    others = [op for op in holders.values() if op.process != second.process]
+    if surplus >= 2 and len(others) == 1:
+        (first,) = others
+        sentence = (
+            f"{who(second, capital=True)} acquired the lock{at(second)}, although {who(first)} had acquired "
+            f"it{at(first)} and had not begun to release it."
+        )
+        yield ExplainedAnomaly("two lock holders", sentence, second, (first,), suffices=True)
 
 
 def _mutex(answered: Sequence[Operation]) -> Iterator[ExplainedAnomaly]:
