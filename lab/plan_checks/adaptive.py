@@ -86,12 +86,15 @@ def _why_no_operation(word: str, plan: Plan, envelope: Envelope) -> str:
 
 def with_adaptive_defaults(plan: Plan) -> Plan:
     """Return an adaptive plan with the families of its seed, unless it names faults. Adaptive faults may miss their
-    moments, and may be too short for any send to meet them."""
+    moments, and may be too short for any operation to meet them."""
     from lab.systems import envelope_of
 
     faults = plan.nemesis.faults or drawn_families(envelope_of(plan), plan.seed or 0)
+    gates = {"attempts_per_fault": 0}
+    if not plan.load.sends_messages:
+        gates["ok_per_fault"] = 0
     return replace(
         plan,
         nemesis=replace(plan.nemesis, faults=faults, skip_missed=True),
-        judge=replace(plan.judge, gates={"attempts_per_fault": 0, **plan.judge.gates}),
+        judge=replace(plan.judge, gates={**gates, **plan.judge.gates}),
     )

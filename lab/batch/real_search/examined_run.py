@@ -84,7 +84,7 @@ class ExaminedRun(Outcome):
     promise: str = ""
     schedule: str = ""  # of an invalid run: an ordinary plan with the faults that took place
     timeline: tuple[FaultEvent, ...] = ()
-    suspects: tuple[str, ...] = ()  # the ids of the faults beside which messages were lost
+    suspects: tuple[str, ...] = ()  # see `suspected_faults`
     configuration: dict[str, str] = field(default_factory=dict)  # the files of one node, by their paths
     proven: dict[str, int] = field(default_factory=dict)  # faults by kind
     skipped: int = 0
@@ -157,11 +157,21 @@ def examine(outcome: Outcome) -> Outcome:
         has_posix_state=any(map(_left_posix_state, faults)),
         evidence=evidence,
         promise=verdict.promise,
-        suspects=tuple(fault.id for fault in outcome.faults if fault.rpo and fault.rpo.get("lost SEND_OK")),
+        suspects=suspected_faults(outcome, verdict.faults),
         configuration=_configuration(folder),
         schedule=write_plan(_schedule(folder)),
         timeline=tuple(replace(fault, done=fault.done.replace(f"{folder.path}/", "")) for fault in verdict.faults),
     )
+
+
+def suspected_faults(outcome: Outcome, timeline: Sequence[FaultEvent]) -> tuple[str, ...]:
+    """Return the ids of the faults that shrinking tries first: those beside which messages were lost, or the last one
+    that began before the end of a counter-example."""
+    if outcome.operations is None or not outcome.operations.example:
+        return tuple(fault.id for fault in outcome.faults if fault.rpo and fault.rpo.get("lost SEND_OK"))
+    end_s = max(operation.end_s or operation.begin_s for operation in outcome.operations.example)
+    earlier = [fault.id for fault in timeline if fault.begin and (fault.begin[0] or 0) <= end_s]
+    return tuple(earlier[-1:])
 
 
 def _left_posix_state(fault: Injection) -> bool:

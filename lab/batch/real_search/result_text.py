@@ -124,7 +124,7 @@ def render_expected(finding: FailureGroup) -> str:
         Category.VIOLATION: f"The check {finding.check} holds after these faults.",
         Category.STALL: "The cluster serves whenever enough of its nodes run and reach each other.",
     }[finding.category]
-    return f"{expected} {finding.promise}."
+    return f"{expected} Promised: {finding.promise}."
 
 
 def render_names(finding: FailureGroup) -> str:

@@ -10,12 +10,21 @@ import pytest
 from click.testing import CliRunner
 from msgspec.structs import replace
 
+from checkers.call_results import CallResult, ExampleOperation
 from checkers.claims import Claims
 from checkers.node_logs.kinds import kind_of_line
 from checkers.summary import LoggedKind
 from lab.batch.process import outcome_of
 from lab.batch.real_search import search_runs
-from lab.batch.real_search.examined_run import Category, ExaminedRun, FaultEvent, Symptom, examine, not_run
+from lab.batch.real_search.examined_run import (
+    Category,
+    ExaminedRun,
+    FaultEvent,
+    Symptom,
+    examine,
+    not_run,
+    suspected_faults,
+)
 from lab.batch.real_search.log_lines import log_kinds
 from lab.batch.real_search.result_text import spared_by
 from lab.commands import real_search_run
@@ -393,3 +402,11 @@ def test_a_finding_of_a_workload_file_is_shrunk_and_gets_a_copy_of_the_file(play
     assert finding["fault_kinds"] == ["kill"]
     assert tomllib.loads(plan.read_text())["load"]["workload"] == "values.py"
     assert plan.with_name("values.py").read_text() == (tmp_path / "values.py").read_text()
+
+
+@pytest.mark.parametrize(("read_s", "suspects"), [(1.0, ()), (6.0, ("f2",)), (20.0, ("f3",))])
+def test_the_last_fault_before_a_stale_read_is_suspected(read_s, suspects):
+    timeline = [FaultEvent("f1", begin=(2.0,)), FaultEvent("f2", begin=(5.0,)), FaultEvent("f3", begin=(9.0,))]
+    read = ExampleOperation("read() → 1", 0, "broker-a-0", read_s, read_s + 0.1, line=1)
+    outcome = ExaminedRun(operations=CallResult("register", 1, 0, 0, 0, 1, example=(read,)))
+    assert suspected_faults(outcome, timeline) == suspects
