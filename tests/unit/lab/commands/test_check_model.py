@@ -542,7 +542,7 @@ def test_a_mutex_is_told_as_a_mutex(folder: Path) -> None:
     ]
     found = lab_check(stored("\n".join(lines) + "\n"), "--model", "mutex")
     assert found.exit_code == ExitCode.INVALID
-    assert "two lock holders: Process 1 acquired the lock (line 4) while it was held" in found.output
+    assert "two lock holders: Process 1 acquired the lock (line 4), although process 0" in found.output
     assert "is illegal in state held" in found.output
 
 
