@@ -9,6 +9,7 @@ from lab.plans.plan import Plan
 from lab.plans.topology import Topology
 from lab.settings import read_back
 from lab.settings.assignments import role_and_key
+from lab.settings.declared import Scope
 from lab.settings.resolved import Resolved
 from lab.settings.sentences import difference_sentence
 from lab.systems.system_files.node_calls import NodeCalls
@@ -83,7 +84,7 @@ class FileChanges:
             reported = await self._mapping(node, "read_settings", plan.load.topic)
         except LeverError as failure:
             return [f"{node} did not report its settings: {failure}"]
-        found = read_back.differences(settings, reported, self._topology.role_of(node))
+        found = self._differences(node, reported)
         if unknown := [one.key for one in found if one.reported is None and settings.is_given(one.key)]:
             raise SetupError(f"{node} has no setting {', '.join(map(repr, unknown))}")
         return [difference_sentence(settings, node, difference) for difference in found]
@@ -91,8 +92,22 @@ class FileChanges:
     async def changed_settings(self, node: str) -> dict[str, str]:
         """See `Abilities`."""
         reported = await self._mapping(node, "read_settings", self._calls.plan_of(node).load.topic)
-        found = read_back.differences(self._settings_of(node), reported, self._topology.role_of(node))
-        return read_back.reported_values(found)
+        return read_back.reported_values(self._differences(node, reported))
+
+    def _differences(self, node: str, reported: Mapping[str, object]) -> list[read_back.Difference]:
+        """Compare what a node reports with its settings. The defaults for topics do not hold for one that the workload
+        creates itself."""
+        settings = self._settings_of(node)
+        found = read_back.differences(settings, reported, self._topology.role_of(node))
+        workload = self._file.workload(self._calls.plan_of(node))
+        if workload is None or not workload.has("create"):
+            return found
+
+        def is_expected(key: str) -> bool:
+            is_of_topic = settings.declared.scope_of(key) is Scope.TOPIC
+            return not is_of_topic or settings.is_given(key) or key in workload.settings
+
+        return [difference for difference in found if is_expected(difference.key)]
 
     def _settings_of(self, node: str) -> Resolved:
         number = list(self._calls.node(node).peers).index(node)

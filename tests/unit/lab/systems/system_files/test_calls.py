@@ -4,6 +4,7 @@ import asyncio
 import json
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -24,6 +25,7 @@ from lab.run.system_copy import with_copied_system_file
 from lab.systems.system_files.api import Node, Settings
 from lab.systems.system_files.calls.clients import CallClients
 from lab.systems.system_files.calls.workload import workload_in_file
+from lab.systems.system_files.changes import FileChanges
 from lab.systems.system_files.system_file import system_file_of
 from lab.workloads.api import Operation
 from lab.workloads.client_process import WorkerContext
@@ -204,6 +206,21 @@ def test_a_setting_of_the_workload_does_not_reach_the_system(tmp_path):
     plan = checked(load={"workload": written(tmp_path)}, broker={"style": "fancy"})
     assert system_file_of(plan).settings(plan) == {"flaw": "none"}
     assert system_file_of(plan).workload_settings(plan) == {"flaw": "none", "style": "fancy"}
+
+
+@pytest.mark.parametrize(
+    ("method", "topic", "differs"), [("create", {}, False), ("create", {"discard": "old"}, True), ("other", {}, True)]
+)
+def test_the_defaults_for_topics_do_not_hold_for_that_of_a_workload(tmp_path, method, topic, differs):
+    path = written(tmp_path, "    def client", f"    def {method}(self, node, topic): ...\n    def client")
+    plan = Plan(cluster=ClusterTable(system="nats", mode=""), load=Load(workload=path, queues=1), topic=topic)
+    calls = SimpleNamespace(plan_of=lambda _: plan, node=lambda name: SimpleNamespace(peers=[name]))
+
+    async def read_settings(*_):
+        return {"topic.discard": "new"}
+
+    changes = FileChanges(system_file_of(plan), topology_of(plan), calls, read_settings, str)
+    assert bool(asyncio.run(changes.odd_settings("broker-a-0"))) == differs
 
 
 def test_a_run_keeps_the_file_beside_its_plan_as_it_was_checked(tmp_path):
