@@ -326,7 +326,7 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
 class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The clients and their operations. Sends begin at their planned times, and do not wait for earlier answers."""
 
-    workload: Annotated[str, key_doc("[what the clients do](workloads.md): a name, or FILE.py", "log")] = (
+    workload: Annotated[str, key_doc("[what the clients do](workload-tables.md): a name, or FILE.py", "log")] = (
         DEFAULT_WORKLOAD
     )
     rate: Annotated[int, Meta(ge=1, le=100_000), key_doc("operations a second, of all clients together", 500)] = 200
