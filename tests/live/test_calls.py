@@ -15,9 +15,6 @@ class Register:
     def init(self):
         return None
 
-    def pure(self, op):
-        return op.f == "read"
-
     def step(self, state, op):
         if op.f == "read":
             return op.result == state, state

@@ -92,10 +92,13 @@ def _refuse_unknown_names(raw_history: RawHistory, model: str) -> None:
 
 
 class _ModelByKey:
-    """A user's model that judges each key as an object of its own."""
+    """A user's model that judges each key as an object of its own. Unless it has `pure`, the workload's `reads` are
+    its pure operations, whose orders the search need not try."""
 
-    def __init__(self, model: Any) -> None:
+    def __init__(self, model: Any, reads: tuple[str, ...]) -> None:
         self._model = model
+        if reads and not hasattr(model, "pure"):
+            self.pure = lambda operation: operation.f in reads
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._model, name)
@@ -108,16 +111,16 @@ class _ModelByKey:
 
 def model_of_run(history: History, given: Any) -> Any:
     """Return the model for the calls of a run: the `given` one, or else the built-in one that it names, or None."""
-    if given is not None:
-        return model_by_key(given)
     traits = history.meta.traits.model
+    if given is not None:
+        return model_by_key(given, traits.reads if traits else ())
     return traits.name if traits and not traits.is_own and traits.name in NAMES else None
 
 
-def model_by_key(model: Any) -> Any:
+def model_by_key(model: Any, reads: tuple[str, ...] = ()) -> Any:
     """Return a model that judges keys separately, as built-in ones do. One with its own `partition` is unchanged."""
     instance = model() if isinstance(model, type) else model
     if isinstance(instance, str) or hasattr(instance, "partition"):
         return instance
     named_like_model = type(type(instance).__name__, (_ModelByKey,), {})  # results name the class of their model
-    return named_like_model(instance)
+    return named_like_model(instance, reads)
