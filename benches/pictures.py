@@ -103,7 +103,7 @@ def _history_page(browser: Browser) -> bytes:
 
 def _stale_read(browser: Browser) -> bytes:
     command = (*LAB, "run", "nats-register", "--set", "client.reads=direct")
-    return _first_screen(browser, _page_of("stale-read", "runs/*/2*/report.html", command), 1280, 885)
+    return _first_screen(browser, _page_of("stale-read", "runs/*/2*/report.html", command), 1280, 840)
 
 
 def _assessment(browser: Browser) -> bytes:
