@@ -48,7 +48,7 @@ def test_a_users_file_and_model_judge_an_experiment(tmp_path, flaw, expected):
 
 @pytest.mark.thorough
 @pytest.mark.live("private-mounts", "loop-ext4")
-@pytest.mark.parametrize(("flaw", "code"), [("none", 0), ("encoded", 0), ("elsewhere", 2), ("stale", 1)])
+@pytest.mark.parametrize(("flaw", "code"), [("none", 0), ("encoded", 0), ("elsewhere", 3), ("stale", 1)])
 def test_a_power_cut_counts_only_if_the_data_lay_in_the_store(tmp_path, flaw, code):
     judged = lab(tmp_path / "runs", "run", plan_with(tmp_path, flaw, "power:all"))
     assert judged.code == code, str(judged)
