@@ -292,7 +292,8 @@ def _missing_data_text(meta: Meta, targets: Sequence[str], stores: Any) -> str:
     if not brokers:
         return f"node.store of {names_text(nodes)} is empty at the end" if nodes else ""
     how = f" ({stores['how']})" if stores.get("how") else ""
-    return f"the messages are not in node.store of {names_text(nodes)}{how}"
+    stored = "messages" if meta.traits.model is None else "values"
+    return f"the {stored} are not in node.store of {names_text(nodes)}{how}"
 
 
 def _contradiction(facts: Facts, window: Window) -> tuple[str, tuple[int, ...]] | None:
