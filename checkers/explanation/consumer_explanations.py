@@ -196,6 +196,8 @@ def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
     if name == ON_THE_WAY:
         also = f", or the group skipped {them}{because}" if may_reset else ""
         return f"No consumer received {messages}: a fault may have hit {them} on the way{also}."
+    if len(facts.history.meta.consumer_groups) > 1:
+        return f"A consumer group went past {messages} that none of its members got{because if may_reset else ''}."
     return f"The consumer group went past {messages} that no consumer received{because if may_reset else ''}."
 
 

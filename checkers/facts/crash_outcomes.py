@@ -20,6 +20,7 @@ from checkers.facts.commands import removing_commands
 from checkers.facts.crashes import Crash, Missing, Vanished, group_creations, recorded_crashes, recorded_vanishings
 from checkers.facts.fault_effects import TAKES_STORE, Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.group_deliveries import reads_of
 from checkers.facts.observations import as_strings
 from checkers.facts.restarts import FAILED_START, FailedStart, failed_starts
 from checkers.facts.run_facts import Facts
@@ -176,9 +177,13 @@ def _lacking_since(facts: Facts, vanished: Vanished) -> int:
     The search goes back through the node's statuses, and stops at one in which it was ready and did not lack it.
     """
     since = vanished.time
+    meta = facts.history.meta
+    of_other_topics = meta.groups.keys() - meta.topics.get(vanished.name, meta.groups).keys()
     for status in reversed(facts.history.lab("status")):
         value = status.value if isinstance(status.value, dict) else {}
         if status.time > vanished.time or value.get("node") != vanished.node or not value.get("answered"):
+            continue
+        if value.get("group") in of_other_topics:
             continue
         if vanished.missing in as_strings(value.get("lacks")):
             since = status.time
@@ -200,8 +205,11 @@ def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashO
     blamed: set[Crash] = set()
     creations = group_creations(history)
     for creation in creations:
-        earlier = [other.t_asked for other in creations if other.time < creation.t_asked]
-        last_existed = int(asked[answered < creation.t_asked].max(initial=max(earlier, default=-1)))
+        earlier = [
+            other.t_asked for other in creations if other.time < creation.t_asked and other.group == creation.group
+        ]
+        was_served = (answered < creation.t_asked) & reads_of(history, creation.group)[served]
+        last_existed = int(asked[was_served].max(initial=max(earlier, default=-1)))
         # The first creation of a group shows no loss.
         if last_existed < 0:
             continue

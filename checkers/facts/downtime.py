@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.summary import time_away
-from checkers.text.formatting import joined
+from checkers.text.formatting import joined, plural
 from checkers.words import Words
 
 GROUPS_NAMED: Final = 2
@@ -36,6 +36,7 @@ class Downtime(msgspec.Struct, frozen=True):
     silence: tuple[float, float]
     groups: tuple[str, ...] = ()
     group_count: int = 1
+    topic_count: int | msgspec.UnsetType = msgspec.UNSET  # set if the load had several
 
     def to_json(self) -> dict[str, Any]:
         """Return it as a stored verdict has it, with lists in place of tuples."""
@@ -47,6 +48,8 @@ class Downtime(msgspec.Struct, frozen=True):
             return "some sends"
         if self.affected is Affected.SOME_WRITES:
             return "some writes"
+        if self.affected is Affected.TOPIC and self.topic_count is not msgspec.UNSET:
+            return f"all {plural(words.topic)}"
         if self.affected is Affected.TOPIC:
             return f"whole {words.topic}" if self.group_count > 1 else ""
         return f"only {joined(self.groups, GROUPS_NAMED)}"

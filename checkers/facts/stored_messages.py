@@ -13,6 +13,7 @@ from checkers.facts.drain import Drain, split_queue
 from checkers.facts.fault_groups import groups_hit
 from checkers.facts.fault_windows import Window
 from checkers.facts.queue_logs import QueueLogs
+from checkers.facts.subscriptions import unsubscribed_values
 from checkers.history.columns import FAIL, HANDLE, NEVER, OK, POLL, History, Int, Mask
 
 
@@ -76,7 +77,13 @@ class StoredMessages:
 
     def skipped_by_consumers(self) -> Int:
         """Return for each message that no consumer received when one got a newer message; NEVER for all others."""
-        return np.where(self.received == NEVER, self._first_of_newer(self.received), NEVER)
+        reads = self.history.reads
+        is_receipt = (reads.kind == POLL) | (reads.kind == HANDLE)
+        passed = np.full_like(self.sent, NEVER)
+        for number, group in enumerate(self.history.groups):
+            got_newer = self._first_of_newer(self._first_reads(is_receipt & (reads.group == number)))
+            np.minimum(passed, got_newer, out=passed, where=~unsubscribed_values(self.history, group)[self.values])
+        return np.where(self.received == NEVER, passed, NEVER)
 
     def missed_by_readers(self) -> Int:
         """Return for each message that nobody ever read when the lab's own readers, which read in order and had begun
@@ -172,7 +179,7 @@ class StoredMessages:
 def _consumed_at(history: History) -> Int:
     """Return for each message (by value number) the time by which every consumer group had handled it.
 
-    It is NEVER if some group did not, or if the run has no groups. For a group that records no handling, receiving the
+    It is NEVER if some group did not, or if none subscribes to it. For a group that records no handling, receiving the
     message counts.
     """
     reads = history.reads
@@ -185,5 +192,6 @@ def _consumed_at(history: History) -> Int:
         rows = np.flatnonzero(is_done[entries.read] & (entries.value >= 0))
         first_handled = np.full(len(history.values), NEVER, dtype=np.int64)
         np.minimum.at(first_handled, entries.value[rows], history.events.time[reads.returned[entries.read[rows]]])
-        by_group.append(first_handled)
-    return np.max(by_group, axis=0) if by_group else np.full(len(history.values), NEVER, dtype=np.int64)
+        by_group.append(np.where(unsubscribed_values(history, group), -1, first_handled))
+    latest = np.max(by_group, axis=0) if by_group else np.full(len(history.values), -1, dtype=np.int64)
+    return np.where(latest < 0, NEVER, latest)

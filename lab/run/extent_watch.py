@@ -149,7 +149,10 @@ class ExtentWatch:
         try:
             extents = {} if read is None else await read()
         except TopicUnreadError:
-            extents = dict.fromkeys(self._cluster.topology.queues, NO_TOPIC) if await self._is_deleted() else {}
+            queues = self._cluster.topology.queues
+            topics = dict.fromkeys(queue.topic for queue in queues)
+            deleted = [topic for topic in topics if await self._is_deleted(topic)]
+            extents = {queue: NO_TOPIC for queue in queues if queue.topic in deleted}
         self._observe_commands()
         times: dict[str, object] = {"t_asked": asked_ns}
         if self._asleep_since:
@@ -165,10 +168,10 @@ class ExtentWatch:
         now_ns = self._now_ns()
         self._asleep_since = {sleep: self._asleep_since.get(sleep, now_ns) for sleep in states.items()}
 
-    async def _is_deleted(self) -> bool:
+    async def _is_deleted(self, topic: str) -> bool:
         """Return whether every broker answers that it does not have the topic."""
         ask = self._cluster.system.abilities.holdings
         if ask is None:
             return False
-        answers = await asyncio.gather(*map(ask, self._cluster.topology.brokers))
+        answers = await asyncio.gather(*(ask(node, topic) for node in self._cluster.topology.brokers))
         return all(holdings is not None and not holdings.has_topic for holdings in answers)

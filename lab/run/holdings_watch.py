@@ -2,11 +2,13 @@
 
 import asyncio
 from collections.abc import Callable, Iterator
+from itertools import product
 from typing import Final
 
 import msgspec
 
 from checkers.facts.crashes import VANISHED, Missing, Vanished
+from lab.plans.load_routes import routes_of
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
 from lab.systems.interface.contract import Holdings
@@ -23,14 +25,14 @@ class HoldingsWatch:
         self._cluster = cluster
         self._record = record
         self._waits = waits
-        self._before: dict[str, Holdings] = {}
+        self._before: dict[tuple[str, str], Holdings] = {}  # by node and topic
 
     async def remember(self) -> None:
         """Ask each broker whether it has the topic and the consumer group. Only what it has now can vanish from it
         later."""
-        for node in self._cluster.topology.brokers:
-            if (holdings := await self._ask_holdings(node)) is not None:
-                self._before[node] = holdings
+        for node, topic in product(self._cluster.topology.brokers, routes_of(self._cluster.plan.load).topic_names):
+            if (holdings := await self._ask_holdings(node, topic)) is not None:
+                self._before[node, topic] = holdings
 
     async def record_vanished(self, deadline_s: float) -> None:
         """Record each topic and consumer group that a crashed broker no longer has.
@@ -54,25 +56,26 @@ class HoldingsWatch:
         cluster = self._cluster
         members = {node for group in cluster.roles.used_groups() for node in cluster.members(group)}
         vanished: list[Vanished] = []
-        for node, before in self._before.items():
+        for (node, topic), before in self._before.items():
             has_own_store = not cluster.supervisor.was_emptied(node)  # else it may need minutes to copy the topic
             is_at_risk = node in members and has_own_store and cluster.restarts.has_crashed(node)
-            if is_at_risk and (now := await self._ask_holdings(node)) is not None:
-                vanished += self._lost_holdings(node, before, now)
+            if is_at_risk and (now := await self._ask_holdings(node, topic)) is not None:
+                vanished += self._lost_holdings(node, topic, before, now)
         return vanished
 
-    def _lost_holdings(self, node: str, before: Holdings, now: Holdings) -> Iterator[Vanished]:
+    def _lost_holdings(self, node: str, topic: str, before: Holdings, now: Holdings) -> Iterator[Vanished]:
         """Yield the topic, or else the consumer group, if a node had it `before` and has lost it since. A recreated
         topic counts."""
-        load = self._cluster.plan.load
         is_recreated = now.topic_creations > before.topic_creations
         if before.has_topic and (is_recreated or not now.has_topic):
-            yield Vanished(node=node, missing=Missing.TOPIC, name=load.topic, is_recreated=now.has_topic)
+            yield Vanished(node=node, missing=Missing.TOPIC, name=topic, is_recreated=now.has_topic)
         elif before.has_group and now.has_group is False:
-            yield Vanished(node=node, missing=Missing.GROUP, name=load.group)
+            for subscription in routes_of(self._cluster.plan.load).subscriptions:
+                if subscription.topic == topic:
+                    yield Vanished(node=node, missing=Missing.GROUP, name=subscription.group)
 
-    async def _ask_holdings(self, node: str) -> Holdings | None:
+    async def _ask_holdings(self, node: str, topic: str) -> Holdings | None:
         """Ask a broker whether it has the topic and the consumer group; None if it does not tell, or the system
         cannot."""
         ask = self._cluster.system.abilities.holdings
-        return None if ask is None else await ask(node)
+        return None if ask is None else await ask(node, topic)

@@ -62,6 +62,17 @@ def test_a_correct_broker_is_valid(tmp_path, scenario, sharing, system, groups_b
     assert record.hits[0].hosts == {"broker-a-0"}
 
 
+@pytest.mark.slow
+def test_the_slow_handling_of_an_idle_topics_message_is_no_stall(tmp_path):
+    scenario = replace(
+        WORK_QUEUE,
+        shape=replace(WORK_QUEUE.shape, consumers=2, replicas=5),
+        faults=(Fault("kill:broker-a-4", 4.0, 3.0),),
+    )
+    answer, _ = answer_and_record(tmp_path, scenario)
+    assert answer.faults[0]["consumer_rto"]["rto"][0] == 0
+
+
 @pytest.mark.slow_after_first
 @pytest.mark.parametrize("topic", [SECOND_TOPIC, IDLE_TOPIC])
 def test_a_loss_in_a_further_topic_is_invalid_and_not_blamed_on_the_first_leader(tmp_path, topic):

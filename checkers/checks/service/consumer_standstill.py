@@ -229,6 +229,8 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
             # A message that expired has waited until the group got a newer one in its place.
             ends = np.append(np.sort(done[rows & exists]), NEVER)
             until = np.where(is_expired, ends[np.searchsorted(ends, ready)], done)
+            if is_nearly_idle(meta, name.partition(" ")[2]):  # a single message that is being handled is no stall
+                until = np.minimum(until, deliveries_to(history, group).first_times(history)[sends.value])
             waits = message_waits(name, ready[rows & (exists | is_expired)], until[rows & (exists | is_expired)])
             topics = {split_queue(facts.queue_name(queue))[0] for queue in _queues_of(facts, rows)}
             scopes.append(replace(waits, members=member_threads(meta, group, topics)))

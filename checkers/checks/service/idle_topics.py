@@ -32,5 +32,7 @@ def _observed_part(meta: Meta, row: Recovery) -> Recovery:
         return row
     outlasts_fault = fault.heal_seen and begin < fault.heal_begin < end
     state = RecoveryState.AFTER_HEAL if outlasts_fault else RecoveryState.RECOVERED
-    possible = (max(row.possible[0], begin - WAIT_NS), min(row.possible[1], end + WAIT_NS))
+    possible = (begin - WAIT_NS, end + WAIT_NS)
+    if row.possible[0] <= begin and end <= row.possible[1]:  # else the two spans are of different outages
+        possible = (max(row.possible[0], possible[0]), min(row.possible[1], possible[1]))
     return replace(row, state=state, possible=possible, gap=possible)

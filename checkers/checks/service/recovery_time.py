@@ -368,6 +368,7 @@ def check_recovery_time(facts: Facts) -> Record:
             service_rows[window.id] = service.to_json() | {"shared_with": _sharing_faults(service, services.values())}
             service_rows[window.id] |= _processor_wait(facts, service)
             if downtime := classify_downtime(service, failing, named[ALL_SENDS], by_group):
+                downtime = _with_topic_count(facts, downtime)
                 service_rows[window.id]["down"] = _named_for_workload(downtime, facts).to_json()
             if groups_down.get(window.id):
                 service_rows[window.id]["groups_down"] = msgspec.to_builtins(groups_down[window.id])
@@ -393,6 +394,13 @@ def _named_for_workload(downtime: Downtime, facts: Facts) -> Downtime:
     return msgspec.structs.replace(downtime, affected=Affected.SOME_WRITES)
 
 
+def _with_topic_count(facts: Facts, downtime: Downtime) -> Downtime:
+    routes = facts.history.meta.traits.routes
+    if routes is None or len(routes.topics) == 1:
+        return downtime
+    return msgspec.structs.replace(downtime, topic_count=len(routes.topics))
+
+
 def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
     """Limit the row of one queue's consumers to the time in which messages waited. A queue that producers avoid has no
     deliveries, although its consumers work. The same holds while a filter rejects the queue's messages."""
@@ -400,6 +408,8 @@ def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
     if not _queues_of([row], DELIVERY) or row.began_before or end > load_end:
         return row
     first, last = row.certain if row.has_outage else (begin, begin)
+    if first < begin or end < last:  # the two spans are of different outages
+        return replace(row, possible=(first - WAIT_NS, last + WAIT_NS))
     return replace(row, possible=(max(begin, first - WAIT_NS), min(end, last + WAIT_NS)))  # shorter waits go unseen
 
 

@@ -453,7 +453,7 @@ class Abilities:
     has ended, the system also deals with their exits. Raises NodeNotReadyError and SetupError."""
     coordinates: Callable[[str], Awaitable[bool]] | None = None
     """Returns whether a broker says that it coordinates the consumer group of the load."""
-    holdings: Callable[[str], Awaitable[Holdings | None]] | None = None
+    holdings: Callable[[str, str], Awaitable[Holdings | None]] | None = None  # takes a node and a topic
     """Asks one broker what it has; returns None if it does not tell."""
     checkpoint: Callable[[str], Awaitable[str]] | None = None
     """Has a broker begin a periodic write early; returns its name, or nothing if it has none. Raises LeverError."""

@@ -275,13 +275,12 @@ class RocketMQNodes(ABC):
         except CommandFailed as error:
             raise LeverError(f"{node}: {error.reason}") from None
 
-    async def holdings(self, node: str) -> Holdings | None:
-        """Return whether a broker has the load's topic; None if it does not tell.
+    async def holdings(self, node: str, topic: str) -> Holdings | None:
+        """Return whether a broker has a topic; None if it does not tell.
 
         A send creates a missing topic at once, which only the broker's log shows. A consumer group is created by its
         first request, too, and consists of its offsets, which the checks of consumers judge.
         """
-        topic = self._plan.load.topic
         try:
             await self._admin(READ_TIMEOUT_S).topic_stats_at(node, topic)
         except CommandFailed as error:

@@ -356,8 +356,8 @@ class SystemOfFile:
         except CallFailedError:
             return False
 
-    async def _holdings(self, node: str) -> Holdings | None:
-        if not (views := await self.observe(node, self._plan.load.topic)):
+    async def _holdings(self, node: str, topic: str) -> Holdings | None:
+        if not (views := await self.observe(node, topic)):
             return None
         views = {group.name: views[group.name] for group in self._topology.aimed_groups if group.name in views}
         counts = [view.consumer_groups for view in views.values() if view.consumer_groups is not None]

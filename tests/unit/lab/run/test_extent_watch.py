@@ -24,7 +24,7 @@ def cluster_with(answer, holdings=(None,), limits=()):
             raise TopicUnreadError
         return {QUEUE: answer}
 
-    async def holdings_of(broker):
+    async def holdings_of(broker, topic):
         return holdings[broker]
 
     abilities = Abilities(extents=extents, holdings=holdings_of)

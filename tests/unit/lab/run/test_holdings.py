@@ -6,6 +6,7 @@ from unittest import mock
 
 import pytest
 
+from lab.plans.plan import Load, Plan
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from lab.recording.rundir import RunDir
@@ -42,7 +43,7 @@ def test_a_broker_tells_whether_it_has_the_topic_and_its_log_who_created_it(code
         return command.reply(code.value, body=b'{"offsetTable":{}}')
 
     nodes._call = answer
-    assert asyncio.run(nodes.holdings(NODE)) == holdings
+    assert asyncio.run(nodes.holdings(NODE, PLAN.load.topic)) == holdings
 
 
 @pytest.mark.parametrize(
@@ -62,7 +63,7 @@ def test_only_what_a_crashed_node_has_had_and_still_lacks_is_recorded(answers, p
     monkeypatch.setattr(holdings_watch, "POLL_S", 0)
     ticks, left, events = iter(range(1000)), list(answers), []
 
-    async def holdings(node):
+    async def holdings(node, topic):
         return left.pop(0) if left[1:] else left[0]
 
     cluster = mock.Mock(plan=PLAN, clock=SimpleNamespace(monotonic=lambda: next(ticks)))
@@ -79,3 +80,23 @@ def test_only_what_a_crashed_node_has_had_and_still_lacks_is_recorded(answers, p
 
     asyncio.run(story())
     assert [event.get("is_recreated", False) for event in events] == recorded
+
+
+def test_a_further_topic_that_has_vanished_is_named(monkeypatch):
+    monkeypatch.setattr(holdings_watch, "POLL_S", 0)
+    gone, events = set(), []
+
+    async def holdings(node, topic):
+        return Holdings(has_topic=topic not in gone)
+
+    cluster = mock.Mock(plan=Plan(load=Load(workload="routing")))
+    cluster.clock.monotonic.side_effect = range(1000)
+    cluster.topology.brokers = cluster.members.return_value = [NODE]
+    cluster.roles.used_groups.return_value = ["broker-a"]
+    cluster.supervisor.was_emptied.return_value = False
+    cluster.system.abilities.holdings = holdings
+    watch = holdings_watch.HoldingsWatch(cluster, lambda f, value: events.append(value), mock.Mock())
+    asyncio.run(watch.remember())
+    gone.add("lab-rare")
+    asyncio.run(watch.record_vanished(10))
+    assert [event["name"] for event in events] == ["lab-rare"]

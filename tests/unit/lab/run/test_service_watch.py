@@ -13,6 +13,7 @@ from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from lab.plans.plan import AS_JAVA
 from lab.plans.planfile import build_plan, read_plan, write_plan
+from lab.plans.topology import Group
 from lab.run.runner import run_plan
 from lab.run.service_watch import ServiceWatch, SteadyCounts
 from nemesis.fault import Verified
@@ -56,7 +57,7 @@ class VirtualClock:
 
 @pytest.mark.parametrize(("last_delivery_s", "are_served"), [(2, False), (60, True)])
 def test_consumers_that_stay_with_a_deposed_leader_are_not_served(last_delivery_s, are_served):
-    clock, groups = VirtualClock(), [SimpleNamespace(name="broker-a")]
+    clock, groups = VirtualClock(), [Group("broker-a", (), ())]
 
     def progress():
         sent = clock.ns // 100_000_000
@@ -71,7 +72,7 @@ def test_consumers_that_stay_with_a_deposed_leader_are_not_served(last_delivery_
 
 
 def test_the_load_goes_on_until_a_group_that_producers_avoid_has_enough_acknowledgements(monkeypatch):
-    clock, groups = VirtualClock(), [SimpleNamespace(name="broker-a"), SimpleNamespace(name="broker-b")]
+    clock, groups = VirtualClock(), [Group("broker-a", (), ()), Group("broker-b", (), ())]
 
     def progress():
         counts = {"lab/broker-a/0": clock.ns // 10**9, "lab/broker-b/0": clock.ns // 10**7}
