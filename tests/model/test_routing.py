@@ -70,7 +70,7 @@ def test_the_slow_handling_of_an_idle_topics_message_is_no_stall(tmp_path):
         faults=(Fault("kill:broker-a-4", 4.0, 3.0),),
     )
     answer, _ = answer_and_record(tmp_path, scenario)
-    assert answer.faults[0]["consumer_rto"]["rto"][0] == 0
+    assert answer.faults[0]["consumer rto"]["rto"][0] == 0
 
 
 @pytest.mark.slow_after_first
