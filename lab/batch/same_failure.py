@@ -38,10 +38,11 @@ class Failure:
 
     def ending(self, outcome: Outcome) -> Ending:
         """Classify a run. It passes if its faults happened and `checks` are valid, even if its verdict is unknown."""
-        verdicts = {check: outcome.check(check).word for check in (*self.checks, CheckCode.FAULTS_PROVEN)}
-        if "invalid" in {verdicts[check] for check in self.checks}:
+        verdicts = {outcome.check(check).word for check in self.checks}
+        if "invalid" in verdicts:
             return Ending.FAILS if self._has_same_reason(outcome) else Ending.OTHERWISE
-        return Ending.PASSES if set(verdicts.values()) == {"valid"} else Ending.OTHERWISE
+        are_faults_proven = outcome.check(CheckCode.FAULTS_PROVEN).valid is True  # also if the plan has none
+        return Ending.PASSES if are_faults_proven and verdicts <= {"valid"} else Ending.OTHERWISE
 
     def _has_same_reason(self, outcome: Outcome) -> bool:
         """A known defect must show again. So must a finding after a crash, unless messages were lost. Otherwise only

@@ -104,10 +104,11 @@ def test_a_run_whose_stores_are_not_seen_to_age_is_unknown(aging, tmp_path):
     ("messages", "faults", "ending"),
     [
         (400, [CRASH], Ending.PASSES),
+        (400, [], Ending.PASSES),
         (50_000, [CRASH], Ending.OTHERWISE),
         (400, [{"kind": "kill:restarted", "at": "0s", "for": "1s"}, {**CRASH, "at": "2s"}], Ending.OTHERWISE),
     ],
-    ids=["as planned", "not aged", "a fault is skipped"],
+    ids=["as planned", "no fault is planned", "not aged", "a fault is skipped"],
 )
 def test_a_valid_run_that_left_out_a_part_of_its_plan_clears_no_release(messages, faults, ending, tmp_path):
     aging = {"messages": messages, "within": "15s"}
