@@ -1,0 +1,106 @@
+"""The servers that are searched, with the settings that the search is told and the harm that it must show."""
+
+from dataclasses import dataclass
+from enum import Enum
+from pathlib import Path
+from typing import Final
+
+from benches.planted_bugs.harms import DUPLICATES, LOSS, LOSS_BY_POWER_CUT, NEVER_HANDLED, Harm
+from lab.systems.registry import known_losses_of
+
+PLANS: Final = Path(__file__).with_name("plans")
+
+
+class Kind(Enum):
+    """A group of subjects with its word for `--only`, and the usual length and number of its searches."""
+
+    MUTANT = "mutants", 10, 2
+    WEAKENED = "weakened", 15, 1
+    KNOWN_DEFECT = "defects", 20, 1
+    CONTROL = "controls", 15, 1
+
+    def __init__(self, word: str, minutes: int, searches: int) -> None:
+        self.word = word
+        self.within_s = 60 * minutes
+        self.searches = searches
+
+
+@dataclass(frozen=True, slots=True)
+class Cluster:
+    """A system as the search is told of it."""
+
+    system: str
+    release: str
+    replicas: int
+    settings: tuple[str, ...] = ()
+
+    def options(self, version: str) -> list[str]:
+        """Return the options of `lab search` and `lab run` for this release or path."""
+        settings = [f"--set={setting}" for setting in self.settings]
+        return [f"--system={self.system}", f"--version={version}", f"--replicas={self.replicas}", *settings]
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """A server to search. Nothing counts as the harm of a control, so its search takes the whole time."""
+
+    name: str
+    kind: Kind
+    cluster: Cluster
+    harm: Harm
+
+    @property
+    def has_planted_bug(self) -> bool:
+        """Whether it behaves differently from the vendor's release."""
+        return self.kind in (Kind.MUTANT, Kind.WEAKENED)
+
+    @property
+    def accepted(self) -> list[str]:
+        """The ids of the release's known defects that the lab can recognize, except those that are searched for."""
+        recognized = [defect for defect in known_losses_of(self.cluster.system) if defect.evidence is not None]
+        of_release = [defect.id for defect in recognized if self.cluster.release in defect.affects]
+        return [name for name in of_release if name not in self.harm.defects]
+
+
+NATS: Final = Cluster("nats", "2.14.10", 3, ("sync_interval=always",))
+VALKEY: Final = Cluster("valkey", "9.1.0", 1, ("appendonly=yes", "appendfsync=always"))
+KAFKA: Final = Cluster("kafka", "4.1.0", 3, ("acks=all", "min.insync.replicas=2"))
+RABBITMQ: Final = Cluster("rabbitmq", "3.10.8", 3)
+ROCKETMQ: Final = Cluster(
+    "rocketmq", "5.5.1", 2, ("brokerRole=SYNC_MASTER", "inSyncReplicas=2", "flushDiskType=SYNC_FLUSH")
+)
+SINGLE_NATS: Final = Cluster("nats", "2.12.1", 1, ("sync_interval=always",))
+SINGLE_ROCKETMQ: Final = Cluster("rocketmq", "4.9.7", 1)
+LOSSES_OF_A_RETURN: Final = ("returning-slave-ahead", "emptied-slave-lacks-files")
+
+SUBJECTS: Final = (
+    Subject("nats-no-quorum", Kind.MUTANT, NATS, LOSS),
+    Subject("nats-blind-vote", Kind.MUTANT, NATS, LOSS),
+    Subject("nats-keep-tail", Kind.MUTANT, NATS, LOSS),
+    Subject("nats-early-ack", Kind.MUTANT, NATS, LOSS),
+    Subject("nats-stream-no-fsync", Kind.MUTANT, NATS, LOSS_BY_POWER_CUT),
+    Subject("nats-catch-up-skip", Kind.MUTANT, NATS, LOSS),
+    Subject("nats-forget-ids", Kind.MUTANT, NATS, DUPLICATES),
+    Subject("nats-ack-floor", Kind.MUTANT, NATS, NEVER_HANDLED),
+    Subject("valkey-everysec", Kind.WEAKENED, VALKEY, LOSS_BY_POWER_CUT),
+    Subject("valkey-no-fsync-on-rewrite", Kind.WEAKENED, VALKEY, LOSS_BY_POWER_CUT),
+    Subject("kafka-acks-1", Kind.WEAKENED, KAFKA, LOSS),
+    Subject("kafka-unclean-election", Kind.WEAKENED, KAFKA, LOSS),
+    Subject("rabbitmq-no-fsync", Kind.WEAKENED, RABBITMQ, LOSS_BY_POWER_CUT),
+    Subject("rabbitmq-async-replication", Kind.WEAKENED, RABBITMQ, LOSS),
+    Subject("rocketmq-async-flush", Kind.WEAKENED, ROCKETMQ, LOSS_BY_POWER_CUT),
+    Subject("rocketmq-async-master", Kind.WEAKENED, ROCKETMQ, LOSS),
+    Subject("nats-hidden-stream", Kind.KNOWN_DEFECT, SINGLE_NATS, Harm(defects=("nats-hidden-stream",))),
+    Subject("rocketmq-empty-log-file", Kind.KNOWN_DEFECT, SINGLE_ROCKETMQ, Harm(defects=("empty-log-file",))),
+    Subject("rocketmq-old-master-returns", Kind.KNOWN_DEFECT, ROCKETMQ, Harm(defects=LOSSES_OF_A_RETURN)),
+    Subject("nats-control", Kind.CONTROL, NATS, Harm()),
+    Subject("valkey-control", Kind.CONTROL, VALKEY, Harm()),
+    Subject("kafka-control", Kind.CONTROL, KAFKA, Harm()),
+    Subject("rabbitmq-control", Kind.CONTROL, RABBITMQ, Harm()),
+    Subject("rocketmq-control", Kind.CONTROL, ROCKETMQ, Harm()),
+)
+
+
+def subjects_named(word: str) -> list[Subject]:
+    """Return the subjects that have this word as their name, their system or their kind."""
+    return [subject for subject in SUBJECTS if word in (subject.name, subject.cluster.system, subject.kind.word)]
