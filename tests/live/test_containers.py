@@ -128,7 +128,9 @@ def test_a_container_is_paused_killed_and_started_again_with_its_files(with_clus
     with_cluster(story, use_cgroups=use_cgroups)
 
 
-def test_a_container_gets_what_its_description_says(with_cluster):
+def test_a_container_gets_what_its_description_says(with_cluster, monkeypatch):
+    monkeypatch.delattr("os.memfd_create", raising=False)  # as in conda-forge's Python
+
     async def story(cluster):
         mounts = (Mount(MountKind.VOLUME, "/seeded"), Mount(MountKind.CONTENT, "/new/a.conf", "", True, content=b"x=1"))
         await start(

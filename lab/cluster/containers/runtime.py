@@ -22,6 +22,7 @@ from lab.cluster.containers.bundle import configuration_of, process_of, refusal_
 from lab.cluster.containers.layers import resolved
 from lab.cluster.containers.output import OutputCopier
 from lab.cluster.containers.storage import Storage
+from lab.cluster.kernel.memory_file import memory_file
 from lab.cluster.kernel.parent_thread import MS_REC, MS_SHARED, ParentThread, mount
 from lab.cluster.networking.endpoints import RESOLVER, NameServer
 from lab.cluster.networking.hosts import Hosts
@@ -139,13 +140,11 @@ class Containers:
             node.storage.write(file, process.encode(errors="replace"))
             return self._runtime(node, ["exec", "--process", file, "--pid-file", f"{file}.pid", "node"], output)
 
-        output = os.memfd_create("output")
-        try:
+        with memory_file() as output_file:
+            output = output_file.fileno()
             runtime = await self._parent_thread.run(start)
             code = await self._ending(node, runtime, file, timeout_s)
             text = os.pread(output, OUTPUT_BYTES, max(0, os.fstat(output).st_size - OUTPUT_BYTES))
-        finally:
-            os.close(output)
         return Completed(code, text.decode(errors="replace"))
 
     def release(self, name: str) -> None:

@@ -9,7 +9,7 @@ import struct
 from collections.abc import Iterator
 from typing import Final
 
-from lab.cluster.failing.memory_file import memory_file
+from lab.cluster.kernel.memory_file import memory_file
 
 # linux/loop.h
 GET_FREE: Final = 0x4C82

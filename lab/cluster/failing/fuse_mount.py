@@ -19,8 +19,8 @@ from typing import Final
 
 from lab.cluster.failing.disk_faults import COUNTS, FORGET_UNSYNCED, WRITE_UNSYNCED, DiskFaults
 from lab.cluster.failing.empty_device import empty_device
-from lab.cluster.failing.memory_file import memory_file
 from lab.cluster.failing.unsynced_changes import UnsyncedChanges
+from lab.cluster.kernel.memory_file import memory_file
 from lab.cluster.storage.disks import DiskError, when_free
 from lab.interpreter import python_command
 from nemesis.disk_levers import DiskUse
@@ -50,6 +50,7 @@ class FuseMount:
         self._process: subprocess.Popen[bytes] | None = None
         self._control: socket.socket | None = None
         self.faults = DiskFaults()
+        self.passes_syncfs = False  # known once it is mounted
         self._asking = threading.Lock()
         self._unanswered = 0  # commands; the answer to one that timed out may still come
 
@@ -65,7 +66,8 @@ class FuseMount:
         lab_end, server_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         try:
             descriptors = [device, root, server_end.fileno()]
-            if self._attach(device):
+            self.passes_syncfs = self._attach(device)
+            if self.passes_syncfs:
                 descriptors.append(namespace)
             self._process = subprocess.Popen(
                 [
