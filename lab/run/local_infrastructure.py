@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any, Final
 from lab.cluster.cleanup.manifest import Kind, Manifest
 from lab.cluster.clocks.host_clocks import Clocks, new_folder
 from lab.cluster.file_calls.gate import ENDED, FileGate
+from lab.cluster.file_calls.system_calls import SYNCFS, SYSTEM_CALLS, WITHOUT_WRITES, SystemCall
+from lab.cluster.file_calls.trial import can_hold_calls
 from lab.cluster.kernel.netns import NamespaceError
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.cluster.networking.hosts import Hosts
@@ -81,6 +83,7 @@ class LocalInfrastructure:
         self.limits: Limits | None = None
         self.machines: Machines | None = None
         self.files: FileGate | None = None
+        self._gate: FileGate | None = None  # `files`, or one that only watches for syncfs(2)
         self._parent_thread: ParentThread | None = None
         self._supervisor: Supervisor | None = None
         self._network: LabNetwork | None = None
@@ -125,7 +128,8 @@ class LocalInfrastructure:
                 raise SetupError(f"line: this machine cannot degrade links: {error} (`lab doctor`)") from None
         self._prepare_for_faults(supervisor)
         if watches_files(self._plan):
-            self.files = supervisor.file_gate = await self._open_file_gate(self._parent_thread)
+            with_writes = self._plan.cluster.file_moments or has_effect(self._plan, Need.WATCHED_WRITES)
+            self.files = await self._open_file_gate(SYSTEM_CALLS if with_writes else WITHOUT_WRITES)
         if MACHINES in self._may:
             self.machines = supervisor.machines = self._make_machines(self._parent_thread)
         if (file_system := disk_of(self._plan)) != "folder":
@@ -140,6 +144,9 @@ class LocalInfrastructure:
             )
             await stores.open(self._topology.nodes)
             self.power, self.failing_disks = stores.power, stores.failing
+            ignores_syncfs = any(map(stores.power.ignores_syncfs, self._topology.nodes))
+            if ignores_syncfs and self._gate is None and await asyncio.to_thread(can_hold_calls):
+                await self._open_file_gate([SYNCFS])  # a power cut must know whether a node relies on this call
 
     async def connected(self) -> None:
         """See `lab.infrastructure.Infrastructure`."""
@@ -147,6 +154,8 @@ class LocalInfrastructure:
 
     async def settle(self) -> None:
         """See `lab.infrastructure.Infrastructure`."""
+        if self._gate is not None:  # the lab now syncs what those calls were meant to
+            self._gate.syncfs_callers.clear()
         if self._stores is not None:
             await self._stores.settle()
         if self.files is not None:  # no fault can come at the operations of the first start
@@ -188,9 +197,9 @@ class LocalInfrastructure:
             await self._stores.failing.let_go()
         if self._supervisor is not None:
             await self._supervisor.stop()
-        if self.files is not None:
+        if self._gate is not None:
             await self.write_file_operations()
-            await self.files.close()
+            await self._gate.close()
         if self.machines is not None:
             self.machines.close()
         if self.limits is not None:
@@ -204,7 +213,7 @@ class LocalInfrastructure:
         if self._parent_thread is not None:
             self._parent_thread.close()
         self.abandon()
-        if self.files is not None and self.files.has_failed:
+        if self._gate is not None and self._gate.has_failed:
             raise SetupError(f"{ENDED} early, which made these operations fail; the run says nothing about the system")
 
     def abandon(self) -> None:
@@ -212,16 +221,16 @@ class LocalInfrastructure:
         self.hosts.close()
         self._manifest.finish()
 
-    async def _open_file_gate(self, parent_thread: ParentThread) -> FileGate:
-        """Start the process that watches the nodes' file operations. Raises SetupError."""
+    async def _open_file_gate(self, calls: Collection[SystemCall]) -> FileGate:
+        """Start the process that watches these calls of the nodes. Raises SetupError."""
         plan, topology = self._plan, self._topology
         roles = {node: topology.role_of(node) for node in topology.nodes}
-        with_writes = plan.cluster.file_moments or has_effect(plan, Need.WATCHED_WRITES)
         try:
-            gate = FileGate(roles, with_writes=with_writes, crashed_at=plan.nemesis.crashed_at)
-            await gate.open(parent_thread)
+            gate = FileGate(roles, calls, crashed_at=plan.nemesis.crashed_at)
+            await gate.open(self.processes.parent_thread)
         except (LeverError, OSError) as error:
             raise SetupError(f"the nodes' file operations cannot be watched: {error}") from None
+        self._gate = self.processes.file_gate = gate
         return gate
 
     def _make_machines(self, parent_thread: ParentThread) -> Machines:

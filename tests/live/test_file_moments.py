@@ -13,6 +13,7 @@ import pytest
 
 import brokerlab
 from lab.cluster.file_calls.gate import FileGate
+from lab.cluster.file_calls.system_calls import SYSTEM_CALLS, WITHOUT_WRITES
 from lab.cluster.kernel.netns import is_machine_root
 from lab.infrastructure import NodeSpec
 from nemesis.file_moments import FileCall, FileMoment
@@ -50,7 +51,8 @@ def behind_gate(with_cluster, story, *, with_writes=True, crashed_at=()):
         store.mkdir(parents=True)
         argv = (sys.executable, "-I", "-S", file_changer.__file__, str(store))
         cluster.supervisor.declare(NodeSpec(NODE, NODE, argv, 0, store.parent, store=store))
-        gate = cluster.supervisor.file_gate = FileGate({NODE: "broker"}, with_writes=with_writes, crashed_at=crashed_at)
+        calls = SYSTEM_CALLS if with_writes else WITHOUT_WRITES
+        gate = cluster.supervisor.file_gate = FileGate({NODE: "broker"}, calls, crashed_at=crashed_at)
         await gate.open(cluster.parent_thread)
         try:
             async with asyncio.timeout(PATIENCE_S):

@@ -23,7 +23,7 @@ from typing import Any, Final
 import msgspec
 
 from lab.cluster.file_calls import launcher
-from lab.cluster.file_calls.system_calls import ARCHITECTURES, Architecture, filter_program
+from lab.cluster.file_calls.system_calls import ARCHITECTURES, Architecture, SystemCall, filter_program
 from lab.cluster.kernel.parent_thread import ParentThread
 from lab.infrastructure import NodeSpec
 from lab.interpreter import python_command
@@ -43,14 +43,14 @@ def this_architecture() -> Architecture:
 
 
 def launcher_command(
-    descriptor: int, node: Mapping[str, object], argv: list[str], env: dict[str, str], *, with_writes: bool
+    descriptor: int, node: Mapping[str, object], argv: list[str], env: dict[str, str], calls: Collection[SystemCall]
 ) -> tuple[list[str], dict[str, str]]:
-    """Return the command line and the environment that run ``argv`` under the seccomp filter for file operations.
+    """Return the command line and the environment that run ``argv`` under the seccomp filter for these calls.
 
     The launcher sends the filter's listener and the description ``node`` to the socket with this descriptor.
     """
     architecture = this_architecture()
-    program = filter_program(architecture, with_writes=with_writes)
+    program = filter_program(architecture, calls)
     variables = {f"{name}": f"{value}" for name, value in env.items()}  # marshal takes no subclass of str
     fields = {"seccomp": architecture.seccomp, "program": program, "node": json.dumps(node).encode(), "env": variables}
     request = base64.b64encode(marshal.dumps(fields)).decode()
@@ -66,10 +66,13 @@ class FileGate:
     have crashed a node, so that they do not count as new. Raises LeverError for an unknown processor.
     """
 
-    def __init__(self, roles: Mapping[str, str], *, with_writes: bool, crashed_at: Iterable[str] = ()) -> None:
+    def __init__(
+        self, roles: Mapping[str, str], calls: Collection[SystemCall], *, crashed_at: Iterable[str] = ()
+    ) -> None:
         this_architecture()
         self._roles = roles
-        self._with_writes = with_writes
+        self._calls = calls
+        self.syncfs_callers: set[str] = set()  # the nodes that have called syncfs(2) on their stores
         self._crashed_before = frozenset(crashed_at)
         self.crashes: Counter[str] = Counter()  # by kind
         self.has_failed = False
@@ -119,7 +122,7 @@ class FileGate:
         node = {"name": spec.name, "role": self._roles[spec.name], "incarnation": incarnation}
         descriptor = self._launchers.fileno()
         description = {**node, "store_paths": store_paths}
-        command, environment = launcher_command(descriptor, description, argv, env, with_writes=self._with_writes)
+        command, environment = launcher_command(descriptor, description, argv, env, self._calls)
         return command, environment, (descriptor,)
 
     def holds(self, node: str) -> bool:
@@ -134,7 +137,7 @@ class FileGate:
 
         Raises LeverError if such operations or these nodes are not watched.
         """
-        if moment.calls & WRITES and not self._with_writes:
+        if moment.calls & WRITES and all(watched.call not in WRITES for watched in self._calls):
             raise LeverError("the nodes' writes are not watched; start the cluster with cluster.file_moments = true")
         if nodes and self._roles.keys().isdisjoint(nodes):
             raise LeverError("only the cluster's own nodes can be held at a file operation")
@@ -193,8 +196,10 @@ class FileGate:
 
     def _handle_message(self, message: Mapping[str, Any]) -> None:
         """Handle one message of the process that intercepts file operations: it reports that a node is held at an
-        awaited operation, or answers a request."""
-        if "trap" in message:
+        awaited operation or has called syncfs(2), or answers a request."""
+        if "syncfs" in message:
+            self.syncfs_callers.add(message["syncfs"])
+        elif "trap" in message:
             if (trap := self._traps.get(message["trap"])) is not None:
                 trap.held = msgspec.convert(message["operation"], FileOperation)
                 trap.is_decided.set()

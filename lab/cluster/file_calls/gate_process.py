@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from lab.cluster.file_calls.decoding import Change, Decoder
-from lab.cluster.file_calls.system_calls import ARCHITECTURES
+from lab.cluster.file_calls.system_calls import ARCHITECTURES, SYNCFS
 from nemesis.file_moments import FileCall, FileMoment, FileOperation, OperationKind, pattern_for
 
 # linux/seccomp.h
@@ -124,6 +124,9 @@ class Gate:
             if events & select.POLLIN and _seccomp_ioctl(listener, RECEIVE, notification):
                 identity, thread, number, *arguments = NOTIFICATION.unpack(notification)
                 for change in decoder.changes(thread, self._calls[number], arguments):
+                    if self._calls[number] is SYNCFS:
+                        with self._lock:
+                            self._tell({"syncfs": node["name"]})
                     if (trap := self._sprung_trap(node, change)) is not None:
                         trap.released.wait()  # the calls of the node's other threads wait, too
                 _seccomp_ioctl(listener, SEND, bytearray(RESPONSE.pack(identity, 0, 0, CONTINUE)))

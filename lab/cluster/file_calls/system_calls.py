@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import struct
+from collections.abc import Collection
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
@@ -35,6 +36,7 @@ class SystemCall:
     has_indirect_flags: bool = False  # that argument points to them, so the filter cannot read them
 
 
+SYNCFS: Final = SystemCall("syncfs", 306, 267, FileCall.SYNC, Form.DESCRIPTOR)
 SYSTEM_CALLS: Final = (
     SystemCall("open", 2, None, FileCall.CREATE, Form.PATH, flags=1),
     SystemCall("creat", 85, None, FileCall.CREATE, Form.PATH),
@@ -57,7 +59,7 @@ SYSTEM_CALLS: Final = (
     SystemCall("unlinkat", 263, 35, FileCall.DELETE, Form.PATH_AT),
     SystemCall("fsync", 74, 82, FileCall.SYNC, Form.DESCRIPTOR),
     SystemCall("fdatasync", 75, 83, FileCall.SYNC, Form.DESCRIPTOR),
-    SystemCall("syncfs", 306, 267, FileCall.SYNC, Form.DESCRIPTOR),
+    SYNCFS,
     SystemCall("msync", 26, 227, FileCall.SYNC, Form.ADDRESS),
     SystemCall("io_submit", 209, 2, FileCall.SYNC, Form.REQUESTS),
     SystemCall("write", 1, 64, FileCall.WRITE, Form.DESCRIPTOR),
@@ -69,6 +71,7 @@ SYSTEM_CALLS: Final = (
     SystemCall("splice", 275, 76, FileCall.WRITE, Form.DESCRIPTOR, place=2),
     SystemCall("copy_file_range", 326, 285, FileCall.WRITE, Form.DESCRIPTOR, place=2),
 )
+WITHOUT_WRITES: Final = tuple(call for call in SYSTEM_CALLS if call.call is not FileCall.WRITE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,8 +103,8 @@ _ARCHITECTURE_AT: Final = 4
 _ARGUMENTS_AT: Final = 16
 
 
-def filter_program(architecture: Architecture, *, with_writes: bool) -> bytes:
-    """Return the filter that reports the calls which may change a file, and lets all others pass."""
+def filter_program(architecture: Architecture, calls: Collection[SystemCall]) -> bytes:
+    """Return the filter that reports these calls if they may change a file, and lets all others pass."""
     code = [
         (_LOAD, 0, 0, _ARCHITECTURE_AT),
         (_JUMP_IF_EQUAL, 1, 0, architecture.audit_number),
@@ -109,7 +112,7 @@ def filter_program(architecture: Architecture, *, with_writes: bool) -> bytes:
         (_LOAD, 0, 0, _NUMBER_AT),
     ]
     for number, call in architecture.calls.items():
-        if call.call is FileCall.WRITE and not with_writes:
+        if call not in calls:
             continue
         decision = [_NOTIFY]
         if call.flags is not None and not call.has_indirect_flags:

@@ -9,17 +9,29 @@ import os
 import select
 import socket
 import subprocess
+import tempfile
 from pathlib import Path
 from typing import Final
 
 from lab.cluster.file_calls.decoding import Change, Decoder
 from lab.cluster.file_calls.gate import launcher_command, this_architecture
 from lab.cluster.file_calls.gate_process import DESCRIPTION_BYTES, NOTIFICATION, RECEIVE
+from lab.cluster.file_calls.system_calls import WITHOUT_WRITES
 from nemesis.file_moments import FileCall
+from nemesis.world import LeverError
 
 TRIAL_S: Final = 20.0
 REMEDY: Final = "needs Linux 5.19 or newer, and in a container: --security-opt seccomp=unconfined --cap-add SYS_PTRACE"
 BUSY_REMEDY: Final = "another seccomp listener watches the lab; under WSL 2, turn off networkingMode=mirrored"
+
+
+def can_hold_calls() -> bool:
+    """Return whether this machine lets the lab hold a program at a file operation."""
+    try:
+        with tempfile.TemporaryDirectory(prefix="brokerlab-") as folder:
+            return not why_no_call_is_held(Path(folder))
+    except (LeverError, OSError):
+        return False
 
 
 def why_no_call_is_held(folder: Path) -> str:
@@ -31,7 +43,7 @@ def why_no_call_is_held(folder: Path) -> str:
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with ours, theirs:
         command = ["mkdir", str(folder / "made")]
-        argv, env = launcher_command(theirs.fileno(), {}, command, dict(os.environ), with_writes=False)
+        argv, env = launcher_command(theirs.fileno(), {}, command, dict(os.environ), WITHOUT_WRITES)
         with subprocess.Popen(argv, env=env, pass_fds=[theirs.fileno()], stderr=subprocess.PIPE) as program:
             theirs.close()
             ours.settimeout(TRIAL_S)

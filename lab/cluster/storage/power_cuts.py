@@ -31,6 +31,10 @@ SHUT_DOWN: Final = 0x8004587D  # EXT4_IOC_SHUTDOWN and XFS_IOC_GOINGDOWN have th
 WITHOUT_LOG: Final = 2  # the journal is not written out either
 SYNCED: Final = ".power-synced"
 UNSYNCED: Final = ".power-unsynced"
+IGNORED_SYNCFS: Final = (
+    "it calls syncfs(2), which reaches its disk through FUSE only from Linux 6.18 on and with a spare loop device, so "
+    "the cut would lose synced data; use `lab run` with plain `power` and no failing disks"
+)
 
 
 class PowerCuts:
@@ -76,6 +80,7 @@ class PowerCuts:
             return  # its power is already cut; the canaries that prove it must stay
         self._damaged[node] = Damage()
         try:
+            self._refuse_after_ignored_syncfs(node)
             if tail is not Tail.GONE:
                 await asyncio.to_thread(self._fuse_mount(node).go_wrong, NO_SYNC)
             self._tokens[node] = token = os.urandom(16).hex()
@@ -88,6 +93,7 @@ class PowerCuts:
     async def hold_syncs(self, node: str) -> None:
         """See ``nemesis.disk_levers.SyncHoldingDisks``."""
         try:
+            self._refuse_after_ignored_syncfs(node)
             await asyncio.to_thread(self._fuse_mount(node).go_wrong, NO_NEW_SYNC)
         except (DiskError, OSError) as error:
             await self.disarm(node)
@@ -139,6 +145,18 @@ class PowerCuts:
             arises=damaged.arises,
             because=damaged.because,
         )
+
+    def ignores_syncfs(self, node: str) -> bool:
+        """Return whether the node's syncfs(2) succeeds without syncing its disk."""
+        layer = self._layer(node)
+        return isinstance(layer, FuseMount) and not layer.passes_syncfs
+
+    def _refuse_after_ignored_syncfs(self, node: str) -> None:
+        """Raise DiskError if a cut would take data that the node rightly counts as synced."""
+        if self.ignores_syncfs(node):
+            gate = self._supervisor.file_gate
+            if gate is not None and node in gate.syncfs_callers:
+                raise DiskError(IGNORED_SYNCFS)
 
     def _remember(self, node: str, copies: Path) -> Written:
         layer = self._fuse_mount(node)

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.cluster.failing.disk_faults import NO_SYNC, DiskFaults
+from lab.cluster.failing.fuse_mount import FuseMount
 from lab.cluster.storage import power_cuts
 from lab.cluster.storage.power_cuts import SYNCED, UNSYNCED, PowerCuts
 from nemesis.world import LeverError, Tail
@@ -126,3 +127,16 @@ def test_no_sync_returns_during_the_shutdown_and_a_failed_shutdown_is_refused(po
     with pytest.raises(LeverError, match="cannot be cut"):
         asyncio.run(power.lose_power("node", "f1"))
     assert (during, node.faults, node.runs) == ([NO_SYNC], DiskFaults(), True)
+
+
+@pytest.mark.parametrize("step", [PowerCuts.arm, PowerCuts.hold_syncs])
+@pytest.mark.parametrize(
+    ("passes_syncfs", "caller", "is_refused"), [(False, "node", True), (False, "other", False), (True, "node", False)]
+)
+def test_a_cut_is_refused_if_the_nodes_syncfs_had_no_effect(power, node, step, passes_syncfs, caller, is_refused):
+    mount = FuseMount(power.place("node"), power.place("node"))
+    mount.passes_syncfs = passes_syncfs
+    power._layer = {"node": mount}.get
+    node.file_gate = SimpleNamespace(syncfs_callers={caller})
+    with pytest.raises(LeverError, match="syncfs") if is_refused else contextlib.nullcontext():
+        asyncio.run(step(power, "node"))

@@ -1,0 +1,46 @@
+"""Power cuts on a kernel that does not pass syncfs(2) through FUSE."""
+
+import subprocess
+import sys
+
+import pytest
+
+from lab.systems.system_files.templates import first_system_file
+from tests.live.judged import ROOT, TIMEOUT_S, Judged, with_others
+
+pytestmark = [pytest.mark.live("private-mounts", "loop-ext4", "fuse", "file-filter"), pytest.mark.thorough]
+
+LAB_ON_AN_OLD_KERNEL = """
+from lab.cluster.failing import fuse_mount
+from lab.commands.cli import main
+fuse_mount.kernel_passes_syncfs = lambda: False
+main()
+"""
+PLAN = """
+time_limit = "10s"
+cluster = {{system = "mine.py", replicas = 1}}
+load = {{rate = 30, clients = 20, hosts = 1}}
+fault = [{{kind = "power:all,{option}", at = "2s", for = "1s"}}]
+"""
+FSYNC = "os.fsync(log.fileno())"
+SYNCFS = "__import__('ctypes').CDLL(None).syncfs(log.fileno())"
+
+
+@pytest.mark.parametrize(
+    ("sync", "option", "verdict"),
+    [
+        (SYNCFS, "state=1001058", "unknown"),
+        (SYNCFS, "window=fsync", "unknown"),
+        (FSYNC, "state=1001058", "valid"),
+        ("pass", "window=fsync", "invalid"),
+    ],
+)
+def test_only_a_broker_that_calls_syncfs_is_unknown(tmp_path, sync, option, verdict):
+    (tmp_path / "mine.py").write_text(first_system_file(None).replace(FSYNC, sync))
+    (tmp_path / "plan.toml").write_text(PLAN.format(option=option))
+    command = [sys.executable, "-c", LAB_ON_AN_OLD_KERNEL, "run", tmp_path / "plan.toml", "--out", tmp_path / "runs"]
+    with with_others():
+        done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    judged = Judged(done.returncode, done.stdout, done.stderr, tmp_path / "runs")
+    assert judged.verdict["verdict"] == verdict, str(judged)
+    assert ("syncfs(2)" in judged.out) == (sync == SYNCFS), str(judged)
