@@ -16,7 +16,7 @@ IN_PARALLEL := --no-print-directory --jobs=3 --output-sync=target
 # an expression of markers that narrows test-clusters and test-others
 MARKED :=
 
-.PHONY: mutants model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
+.PHONY: mutants model test-headlines coverage docs pictures pins help tools bytecode install demo test test-slow test-clusters test-others test-compiled unit lint test-partition test-all soak soak-dledger killed flaws bench bench-rocketmq bench-checkers bench-search compared brokers libraries forecasts track-record reference rocketmq nats valkey kafka rabbitmq test-interop wheels clean
 
 help: ## this list
 	@grep -hE '^[a-z -]+:.*##' $(MAKEFILE_LIST) | awk -F':.*## ' '{gsub(" ", "|", $$1); printf "  make %-16s %s\n", $$1, $$2}'
@@ -106,6 +106,9 @@ bench-rocketmq: install ## ours against Apache's release with the same clients, 
 
 bench-checkers: install ## the linearizability engine beside Porcupine, written to bench-checkers.json (ARGS="--only harnesses --elle elle-cli.jar")
 	$(BIN)/python -m benches engine $(ARGS)
+
+bench-search: tools ## search real servers with planted bugs, and print which were found (as root; hours; goes on where it was); ARGS="--only nats", --table or --plans
+	$(BIN)/python -m benches.planted_bugs $(ARGS)
 
 reference: tools ## write the tables of docs/reference from the code
 	$(BIN)/python -m lab.reference

@@ -33,6 +33,7 @@ class Cluster:
     release: str
     replicas: int
     settings: tuple[str, ...] = ()
+    topology: Path | None = None  # a plan with only the roles, for which `lab search` has no option
 
     def options(self, version: str) -> list[str]:
         """Return the options of `lab search` and `lab run` for this release or path."""
@@ -64,7 +65,7 @@ class Subject:
 
 NATS: Final = Cluster("nats", "2.14.10", 3, ("sync_interval=always",))
 VALKEY: Final = Cluster("valkey", "9.1.0", 1, ("appendonly=yes", "appendfsync=always"))
-KAFKA: Final = Cluster("kafka", "4.1.0", 3, ("acks=all", "min.insync.replicas=2"))
+KAFKA: Final = Cluster("kafka", "4.1.0", 3, ("acks=all", "min.insync.replicas=2"), PLANS / "kafka-topology.toml")
 RABBITMQ: Final = Cluster("rabbitmq", "3.10.8", 3)
 ROCKETMQ: Final = Cluster(
     "rocketmq", "5.5.1", 2, ("brokerRole=SYNC_MASTER", "inSyncReplicas=2", "flushDiskType=SYNC_FLUSH")

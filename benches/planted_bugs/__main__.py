@@ -1,0 +1,108 @@
+"""The command line of `make bench-search`."""
+
+import math
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+import click
+
+from benches.planted_bugs.searches import Search, searches_by_round
+from benches.planted_bugs.subjects import SUBJECTS, Kind, Subject, subjects_named
+from benches.planted_bugs.table import render_result, render_scores
+from benches.planted_bugs.written_plans import plan_runs_of
+from lab.batch.termination import sigterm_as_interrupt
+from lab.errors import LabError
+from lab.plans.duration import Duration
+
+
+def _chosen(words: Sequence[str]) -> list[Subject]:
+    chosen: list[Subject] = []
+    for word in words:
+        if not (named := subjects_named(word)):
+            choices = [*(kind.word for kind in Kind), *(subject.name for subject in SUBJECTS)]
+            raise click.UsageError(f"--only {word}: name a system, or one of {', '.join(choices)}")
+        chosen += named
+    return list(dict.fromkeys(chosen or SUBJECTS))
+
+
+def _whole_seconds(text: str) -> int:
+    seconds = math.ceil(Duration.parse(text).s)
+    if seconds < 1:
+        raise ValueError("a search needs some time, such as 10m")
+    return seconds
+
+
+def _run_searches(searches: Sequence[Search]) -> bool:
+    """Carry out the searches that have no score yet; return whether all have one now."""
+    for search in searches:
+        if search.stored_score() is None:
+            click.echo(f"{search.subject.name}: searching in {search.folder}", err=True)
+            try:
+                result = render_result(search, search.carry_out())
+            except LabError as error:
+                result = str(error)
+            click.echo(f"{search.subject.name}: {result}", err=True)
+    return all(search.stored_score() for search in searches)
+
+
+def _run_plans(subject: Subject, out: Path) -> bool:
+    """Run the written plans of a subject; return whether all ended as expected."""
+    expected = []
+    for plan in plan_runs_of(subject):
+        title = subject.name if plan.bug is subject else f"{subject.name} with the plan of {plan.bug.name}"
+        try:
+            run = plan.carry_out(out)
+        except LabError as error:
+            click.echo(f"{title}: {error}")
+            return False
+        expected.append(plan.expects(run))
+        shown = ", ".join([run.verdict, *plan.harm_in(run)])
+        click.echo(f"{title}: {'as expected' if expected[-1] else 'NOT as expected'} ({shown}). {run.reason}")
+    return all(expected)
+
+
+@click.command(context_settings={"show_default": True})
+@click.option(
+    "--only", multiple=True, help="A server, a system, or mutants, weakened, defects or controls; repeatable."
+)
+@click.option("--first", default=1, type=click.IntRange(min=0), help="The lowest seed; each round begins 1000 later.")
+@click.option(
+    "--searches", "count", type=click.IntRange(1, 100), help="Of each server; by default 2 of a mutant, else 1."
+)
+@click.option(
+    "--within",
+    type=_whole_seconds,
+    metavar="TIME",
+    help="For each search; by default 10m for a mutant, 20m for a known defect, else 15m.",
+)
+@click.option("--table", is_flag=True, help="Print the stored scores for these options, and run nothing.")
+@click.option("--plans", is_flag=True, help="Run the written plans that show each bug's harm, instead of searching.")
+@click.option("--out", default="runs/bench-search", type=Path, help="Where runs and scores are kept.")
+def main(
+    *, only: tuple[str, ...], first: int, count: int | None, within: int | None, table: bool, plans: bool, out: Path
+) -> None:
+    """Search real servers with planted bugs, and print which were found and after how long.
+
+    The same command continues after an interruption. It exits with 1 if a search did not finish, or if a written plan
+    did not end as expected.
+    """
+    subjects = _chosen(only)
+    searches = searches_by_round(subjects, first, count, within, out.resolve())
+    if table:
+        click.echo(render_scores(searches))
+        return
+    if os.geteuid() != 0:
+        raise click.UsageError("run this as root: otherwise a search cuts no power, and misses the bugs that need it")
+    with sigterm_as_interrupt():
+        if plans:
+            expected = [_run_plans(subject, out.resolve()) for subject in subjects]
+            raise SystemExit(0 if all(expected) else 1)
+        try:
+            raise SystemExit(0 if _run_searches(searches) else 1)
+        finally:
+            click.echo(render_scores(searches))
+
+
+if __name__ == "__main__":
+    main(prog_name="python -m benches.planted_bugs")

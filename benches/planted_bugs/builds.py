@@ -1,0 +1,222 @@
+"""Builds the servers with planted bugs from the vendors' releases, into the lab's cache.
+
+Each change lies below the server's configuration, so the server still reports the settings that it was given.
+"""
+
+import hashlib
+import re
+import shlex
+import shutil
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import ClassVar, Final, Protocol
+
+import msgspec
+
+from benches.planted_bugs.subjects import NATS, SUBJECTS, Cluster, Subject
+from lab.errors import SetupError
+from lab.systems.downloads.client_libraries import install_library
+from lab.systems.downloads.downloading import ToolFailed, cache_root, fill_cache, tool_output
+from lab.systems.nats.download import MODULE
+from lab.systems.nats.download import SERVER as NATS_SERVER
+from lab.systems.rocketmq.apache.download import ReleaseDownload
+from lab.systems.servers import download
+from lab.systems.toolchains.java_releases import java
+from lab.systems.toolchains.maven import copy_dependencies
+
+CHANGES: Final = Path(__file__).with_name("changes")
+JAVASSIST_POM: Final = """<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>brokerlab</groupId><artifactId>planted-bugs</artifactId><version>1</version><packaging>pom</packaging>
+  <dependencies>
+    <dependency><groupId>org.javassist</groupId><artifactId>javassist</artifactId><version>3.30.2-GA</version></dependency>
+  </dependencies>
+</project>
+"""
+
+
+class Change(Protocol):
+    """A way to make a changed server. Its `repr` and its `sources` in `CHANGES` identify the result."""
+
+    sources: ClassVar[tuple[str, ...]]
+
+    def build(self, cluster: Cluster, scratch: Path) -> None:
+        """Make the folder ``server`` in an empty folder."""
+
+
+class Insertion(msgspec.Struct, frozen=True):
+    """An entry of changes/nats.toml."""
+
+    file: str
+    function: str
+    anchor: str
+    text: str
+
+    def applied_to(self, source: str) -> str:
+        """Return Go source with the text inserted. Raises SetupError unless there is exactly one place for it."""
+        methods = re.finditer(rf"^func \([^)]*\) {self.function}\(.*?^}}", source, re.MULTILINE | re.DOTALL)
+        anchored = [method for method in methods if self.anchor in method[0]]
+        if len(anchored) != 1 or anchored[0][0].count(self.anchor) != 1:
+            raise SetupError(f"{self.file}: {self.function} must contain {self.anchor!r} exactly once")
+        line_start = source.rindex("\n", 0, source.index(self.anchor, anchored[0].start())) + 1
+        return f"{source[:line_start]}\n{self.text}{source[line_start:]}"
+
+
+@dataclass(frozen=True, slots=True)
+class NatsMutants:
+    """Compiles NATS once with all mistakes, and makes a copy for each name. The name switches its mistake on."""
+
+    sources: ClassVar[tuple[str, ...]] = ("nats.toml", "mutants.go")
+    names: tuple[str, ...]
+
+    def build(self, cluster: Cluster, scratch: Path) -> None:
+        """Make the programs in ``scratch/server``."""
+        module = f"{MODULE}@v{cluster.release}"
+        tool_output(["go", "mod", "download", module], scratch)
+        original = tool_output(["go", "list", "-m", "-f", "{{.Dir}}", module], scratch).splitlines()[-1]
+        source = scratch / "source"
+        shutil.copytree(original, source, ignore=shutil.ignore_patterns("*_test.go", "test", "testdata"))
+        tool_output(["chmod", "-R", "u+w", str(source)], scratch)
+        shutil.copy(CHANGES / "mutants.go", source / "server")
+        tables = msgspec.toml.decode((CHANGES / "nats.toml").read_bytes(), type=dict[str, list[Insertion]])
+        for insertion in tables["insertion"]:
+            file = source / "server" / insertion.file
+            file.write_text(insertion.applied_to(file.read_text("utf-8")), "utf-8")
+        built = scratch / "built"
+        tool_output(["go", "build", "-C", str(source), "-trimpath", "-ldflags=-s -w", "-o", str(built)], scratch)
+        (scratch / "server").mkdir()
+        for name in self.names:  # the lab tells builds apart by their checksums, so each copy ends in its name
+            _write_program(scratch / "server" / name, built.read_bytes() + name.encode())
+
+
+@dataclass(frozen=True, slots=True)
+class SkippedSyncs:
+    """Starts Valkey with a preloaded library, whose `macro` says which syncs it skips."""
+
+    sources: ClassVar[tuple[str, ...]] = ("skipped_syncs.c",)
+    macro: str
+
+    def build(self, cluster: Cluster, scratch: Path) -> None:
+        """Make the library and the launcher in ``scratch/server``."""
+        original = _fetched(cluster) / "bin/valkey-server"
+        library = scratch / "server/syncs.so"
+        library.parent.mkdir()
+        source = CHANGES / self.sources[0]
+        tool_output(["cc", "-shared", "-fPIC", "-O2", f"-D{self.macro}", "-o", str(library), str(source)], scratch)
+        cached_library = shlex.quote(str(_folder_of(self, cluster) / library.name))
+        launcher = f'#!/bin/sh\nLD_PRELOAD={cached_library}" $LD_PRELOAD" exec {shlex.quote(str(original))} "$@"\n'
+        # The lab looks for the names of settings in the program's file. The shell never reads beyond its `exec`.
+        _write_program(scratch / "server/valkey-server", launcher.encode() + original.read_bytes())
+
+
+@dataclass(frozen=True, slots=True)
+class JavaMethod:
+    """Makes a method of the class `owner` return a fixed `result`."""
+
+    sources: ClassVar[tuple[str, ...]] = ("ReplaceMethod.java",)
+    jar: str  # its path in an unpacked release, without version and suffix
+    owner: str
+    method: str
+    result: str
+
+    def build(self, cluster: Cluster, scratch: Path) -> None:
+        """Make an unpacked release in ``scratch/server``."""
+        jar = scratch / f"server/{self.jar}-{cluster.release}.jar"
+        shutil.copytree(_fetched(cluster), jar.parent)
+        javassist = scratch / "javassist"
+        javassist.mkdir()
+        copy_dependencies(JAVASSIST_POM, javassist)
+        program = [java(), "-cp", f"{javassist}/server/*", str(CHANGES / self.sources[0])]
+        tool_output([*program, str(jar), self.owner, self.method, self.result], scratch)
+
+
+@dataclass(frozen=True, slots=True)
+class ErlangFunction:
+    """Replaces a function in a module of RabbitMQ."""
+
+    sources: ClassVar[tuple[str, ...]] = ("replace_function.escript",)
+    module: str
+    definition: str
+
+    def build(self, cluster: Cluster, scratch: Path) -> None:
+        """Make an unpacked release in ``scratch/server``."""
+        original = _fetched(cluster) / "lib"
+        libraries = scratch / "server/lib"
+        shutil.copytree(original / "rabbitmq", libraries / "rabbitmq", symlinks=True)
+        erlang = original / "erlang"
+        (libraries / "erlang").symlink_to(erlang)
+        (beam,) = libraries.glob(f"rabbitmq/plugins/*/ebin/{self.module}.beam")
+        command = [str(erlang / "bin/escript"), str(CHANGES / self.sources[0]), str(beam), self.definition]
+        tool_output(command, scratch, {"ERL_ROOTDIR": str(erlang)})
+
+
+WEAKENINGS: Final[Mapping[str, Change]] = {
+    "valkey-everysec": SkippedSyncs("EVERYSEC"),
+    "valkey-no-fsync-on-rewrite": SkippedSyncs("ON_REWRITE"),
+    "kafka-acks-1": JavaMethod(
+        "libs/kafka_2.13", "kafka.server.ReplicaManager", "delayedProduceRequestRequired", "false"
+    ),
+    "kafka-unclean-election": JavaMethod(
+        "libs/kafka-metadata",
+        "org.apache.kafka.controller.ConfigurationControlManager",
+        "uncleanLeaderElectionEnabledForTopic",
+        "true",
+    ),
+    "rabbitmq-no-fsync": ErlangFunction("ra_file_handle", "datasync(_) -> ok."),
+    "rabbitmq-async-replication": ErlangFunction("ra_server", "agreed_commit(Positions) -> lists:max(Positions)."),
+    "rocketmq-async-flush": JavaMethod(
+        "lib/rocketmq-store",
+        "org.apache.rocketmq.store.config.MessageStoreConfig",
+        "getFlushDiskType",
+        "org.apache.rocketmq.store.config.FlushDiskType.ASYNC_FLUSH",
+    ),
+    "rocketmq-async-master": JavaMethod(
+        "lib/rocketmq-store", "org.apache.rocketmq.store.CommitLog", "needHandleHA", "false"
+    ),
+}
+
+
+def prepared_version(subject: Subject) -> str:
+    """Return what `--version` takes for a subject, after fetching or building what is missing. Raises SetupError."""
+    cluster = subject.cluster
+    if cluster == NATS:
+        install_library(NATS_SERVER.module, NATS_SERVER.requirement)
+        names = tuple(_switch_of(other) for other in SUBJECTS if other.cluster == NATS)
+        return str(_built(NatsMutants(names), cluster) / _switch_of(subject))
+    _fetched(cluster)
+    return str(_built(WEAKENINGS[subject.name], cluster)) if subject.has_planted_bug else cluster.release
+
+
+def _switch_of(subject: Subject) -> str:
+    return subject.name.removeprefix("nats-")
+
+
+def _fetched(cluster: Cluster) -> Path:
+    """Return the folder of the vendor's server, and install its client library."""
+    if cluster.system == "rocketmq":
+        return ReleaseDownload().fetch(cluster.release, ()) / "server"
+    return download(cluster.system, cluster.release)
+
+
+def _folder_of(change: Change, cluster: Cluster) -> Path:
+    digest = hashlib.sha256(repr(change).encode())
+    for name in change.sources:
+        digest.update((CHANGES / name).read_bytes())
+    return cache_root() / "planted-bugs" / f"{cluster.system}-{cluster.release}-{digest.hexdigest()[:12]}"
+
+
+def _built(change: Change, cluster: Cluster) -> Path:
+    folder = _folder_of(change, cluster)
+    if not folder.is_dir():
+        try:
+            fill_cache(folder, partial(change.build, cluster))
+        except (ToolFailed, FileNotFoundError) as error:
+            raise SetupError(f"cannot build the changed {cluster.system} {cluster.release}: {error}") from None
+    return folder
+
+
+def _write_program(path: Path, content: bytes) -> None:
+    path.write_bytes(content)
+    path.chmod(0o755)

@@ -1,0 +1,158 @@
+"""Runs `lab search` on a subject until a run shows its harm, and stores the score of each search.
+
+`lab search` stores each run as it ends, and continues after an interruption. The score follows from those runs alone.
+"""
+
+import contextlib
+import shutil
+import subprocess
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from benches.planted_bugs.builds import prepared_version
+from benches.planted_bugs.lab_process import running_lab
+from benches.planted_bugs.subjects import SUBJECTS, Subject
+from checkers.safe_files import replace_file
+from lab.batch.real_search.examined_run import Category
+from lab.batch.real_search.search_runs import SearchRun
+from lab.batch.result_file import END, code_digest, has_runs_of_other_code
+from lab.errors import SetupError
+from lab.recording.rundir import SEARCH
+
+SEEDS_BETWEEN_ROUNDS: Final = 1000
+SEEDS_BETWEEN_SUBJECTS: Final = 37
+"""Subjects begin with different seeds, so that one lucky seed does not decide all their searches."""
+POLL_S: Final = 2.0
+
+
+class FailedRun(msgspec.Struct, frozen=True, kw_only=True):
+    """An invalid run of a search."""
+
+    seed: int
+    after_s: float  # from the start of the search to this run's verdict
+    shows: tuple[str, ...]  # violations, or the ids of known defects
+    folder: str | None
+
+
+class Score(msgspec.Struct, kw_only=True):
+    """What a search has shown, up to its first run that counts."""
+
+    code: str  # the digest of the lab's sources
+    runs: int = 0
+    unknown: int = 0  # includes the runs that did not start
+    found: FailedRun | None = None
+    known_defects: list[FailedRun] = []
+    stalls: list[FailedRun] = []
+    other_findings: list[FailedRun] = []
+
+
+def score_of(subject: Subject, runs: Sequence[SearchRun]) -> Score:
+    """Return the score of a search from its runs, in the order in which they ended."""
+    score = Score(code=code_digest())
+    accepted = subject.accepted
+    for run in runs:
+        outcome = run.outcome
+        symptom = outcome.symptom
+        score.runs += 1
+        if shown := subject.harm.shown_by(outcome, accepted):
+            score.found = _failed(run, shown)
+            break
+        if symptom is None:
+            score.unknown += not outcome.passed
+        elif symptom.known_loss in accepted:
+            score.known_defects.append(_failed(run, outcome.known_losses))
+        else:
+            alike = score.stalls if symptom.category is Category.STALL else score.other_findings
+            alike.append(_failed(run, [f"{symptom.check}/{symptom.anomaly or symptom.category}"]))
+    return score
+
+
+def _failed(run: SearchRun, shows: Sequence[str]) -> FailedRun:
+    return FailedRun(seed=run.seed, after_s=run.ended_s, shows=tuple(shows), folder=run.outcome.folder)
+
+
+@dataclass(frozen=True, slots=True)
+class Search:
+    """One search of a subject. Its files are in a folder below `out`."""
+
+    subject: Subject
+    first_seed: int
+    within_s: int
+    out: Path
+
+    @property
+    def folder(self) -> Path:
+        """Has the score, the output of `lab search`, and its runs."""
+        return self.out / self.subject.name / f"from-{self.first_seed}-for-{self.within_s}s"
+
+    def stored_score(self) -> Score | None:
+        """Return the score, or None if the search has not ended."""
+        path = self.folder / "score.json"
+        return msgspec.json.decode(path.read_bytes(), type=Score) if path.exists() else None
+
+    def arguments(self, version: str) -> list[str]:
+        """Return the arguments of `lab`. With `--keep-going`, a finding that does not count does not end it."""
+        cluster = self.subject.cluster
+        return [
+            "search",
+            *([str(cluster.topology)] if cluster.topology else []),
+            *cluster.options(version),
+            *(f"--accept={defect}" for defect in self.subject.accepted),
+            f"--first={self.first_seed}",
+            f"--within={self.within_s}s",
+            "--keep-going",
+            "--no-shrink",
+            "--repeats=0",
+            f"--out={self.folder}",
+        ]
+
+    def carry_out(self) -> Score:
+        """Begin or continue the search, and store its score. Raises SetupError if `lab search` ends early."""
+        if any(map(has_runs_of_other_code, self._result_files())):
+            shutil.rmtree(self.folder)  # `lab search` would start over, too
+        score = self._final_score() or self._search()
+        replace_file(self.folder / "score.json", msgspec.json.encode(score))
+        return score
+
+    def _search(self) -> Score:
+        log = self.folder / "output.txt"
+        with running_lab(self.arguments(prepared_version(self.subject)), log) as process:
+            while process.returncode is None:
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    process.wait(POLL_S)
+                if (score := self._final_score()) is not None:
+                    return score
+        raise SetupError(f"lab search ended early with the exit code {process.returncode}; see {log}")
+
+    def _result_files(self) -> list[Path]:
+        return list(self.folder.glob(f"{SEARCH}/*/results.jsonl"))
+
+    def _final_score(self) -> Score | None:
+        """Return the score if a stored run counts or the search has used its time, and otherwise None."""
+        newest = max(self._result_files(), key=lambda path: path.stat().st_mtime, default=None)
+        if newest is None:
+            return None
+        lines = newest.read_bytes().splitlines(keepends=True)[1:]  # the first one describes the search
+        runs = [msgspec.json.decode(line, type=SearchRun) for line in lines if line.endswith(b"\n") and line != END]
+        score = score_of(self.subject, runs)
+        has_ended = END in lines and any(run.outcome.ran for run in runs)
+        return score if score.found or has_ended else None
+
+
+def searches_by_round(
+    subjects: Sequence[Subject], first_seed: int, count: int | None, within_s: int | None, out: Path
+) -> list[Search]:
+    """Return the first search of each subject, then the second, and so on. None stands for the usual `count` and
+    `within_s` of a subject's kind. A subject's seeds do not depend on which others are chosen."""
+    searches = []
+    counts = {subject: count or subject.kind.searches for subject in subjects}
+    for number in range(max(counts.values())):
+        for subject in subjects:
+            if number < counts[subject]:
+                seed = first_seed + number * SEEDS_BETWEEN_ROUNDS + SUBJECTS.index(subject) * SEEDS_BETWEEN_SUBJECTS
+                searches.append(Search(subject, seed, within_s or subject.kind.within_s, out))
+    return searches

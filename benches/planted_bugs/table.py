@@ -1,0 +1,84 @@
+"""Renders the scores of the searches as Markdown."""
+
+import math
+import statistics
+from collections.abc import Mapping, Sequence
+
+from benches.planted_bugs.searches import FailedRun, Score, Search
+from benches.planted_bugs.subjects import SUBJECTS, Kind
+from checkers.text.formatting import many
+from lab.batch.real_search.result_text import render_span
+
+
+def seconds_to_find(search: Search, score: Score) -> float:
+    """Return when the bug was found; infinity if that was not within the limit, so that a miss raises the median."""
+    if score.found is None or score.found.after_s > search.within_s:
+        return math.inf
+    return score.found.after_s
+
+
+def render_result(search: Search, score: Score) -> str:
+    """Render whether a search has found its bug, or how many findings a control had."""
+    limit = render_span(search.within_s)
+    if search.subject.kind is Kind.CONTROL:
+        return f"{many(len(score.other_findings), 'finding')} in {limit}"
+    if score.found is None:
+        return f"missed in {limit}"
+    word = "found" if math.isfinite(seconds_to_find(search, score)) else "too late,"
+    return f"{word} after {render_span(score.found.after_s)}"
+
+
+def render_scores(searches: Sequence[Search]) -> str:
+    """Render a row for each search, a summary of each kind, and the failed runs to look at."""
+    lines = [
+        "| server | first seed | result | runs | unknown | known defects | stalls | other findings |",
+        "|---|---|---|---|---|---|---|---|",
+    ]
+    scores: dict[Search, Score] = {}
+    for search in sorted(searches, key=lambda search: SUBJECTS.index(search.subject)):
+        cells = ["not finished", *[""] * 5]
+        if (score := search.stored_score()) is not None:
+            scores[search] = score
+            cells = _cells(search, score)
+        lines.append(f"| {search.subject.name} | {search.first_seed} | {' | '.join(cells)} |")
+    lines.append("")
+    for kind in Kind:
+        of_kind = {search: score for search, score in scores.items() if search.subject.kind is kind}
+        if of_kind:
+            summary = _summary_of_controls(of_kind) if kind is Kind.CONTROL else _summary_of_bugs(of_kind)
+            lines.append(f"* {kind.word}: {summary}")
+    if len({score.code for score in scores.values()}) > 1:
+        lines.append("* The lab's code has changed between these searches.")
+    lines.append("")
+    for search, score in scores.items():
+        if score.found is not None:
+            lines.append(_render_run("counted", search, score.found))
+        lines += [_render_run("to examine", search, run) for run in (*score.other_findings, *score.stalls)]
+    return "\n".join(lines).rstrip()
+
+
+def _cells(search: Search, score: Score) -> list[str]:
+    uncounted = [str(len(runs)) for runs in (score.known_defects, score.stalls, score.other_findings)]
+    unknown = f"{score.unknown} ({score.unknown / score.runs:.0%})"
+    return [render_result(search, score), str(score.runs), unknown, *uncounted]
+
+
+def _summary_of_bugs(scores: Mapping[Search, Score]) -> str:
+    times_s = [seconds_to_find(search, score) for search, score in scores.items()]
+    median_s = statistics.median(times_s)
+    median = render_span(median_s) if math.isfinite(median_s) else "beyond the limit"
+    return f"found in {sum(map(math.isfinite, times_s))} of {len(times_s)} finished searches; the median is {median}"
+
+
+def _summary_of_controls(scores: Mapping[Search, Score]) -> str:
+    findings = sum(len(score.other_findings) for score in scores.values())
+    stalls = sum(len(score.stalls) for score in scores.values())
+    runs = sum(score.runs for score in scores.values())
+    unknown = sum(score.unknown for score in scores.values())
+    failures = f"{many(findings, 'finding')} and {many(stalls, 'stall')}"
+    return f"{failures}; {unknown} of {many(runs, 'run')} unknown ({unknown / runs:.0%})"
+
+
+def _render_run(label: str, search: Search, run: FailedRun) -> str:
+    place = run.folder or "a run whose folder was not kept"
+    return f"{label}: {search.subject.name}, seed {run.seed}: {', '.join(run.shows)} in {place}"

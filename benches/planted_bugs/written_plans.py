@@ -1,0 +1,61 @@
+"""Runs the written plans, which prove that each subject can show its harm, and that its control does not."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from benches.planted_bugs.builds import prepared_version
+from benches.planted_bugs.lab_process import running_lab
+from benches.planted_bugs.subjects import PLANS, SUBJECTS, Kind, Subject
+from lab.batch.process import outcome_of
+from lab.batch.real_search.examined_run import ExaminedRun, examine
+from lab.errors import SetupError
+from lab.recording.rundir import RunDir
+from lab.systems.registry import known_losses_of
+
+
+@dataclass(frozen=True, slots=True)
+class PlanRun:
+    """The plan that shows the harm of `bug`, on `server`: that subject itself, or its control."""
+
+    bug: Subject
+    server: Subject
+
+    def carry_out(self, out: Path) -> ExaminedRun:
+        """Run the plan in a folder below `out`. Raises SetupError if it gets no verdict."""
+        folder = out / self.server.name / f"plan-{self.bug.name}"
+        log = folder / "output.txt"
+        earlier = _judged_runs(folder)
+        options = self.server.cluster.options(prepared_version(self.server))
+        with running_lab(["run", plan_of(self.bug), *options, f"--out={folder}"], log) as process:
+            process.wait()
+        if not (judged := _judged_runs(folder) - earlier):
+            raise SetupError(f"lab run ended without a verdict; see {log}")
+        run = examine(outcome_of(RunDir(judged.pop())))
+        assert isinstance(run, ExaminedRun)
+        return run
+
+    def harm_in(self, run: ExaminedRun) -> list[str]:
+        """Return what would count in a search."""
+        return self.bug.harm.shown_by(run, self.bug.accepted)
+
+    def expects(self, run: ExaminedRun) -> bool:
+        """Return whether a control was valid, or another server has shown its harm."""
+        return run.passed if self.server.kind is Kind.CONTROL else bool(self.harm_in(run))
+
+
+def _judged_runs(folder: Path) -> set[Path]:
+    return {verdict.parent.resolve() for verdict in folder.glob("*/*/verdict.json")}
+
+
+def plan_of(bug: Subject) -> str:
+    """Return the file of a planted bug's plan, or the name of a known defect's."""
+    if bug.has_planted_bug:
+        return str(PLANS / f"{bug.name}.toml")
+    return next(defect.run for defect in known_losses_of(bug.cluster.system) if defect.id == bug.harm.defects[0])
+
+
+def plan_runs_of(server: Subject) -> list[PlanRun]:
+    """Return a subject's own plan, or for a control the plans of all bugs that are planted in its system."""
+    if server.kind is not Kind.CONTROL:
+        return [PlanRun(server, server)]
+    return [PlanRun(bug, server) for bug in SUBJECTS if bug.has_planted_bug and bug.cluster == server.cluster]
