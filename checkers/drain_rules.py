@@ -2,6 +2,9 @@
 
 from typing import Final
 
+EARLY_END: Final = "early-end"
+"""The lab's event in a run whose drain was shortened, because two messages were acknowledged at one position."""
+
 
 class DrainRule:
     """The code of each rule."""

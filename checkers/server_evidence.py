@@ -15,6 +15,7 @@ from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.explanation.loss_traces import loss_traces, trace_of_crash
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.service_traces import redelivery_traces, stall_traces
+from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import Facts
 from checkers.node_logs.kinds import LINE_CHARS
 from checkers.node_logs.reading import LogEntry, log_files, node_entries
@@ -50,6 +51,7 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         defects = [defect for _, matched in matches for defect in matched]
         lines = _quoted_lines(facts, folder, traces, defects)
         causes = _with_defects_as_causes(verdict.causes, facts, matches)
+        unexplained = unexplained_checks(facts, verdict, matches) if defects else ()
     except Exception as error:
         crash = Sentence(SentenceKind.CRASH, f"the servers' logs could not be evaluated: {crash_text(error)}")
         return _with_sentences(verdict, (*verdict.sentences, crash))
@@ -65,6 +67,7 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         verdict,
         logged=tuple(lines),
         known_losses=tuple(dict.fromkeys(defect.id for defect in defects)),
+        unexplained_checks=unexplained,
         causes=causes,
         crashes=tuple(trace.crash for trace in of_crashes if trace.crash is not None),
     )

@@ -269,6 +269,8 @@ class Summary:
     """For a workload without messages: its `model` and number of `keys`, and how many operations `succeeded`, were
     `rejected`, `failed` or are `unknown`. A violation adds its `anomaly`, its `key`, and an `example` whose operations
     have `text`, `process`, `node`, `begin_s`, `end_s` and `faults`."""
+    unexplained_checks: tuple[str, ...] = ()
+    """Beside `known_losses`: the names of the checks with a violation that none of these defects explains."""
 
     def __post_init__(self) -> None:
         """Keep `sentences` in step with `why`, which a caller may give or replace alone."""
@@ -319,6 +321,7 @@ class Summary:
             **({"consumer_standstill_s": list(self.consumer_standstill_s)} if self.consumer_standstill_s else {}),
             **({"causes": [cause.to_json() for cause in self.causes]} if self.causes else {}),
             **({"known_losses": list(self.known_losses)} if self.known_losses else {}),
+            **({"unexplained_checks": list(self.unexplained_checks)} if self.unexplained_checks else {}),
             **({"logged": [asdict(line) for line in self.logged]} if self.logged else {}),
             **({"crashes": [asdict(report) for report in self.crashes]} if self.crashes else {}),
             **({"ways": [asdict(way) for way in self.ways]} if self.ways else {}),

@@ -358,6 +358,7 @@ class Verdict:
     known_losses: tuple[str, ...] = ()  # the ids of the system's known defects that the evidence of a loss matches
     logged: tuple[LoggedKind, ...] = ()  # evidence first, then warnings
     crashes: tuple[CrashReport, ...] = ()  # those after which a node did not start, or lacked a topic or a group
+    unexplained_checks: tuple[str, ...] = ()  # by name: those with a violation that `known_losses` do not explain
 
     def __bool__(self) -> bool:
         """Tell whether the run is valid, so that `assert run("demo")` fails for an invalid or unknown run."""
@@ -416,6 +417,7 @@ class Verdict:
             edits=self.edits,
             causes=self.causes,
             known_losses=self.known_losses,
+            unexplained_checks=self.unexplained_checks,
             logged=self.logged,
             crashes=self.crashes,
             ways=self.ways,

@@ -83,9 +83,10 @@ class LostMessages:
 
     def loss(self, record: Record, reason: Reason) -> bool:
         """Tell whether all that is known of a reason's findings is about lost messages."""
-        kind = reason.finding
-        if kind not in FOLLOWS.get(record.checker, ()):
-            return False
+        return reason.finding in FOLLOWS.get(record.checker, ()) and self.covers(record, reason.finding)
+
+    def covers(self, record: Record, kind: str) -> bool:
+        """Tell whether each kept finding of this kind names a lost message, or else a queue that has lost some."""
         anomalies = [
             anomaly for anomaly in record.anomalies if anomaly.type == kind and anomaly.severity is not Severity.NOTE
         ]

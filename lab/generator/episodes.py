@@ -88,7 +88,7 @@ class Episodes:
         rest_s = self._short()
         if word.kind in ROLLS:
             return self._roll(word, rest_s)
-        if word.holds_only_clients:
+        if word.hits_only_clients:
             return Episode((Step(word, Aim.AS_WRITTEN, self._lasting_of(word)),), rest_s)
         if self._is_alone(word):
             step = Step(word, Aim.VICTIM, self._lasting_of(word), outlasts_failover=word.kind != "corrupt")

@@ -14,7 +14,7 @@ from lab.plans.topology import majority
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
 from nemesis.file_moments import calls_in
-from nemesis.targets import THAT_NODE
+from nemesis.targets import BUSY_CONSUMER, CONSUMER, THAT_NODE
 from nemesis.vocabulary import kinds_with
 
 CRASH_STATE_SHARE: Final = 0.6  # of the power cuts; the others lose all that was not synced
@@ -78,8 +78,11 @@ class FaultWord:
         return self.kind == "hold" or effects_of(self.kind).has(Effect.CORRUPTS_STORE)
 
     @property
-    def holds_only_clients(self) -> bool:
-        """Whether it only holds the connections of clients. That deposes no leader, so every envelope allows it."""
+    def hits_only_clients(self) -> bool:
+        """Whether it only stops clients or holds their connections. That deposes no leader, so every envelope allows
+        it."""
+        if self.target in (CONSUMER, f"{CONSUMER}s", BUSY_CONSUMER):
+            return True
         return self.kind == "hold" and not _CLIENTS.isdisjoint((self.target, dict(self.options).get("to")))
 
 

@@ -53,12 +53,14 @@ def outside_envelope(plan: Plan) -> Iterator[Mistake]:
     for number, word in enumerate(plan.nemesis.faults):
         kind, target = family_of(word), FaultWord.parse(word).target
         reach = envelope.reach.get(kind)
+        if FaultWord.parse(word).hits_only_clients and (reach is not None or kind_of(word) != "hold"):
+            continue
         if is_operation(word):
             if not (reason := _why_no_operation(word, plan, envelope)):
                 continue
         elif reach is None:
             reason = envelope.left_out.get(kind, "adaptive faults leave the groups and their features as they are")
-        elif reach is not Reach.ANY and target not in SPARE_TARGETS and not FaultWord.parse(word).holds_only_clients:
+        elif reach is not Reach.ANY and target not in SPARE_TARGETS:
             reason = f"it may hit {reach.value}, so write {kind_of(word)} without a target"
         elif target and effects_of(word).changes_members:
             reason = "a node that stays away is one copy less, so write destroy,rejoin=yes"

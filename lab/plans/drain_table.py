@@ -25,3 +25,7 @@ class Drain(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     restart_all: Annotated[bool, key_doc("kill and start every node at the end, and read everything again", True)] = (
         False
     )
+    stop_at_violation: Annotated[
+        bool,
+        key_doc("once two messages are acknowledged at one position, end the load and wait only briefly", True),
+    ] = False

@@ -67,6 +67,18 @@ def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
     return msgspec.structs.replace(planned, recover_within=recover_within)
 
 
+def brief_bounds(bounds: Bounds, election_s: float) -> Bounds:
+    """Return the time limits for a run whose violation is certain. They allow for one election, since only a final
+    read shows the size of the loss and its cause."""
+    limit = Duration.seconds(math.ceil(max(LEAST_WAIT_S, election_s)))
+    return msgspec.structs.replace(
+        bounds,
+        recover_within=min(bounds.recover_within, limit),
+        consume_within=min(bounds.consume_within, LAST_TRY),
+        budget=min(bounds.budget, limit),
+    )
+
+
 class DrainPhase:
     """Carries out the rules D1 to D10 once.
 

@@ -4,8 +4,9 @@ nodes. `lab.run.drain` has the rules of the reading."""
 from collections.abc import Callable
 from functools import partial
 
+from checkers.drain_rules import EARLY_END
 from lab.errors import SetupError
-from lab.run.drain import READY_POLL_S, DrainPhase, Outcome, drain_bounds
+from lab.run.drain import READY_POLL_S, DrainPhase, Outcome, brief_bounds, drain_bounds
 from lab.run.drain_reporting import PhaseRecordingWorkers, ShownSteps
 from lab.run.drain_target import DrainTarget
 from lab.run.final_reads import read_keys
@@ -60,9 +61,14 @@ async def _read_back(load: LoadPhase) -> Outcome:
     claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
     record.differences(claims.differences)
     workers = PhaseRecordingWorkers(load.pool, plan, record)
+    bounds = drain_bounds(plan.drain, cluster.system.declaration)
+    if violation := load.certain_violation():
+        bounds = brief_bounds(bounds, claims.election_s)
+        record.note(EARLY_END, violation)
+        load.show.line(f"{violation}, so the cluster gets only {bounds.recover_within} to recover")
     rules = DrainPhase(
         cluster.topology,
-        drain_bounds(plan.drain, cluster.system.declaration),
+        bounds,
         DrainTarget(cluster, load.scheduler, record, load.waits),
         workers,
         ShownSteps(record, load.show),
@@ -72,8 +78,8 @@ async def _read_back(load: LoadPhase) -> Outcome:
         limits=[limit.setting for limit in claims.limits],
         clock=cluster.clock,
         waits=load.waits,
-        recovery=load.limits,
-        record_vanished=load.holdings.record_vanished,
+        recovery=None if violation else load.limits,
+        record_vanished=None if violation else load.holdings.record_vanished,
         read_keys=None if calls is None else partial(read_keys, cluster, workers, calls.traits),
         poll_s=plan.poll_pause_s(READY_POLL_S),
     )

@@ -10,6 +10,7 @@ from typing import Final
 
 from lab.errors import SetupError
 from lab.generator.threads import threads_of
+from lab.plans.plan import Plan
 from lab.run.fault_scheduler import FaultScheduler
 from lab.run.holdings_watch import HoldingsWatch
 from lab.run.live_state import live_table
@@ -20,7 +21,7 @@ from lab.run.progress_line import ProgressLine, leaders_of
 from lab.run.recovery_limits import RecoveryLimits
 from lab.run.refused_load import RefusalWatch
 from lab.run.run_recording import RunRecording
-from lab.run.send_watch import JournalSends
+from lab.run.send_watch import JournalSends, PositionWatch
 from lab.run.store_aging import age_stores
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
@@ -71,6 +72,13 @@ def acknowledged_sends(progress: Mapping[str, Progress]) -> int:
     return sum(worker.ok - worker.weak for worker in progress.values())
 
 
+def _watches_positions(plan: Plan) -> bool:
+    """Return whether a run stops at a reused position. That is no violation if a command has created the topic anew,
+    or if the first message belonged to a transaction that was never committed."""
+    has_commands = any(step.run is not None for step in plan.fault)
+    return plan.drain.stop_at_violation and not has_commands and not plan.load.traits.in_transactions
+
+
 class LoadPhase:
     """The load of one run. Call `await_clients`, then `begin`, and in the end `drain_run`.
 
@@ -107,6 +115,7 @@ class LoadPhase:
         self._is_recovering = False  # all faults are over, and the load goes on only to show the recovery
         self.refusals = RefusalWatch(pool.progress.values, cluster.clock.monotonic, cluster.plan.load.declared.unit)
         self._on_refusal = on_refusal
+        self._positions: PositionWatch | None = None
         self._line = ProgressLine(
             time_limit_ns,
             declaration.words.leader,
@@ -129,6 +138,11 @@ class LoadPhase:
         """Return when the first send was acknowledged, in the time of the history; None if none was."""
         times_ns = (worker.first_ack_ns for worker in self.pool.progress.values())
         return min((time_ns for time_ns in times_ns if time_ns is not None), default=None)
+
+    def certain_violation(self) -> str:
+        """Return a clause about a violation that the acknowledgements alone prove, if the plan stops at one."""
+        position = "" if self._positions is None else self._positions.reused_position()
+        return position and f"two messages were acknowledged at {position}"
 
     # --- the beginning
 
@@ -188,6 +202,8 @@ class LoadPhase:
         self.scheduler = scheduler
         self.limits = RecoveryLimits(self.cluster, self.recording.journal.now, lambda: scheduler.healed_ns)
         self.clock = LoadClock(begin_ns, self.cluster.clock)
+        if _watches_positions(self.cluster.plan):
+            self._positions = PositionWatch([self.cluster.folder.journal(host) for host in self.pool.hosts])
         self.pool.on_progress = self._handle_progress
         self.pool.on_trouble = self.stop  # without all clients of the plan the run cannot be judged
         self.recording.record.phase("load-begin")  # written before the first operation, however slow the machine is
@@ -267,8 +283,11 @@ class LoadPhase:
         """Handle a new report of a worker: stop the load if going on is pointless, and update the status line.
 
         It is pointless if all sends are refused, if a group has not recovered in its time, or if none can recover.
+        A certain violation ends it between two faults, so that no operation stays half done.
         """
         self._stop_if_refused()
+        if self.certain_violation() and self.scheduler is not None and not self.scheduler.open_specs:
+            self.stop()
         if self.limits is not None and not self.clock.stopped.is_set():
             self.limits.note_progress(self.pool.progress.values(), is_idle=self.pool.is_idle())
             if self._is_recovering and self.limits.is_any_overdue():

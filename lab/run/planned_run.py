@@ -34,6 +34,7 @@ from lab.show import Live, Plain, Show
 from lab.systems import product_of
 from lab.workers.pool import WorkerPool
 from lab.workloads.clients import ClientsFactory
+from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.targets import names_clients
 
@@ -98,7 +99,7 @@ class Run:
         log_workers(self.folder.log, forked=not self.plan.simulated)
         clients = cluster.system.clients(self.show.line)
         specs = worker_specs(cluster, self.recording, clients, product_of(self.plan).overtime_ns)
-        may_restart = any(fault.effects.has(Effect.ENDS_PROCESS) for fault in self._faults if names_clients(fault.spec))
+        may_restart = any(effects_of(fault).has(Effect.ENDS_PROCESS) for fault in self._faults_of_clients())
         self._load.pool.fork(specs, may_restart=may_restart)
         cluster.infrastructure.run(self._run_in_loop(clients))
 
@@ -164,9 +165,14 @@ class Run:
             cluster.commands.check(self._faults)
         await record_odd_settings(cluster, self.recording.record, self.show)
         await load.await_clients(clients)
-        if any(names_clients(fault.spec) for fault in self._faults):
+        if self._faults_of_clients():
             load.record_client_threads()
         await load.observers.start_monitoring()
+
+    def _faults_of_clients(self) -> list[str]:
+        """Return the faults that hit client hosts, including those that an adaptive plan may draw."""
+        drawn = self.plan.nemesis.faults if self.plan.nemesis.adaptive else ()
+        return [fault for fault in (*drawn, *(fault.spec for fault in self._faults)) if names_clients(fault)]
 
     def _record_meta(self) -> None:
         """Record the history's first event, which describes the run, and tell the load the minimum activity (gates)

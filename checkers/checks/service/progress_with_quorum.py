@@ -24,7 +24,7 @@ from checkers.checks.service.excused_silences import grace_excuses, idle_excuses
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
 from checkers.checks.service.owed_progress import Obligation, last_send, obligations, participants, promotions
 from checkers.checks.service.waiting_consumers import Readers, readers_of
-from checkers.drain_rules import DrainRule
+from checkers.drain_rules import EARLY_END, DrainRule
 from checkers.facts.client_absences import disturbed
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
@@ -439,6 +439,8 @@ def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
         ready_groups[group] = was_ready is True
         if was_ready is None:
             findings.doubt(f"{group}: the drain never said whether it became ready")
+        elif not was_ready and facts.history.lab(EARLY_END):
+            findings.doubt(f"{group} was not ready when the lab stopped waiting (drain.stop_at_violation)")
         elif not was_ready:
             detail = facts.drain.detail(DrainRule.READY, ("*", "", group))
             lost = _lost_for_good(facts, group)

@@ -11,6 +11,7 @@ from lab.systems.kafka.settings import (
     FACTOR,
     FAILOVER_TIMERS,
     FLUSH,
+    IN_FLIGHT,
     JAVA,
     MIN_IN_SYNC,
     PORTS,
@@ -62,6 +63,8 @@ def promise_of(settings: Settings, brokers: int) -> Promise:
         to_acknowledge_late=_to_acknowledge_late(values),
         to_keep_progress=_to_keep_progress(values),
         resends=_resends(values),
+        to_retry_safely={"enable.idempotence": "true"} if waits and not _rules_out_ids(values) else {},
+        to_redeliver_sooner=_to_redeliver_sooner(values),
         to_be_atomic=to_be_atomic(settings),
         why_no_replica=why_unreadable(settings),
         limits=limits_of(settings),
@@ -127,6 +130,21 @@ def _to_keep_progress(values: Resolved) -> dict[str, str]:
         return {}
     key = values.key_to_change("auto.offset.reset")
     return {f"client.{key.removeprefix('client.')}" if is_java(values) else key: "earliest"}
+
+
+def _rules_out_ids(values: Resolved) -> bool:
+    """Return whether the user has chosen a setting of the producer that may contradict idempotence."""
+    return values.is_given("retries") or values.is_given(IN_FLIGHT)
+
+
+def _to_redeliver_sooner(values: Resolved) -> dict[str, str]:
+    """Return the shortest session that brokers allow by default, and for librdkafka a frequent look at who leads."""
+    timers = {}
+    if not _session_prefix(values) and not values.get("group.min.session.timeout.ms"):
+        timers = {"client.session.timeout.ms": "6000", "client.heartbeat.interval.ms": "1000"}
+    if not is_java(values):
+        timers["client.topic.metadata.refresh.interval.ms"] = "5000"
+    return timers
 
 
 def _resends(values: Resolved) -> bool:

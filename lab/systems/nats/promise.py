@@ -21,6 +21,7 @@ ABOUT_SYNC: Final = (
     "NATS' manual calls this the safest and the slowest setting, and otherwise relies on replicas in separate zones. "
     "It affects every stream of a server."
 )
+RETRIES: Final = 4
 OF_A_WORK_QUEUE: Final = {"client.ack_policy": "explicit", "client.deliver_policy": "all"}
 
 
@@ -58,11 +59,21 @@ def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
         consuming_removes=not values.has("topic.retention", "limits"),
         sharing=_sharing(values),
         resends=client["retries"] > 0 and not client["message_ids"],
+        to_retry_safely=_to_retry_safely(values),
+        to_redeliver_sooner=values.lacking({"client.ack_wait": "5s"}),
         why_no_replica=why_unreadable(values),
         limits=[*_limits(values, overhead_bytes(topic, has_message_id=client["message_ids"]))],
         groups_expire=client["inactive_threshold"] > 0,
         idle_limit=_idle_limit(values, client["inactive_threshold"] / SECOND),
     )
+
+
+def _to_retry_safely(values: Resolved) -> dict[str, str]:
+    """A restarted server knows only the ids of the messages that it still has, and only within the duplicate window."""
+    removes_messages = not values.has("topic.retention", "limits") or any(_limits(values, 0))
+    if removes_messages or values.get("topic.duplicate_window"):
+        return {}
+    return {"client.retries": str(client_options(values)["retries"] or RETRIES), "client.message_ids": "true"}
 
 
 def _sharing(values: Resolved) -> str:

@@ -256,6 +256,11 @@ class Promise:
     sharing: str = ""
     """How consumer groups can share a topic: with "overlapping" filters, only with "disjoint" ones, or "none". By
     default that is "none" with `consuming_removes`, and else "overlapping"."""
+    to_retry_safely: Mapping[str, str] = field(default_factory=dict)
+    """The settings with which the client repeats sends and the system drops the duplicates. Most runs of a search
+    have them, unless the user has given one another value."""
+    to_redeliver_sooner: Mapping[str, str] = field(default_factory=dict)
+    """The settings that shorten the consumers' timers to a few seconds. A search uses them likewise."""
 
 
 @dataclass(frozen=True, slots=True)

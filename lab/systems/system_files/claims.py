@@ -96,6 +96,8 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         to_write=_remedy(promise.to_write) or to_sync,
         to_acknowledge_late=_table(promise.to_acknowledge_late if consumes else {}),
         to_keep_progress=_table(promise.to_keep_progress if consumes else {}),
+        to_retry_safely=_remedy(promise.to_retry_safely),
+        to_redeliver_sooner=_remedy(promise.to_redeliver_sooner),
         to_stop_eviction=_table(promise.to_stop_eviction),
         operated_faults=_texts(promise.operated_faults),
         repairs=list(promise.repairs),
