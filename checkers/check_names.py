@@ -43,6 +43,8 @@ class CheckCode:
     NODES_STAY_STEADY: Final = "C22"
     TRANSACTIONS_HOLD: Final = "C23"
     RECEIVED_UNTIL_ACKNOWLEDGED: Final = "C24"
+    HELD_MESSAGES_RELEASED: Final = "C28"
+    HANDLED_IN_ORDER: Final = "C29"
     PROGRAMS_GO_ON: Final = "C26"
     DELIVERY: Final = "delivery"
 

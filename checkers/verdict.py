@@ -399,7 +399,7 @@ class Verdict:
         survival = self.record("acknowledged-survive")
         counts = survival.counts if survival is not None else {}
         sent = counts.get("attempted", 0) > 0
-        receiving = self.record("received-until-acknowledged")
+        receiving = self.record("received-until-acknowledged") or self.record("held-messages-released")
         lateness = None if receiving is None else receiving.metrics.get("timer lateness s")
         recovery = self.record("recovery-time")
         standstill = None if recovery is None else recovery.details.get("standstill")

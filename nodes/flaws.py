@@ -105,6 +105,14 @@ class Flaw(StrEnum):
     """Now and then stores a message and never answers its producer."""
     SLOW_GROUP = "slow-group"
     """The broker of a group whose name ends with b spends 50 ms of CPU time on each send."""
+    RELEASE_EARLY = "release-early"
+    """Delivers the messages of a delay level after half of their delay."""
+    RELEASE_TWICE = "release-twice"
+    """Now and then stores a due message of a delay level twice in its topic."""
+    SKIP_RELEASE = "skip-release"
+    """Now and then goes past a due message of a delay level without storing it in its topic."""
+    STOP_RELEASING = "stop-releasing"
+    """Delivers only the first messages of each delay level; the others wait for ever."""
 
 
 def parse_flaws(text: str) -> frozenset[Flaw]:

@@ -51,6 +51,7 @@ from checkers.explanation.window_text import window_texts
 from checkers.facts.crashes import Missing
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
+from checkers.facts.held_messages import stuck_messages
 from checkers.facts.load_shortfall import shortfall_of
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, total_seconds
 from checkers.facts.processor_waits import processor_wait_text
@@ -383,6 +384,8 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
         bound = facts.history.meta.bounds.never_handled
         allowed = f"; the plan allows {bound:,}" if bound else ""
         return f"{unhandled:,} of {promised:,} acknowledged messages {never_handled} by a consumer{allowed}."
+    if valid is Validity.INVALID and (stuck := sum(len(messages.rows) for messages in stuck_messages(facts))):
+        return f"{stuck:,} of {promised:,} acknowledged messages {'is' if stuck == 1 else 'are'} stuck inside a broker."
     if valid is Validity.VALID:
         have_left = facts.history.meta.claims.consuming_removes or len(facts.lost.removed)
         state = "were handled" if have_left else "are there"

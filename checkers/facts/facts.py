@@ -106,6 +106,8 @@ def _losses(
     for number, held in by_replicas.items():
         dump_index = min(dump.index for dump in replicas.final[split_queue(history.queues[number])[1]])
         decided_by_dumps = (queue == number) & ~decided & ~(load & (sends.returned > dump_index))
+        if history.meta.brokers_store_copies:  # a record in an internal topic may never be released
+            decided_by_dumps &= ~held[sends.value]
         gone |= decided_by_dumps & ~held[sends.value] & ~kept
         decided |= decided_by_dumps
     weak = (sends.type == 1) & ~promised

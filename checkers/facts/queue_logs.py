@@ -257,6 +257,8 @@ def queue_logs(
         was_answered = np.zeros(len(queue), dtype=bool)
         was_answered[inverse[len(of_entry) :]] = True
         holds_promise &= was_answered | ~was_resent[value]
+    if history.meta.brokers_store_copies:  # its answer names no position, and a new leader may release it at another
+        holds_promise &= in_drain | ~drained[value] | marked(sends.value[sends.offset >= 0])[value]
     if recreations is None:
         recreations = find_recreations(history, windows, drained)
     for recreation in recreations:

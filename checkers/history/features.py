@@ -66,6 +66,10 @@ def _has_new_traits(meta: Mapping[str, Any]) -> bool:
     return recorded is not None and recorded != traits_by_name(str(value_at(meta, "workload"))).to_json()
 
 
+def _requires_check_of_message_kind(meta: Mapping[str, Any]) -> bool:
+    return any(check in (value_at(meta, "required") or ()) for check in ("held-messages-released", "handled-in-order"))
+
+
 _PROGRAM_OBSERVATIONS: Final = (
     "program-start",
     "program-keys",
@@ -113,6 +117,9 @@ FEATURES: Final = (
     Feature(name="extents", events=("extent",)),
     # A run whose stores did not age as planned is not valid.
     Feature(name="incomplete-aging", events=("aging",), when=lambda event: bool(value_at(event, "lacking"))),
+    # Messages that a healthy broker never releases are a violation, and so are early or unordered ones without POP.
+    Feature(name="message-kinds", events=("still-held",)),
+    Feature(name="message-kinds", events=("meta",), when=_requires_check_of_message_kind),
     # The workload's traits decide which checks apply, and do not follow from its name.
     Feature(name="workload-traits", events=("meta",), when=_has_new_traits),
 )

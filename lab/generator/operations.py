@@ -37,13 +37,18 @@ class Op:
 
 
 def send_schedule(plan: Plan, seed: int, thread: Thread, overtime_ns: int = 0) -> Iterator[Op]:
-    """Yield the sends of one thread: its part of the plan's rate, over all queues in turns."""
+    """Yield the sends of one thread: its part of the plan's rate, over all queues in turns. Messages with the same
+    ordering key go to the same queue."""
     rng = random_stream(seed, "send", thread.number)
     send_options = plan.load.declared.send_options
     has_one_topic = len(routes_of(plan.load).topics) == 1
     queues = _random_turns(thread, rng) if has_one_topic else _weighted_turns(plan, thread)
     for counter, at_ns in enumerate(_times(plan, thread, rng, overtime_ns)):
-        yield Op(at_ns, "send", next(queues), counter, options=send_options(thread.number, counter))
+        options = send_options(thread.number, counter)
+        queue = next(queues)
+        if options.ordering_key:  # unlike a hash, the sum spreads a few numbered keys evenly
+            queue = thread.queues[sum(options.ordering_key.encode()) % len(thread.queues)]
+        yield Op(at_ns, "send", queue, counter, options=options)
 
 
 def _random_turns(thread: Thread, rng: Random) -> Iterator[Queue]:

@@ -19,15 +19,16 @@ CHECK_OF_BOUND: Final[Mapping[str, str]] = {
     "repairs": "processes-healthy",
     "never_handled": "delivery",
     "redelivered": "delivery",
-    "timer_lateness_s": "received-until-acknowledged",
+    "timer_lateness_s": "held-messages-released",
 }
 """The check that enforces each bound."""
 THROUGH_PROXIES: Final = {
     "progress-with-quorum": "gRPC clients depend on proxies, whose faults and caches this check does not know",
 }
-STORED_LATER: Final = {
-    "log-follows-time": "a message gets its place in a queue when it is committed or due, not when it is sent",
-}
+STORED_LATER: Final = dict.fromkeys(
+    ("log-follows-time", "first-in-first-out"),
+    "a message gets its place in a queue when it is committed or due, not when it is sent",
+)
 LOAD: Final[tuple[Place, ...]] = (("load", "client"), ("load", "workload"), ("load", "consumers"))
 NO_MONITORING: Final = "no monitoring watches the run; set monitor.command, or --monitor lab"
 
@@ -35,7 +36,8 @@ NO_MONITORING: Final = "no monitoring watches the run; set monitor.command, or -
 def waived_by_load(plan: Plan) -> dict[str, str]:
     """Return the checks that cannot judge the plan's kind of load, each with the reason."""
     through_proxies = THROUGH_PROXIES if plan.load.client == GRPC else {}
-    is_stored_later = (plan.load.traits.in_transactions or plan.load.traits.is_delayed) and plan.load.pops
+    is_checked_back = plan.load.traits.in_transactions and not plan.cluster.has_system_file
+    is_stored_later = is_checked_back or plan.load.traits.is_delayed
     return through_proxies | (STORED_LATER if is_stored_later else {})
 
 
@@ -45,7 +47,7 @@ def unmeasured_demands(plan: Plan) -> Iterator[Mistake]:
     removed = {name_of(code_of(word)) for word in judge.remove}
     for bound in judge.bounds:
         check = CHECK_OF_BOUND.get(bound)
-        if bound == "never_handled" and plan.load.pops:
+        if bound in ("never_handled", "timer_lateness_s") and plan.load.pops:
             check = "received-until-acknowledged"
         if reason := f"judge.remove has its check, {check}" if check in removed else _why_unmeasured(plan, bound):
             place = ("judge", "bounds", bound)

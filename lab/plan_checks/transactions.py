@@ -1,10 +1,10 @@
-"""Checks of the keys that belong to the workloads transactions and pipeline."""
+"""Checks of the keys that belong to workloads with transactions or delays."""
 
 from collections.abc import Iterator
 from typing import Final
 
 from lab.plans.mistakes import Mistake
-from lab.plans.plan import Plan
+from lab.plans.plan import Load, Plan
 from lab.plans.workload_needs import WORKLOAD
 from lab.workload_catalogue.declaration import Workload
 from lab.workload_catalogue.lookup import workload_names
@@ -36,9 +36,12 @@ def transaction_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each key that has no effect with the plan's workload."""
     load = plan.load
     for flaw, is_affected in _IS_AFFECTED_BY.items():
-        if flaw in plan.client_flaws and (load.pops or not is_affected(load.declared)):
+        if flaw in plan.client_flaws and (not plan.cluster.has_system_file or not is_affected(load.declared)):
             words = f"client flaw {flaw} affects workload {workload_names(is_affected)} of a system file only"
             yield Mistake(words, ("client_flaws",), (WORKLOAD,))
     if load.transaction_time.ns and not load.traits.in_transactions:
         words = f"load.transaction_time affects workload {workload_names(_has_transactions)} only"
         yield Mistake(words, ("load", "transaction_time"), (WORKLOAD,))
+    if load.delay_by != Load().delay_by and not load.traits.is_delayed:
+        words = f"load.delay_by affects workload {workload_names(lambda workload: workload.traits.is_delayed)} only"
+        yield Mistake(words, ("load", "delay_by"), (WORKLOAD,))

@@ -13,7 +13,6 @@ from typing import Annotated, Any
 from msgspec import Meta, Struct
 from msgspec.structs import replace
 
-from checkers.workload_traits import Traits
 from lab.plans.aging_table import Aging
 from lab.plans.drain_table import Drain as Drain
 from lab.plans.duration import Duration
@@ -23,6 +22,22 @@ from lab.plans.fault_tables import waits_for_cluster
 from lab.plans.judge_table import Judge as Judge
 from lab.plans.key_doc import Setting as Setting
 from lab.plans.key_doc import key_doc
+from lab.plans.load_table import AS_JAVA as AS_JAVA
+from lab.plans.load_table import BODIES as BODIES
+from lab.plans.load_table import CLIENTS as CLIENTS
+from lab.plans.load_table import CONSUMES as CONSUMES
+from lab.plans.load_table import GRPC as GRPC
+from lab.plans.load_table import INVISIBLE_S as INVISIBLE_S
+from lab.plans.load_table import JAVA_CLIENT as JAVA_CLIENT
+from lab.plans.load_table import LIBRARY as LIBRARY
+from lab.plans.load_table import MIN_ROUTE_POLL as MIN_ROUTE_POLL
+from lab.plans.load_table import NOISE as NOISE
+from lab.plans.load_table import PINNED as PINNED
+from lab.plans.load_table import POP as POP
+from lab.plans.load_table import ROUTINGS as ROUTINGS
+from lab.plans.load_table import Load as Load
+from lab.plans.load_table import Share as Share
+from lab.plans.load_table import Small as Small
 from lab.plans.monitor_table import MIN_MONITOR_EVERY as MIN_MONITOR_EVERY
 from lab.plans.monitor_table import OWN_MONITOR as OWN_MONITOR
 from lab.plans.monitor_table import Monitor as Monitor
@@ -33,9 +48,6 @@ from lab.plans.sites_table import Sites as Sites
 from lab.plans.system_names import COMPOSE_SUFFIXES as COMPOSE_SUFFIXES
 from lab.plans.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
 from lab.plans.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
-from lab.workload_catalogue.calls import FILE_SUFFIX
-from lab.workload_catalogue.declaration import OVERLAPPING, SHARINGS, Workload
-from lab.workload_catalogue.lookup import DEFAULT_WORKLOAD, workload_named
 
 PLAN_NAME = re.compile(r"[^\W_][\w.-]{0,99}")  # it becomes the name of a folder
 MIN_TIME_LIMIT = Duration.seconds(10)
@@ -59,18 +71,8 @@ SYSTEM_FILE_DEFAULTS: dict[str, dict[str, Any]] = {
 }
 """The defaults for a system with a system file. An empty mode is the first one that it declares."""
 CONTROLLERS = 3  # unless the plan sets a number; the default of replicas, too
-GRPC = "grpc"
-INVISIBLE_S = 10  # of the messages that gRPC consumers receive; proxies accept no shorter time
-NOISE = "noise"
-BODIES = ("padded", NOISE)
-POP = "pop"
-CONSUMES = ("pull", "push", POP)
-CLIENTS = ("python", "java", GRPC)
 MESSAGE_TYPES = ("NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED")
-PINNED, LIBRARY, AS_JAVA = ROUTINGS = ("pinned", "library", "as-java")
-JAVA_CLIENT = "5.3.3"  # unless the plan sets a version
 LONGEST_WAIT = Duration.seconds(600)
-MIN_ROUTE_POLL = Duration.seconds(0.1)
 LEVERS = ("nft", "iptables")
 FAST_HEAL = "fast-heal"
 TCPS = (FAST_HEAL, "linux")
@@ -86,8 +88,6 @@ SAME = "same"
 MASTER_ROLES = ("ASYNC_MASTER", "SYNC_MASTER")
 
 Count = Annotated[int, Meta(ge=0, le=1_000_000)]
-Small = Annotated[int, Meta(ge=1, le=64)]
-Share = Annotated[float, Meta(ge=0, le=1)]
 
 
 def names_folder(name: str) -> bool:
@@ -282,6 +282,14 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             without="call, or restart on Apache's brokers",
         ),
     ] = "call"
+    resets_progress: Annotated[
+        bool,
+        key_doc(
+            "Apache's master-slave, with promote_by = restart: before its promotion, a slave forgets how far delay "
+            "levels, timers and transactions have been processed",
+            True,
+        ),
+    ] = False
     returns: Annotated[
         str,
         key_doc(
@@ -321,189 +329,6 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     def has_system_file(self) -> bool:
         """Whether a system file describes the system: a user's own, or a shipped one."""
         return self.names_file or self.system in SHIPPED_SYSTEMS
-
-
-class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The clients and their operations. Sends begin at their planned times, and do not wait for earlier answers."""
-
-    workload: Annotated[str, key_doc("[what the clients do](workload-tables.md): a name, or FILE.py", "log")] = (
-        DEFAULT_WORKLOAD
-    )
-    rate: Annotated[int, Meta(ge=1, le=100_000), key_doc("operations a second, of all clients together", 500)] = 200
-    clients: Annotated[int, Meta(ge=1, le=256), key_doc("clients that send; 12 without messages", 8)] = 20
-    consumers: Annotated[int, Meta(ge=0, le=64), key_doc("clients that consume (not in workload log)", 4)] = 2
-    handling: Annotated[
-        Duration | None,
-        key_doc(
-            "how long a consumer works on each message, which is handled only then",
-            "50ms",
-            least=Duration(0),
-            most=Duration.seconds(10),
-            without="no time; a system file then has no consumers",
-        ),
-    ] = None
-    consumer_lag: Annotated[
-        Duration | None,
-        key_doc(
-            "consumers finish no message sooner after its send was due, which keeps a backlog of constant size",
-            "1s",
-            least=Duration(0),
-            most=Duration.seconds(10),
-            without="no lag",
-        ),
-    ] = None
-    readers: Annotated[
-        int,
-        Meta(ge=0, le=4),
-        key_doc("clients that read each queue without a consumer group", 2, without="0, or 1 with a system file"),
-    ] = 0
-    consume: Annotated[
-        str,
-        key_doc(
-            "how they consume: pull, push, or pop (they receive and acknowledge single messages)",
-            "push",
-            words=CONSUMES,
-        ),
-    ] = "pull"
-    reconsume_share: Annotated[
-        Share,
-        key_doc("the share of messages that a push or gRPC consumer returns at first, to consume them later", 0.1),
-    ] = 0.0
-    reconsume_times: Annotated[
-        int,
-        Meta(ge=1, le=3),
-        key_doc("consume pop, client grpc: to how many of a message's deliveries reconsume_share applies", 3),
-    ] = 1
-    invisible_for: Annotated[
-        Duration,
-        key_doc(
-            "consume pop: how long after its delivery a message is redelivered unless it is acknowledged",
-            "2s",
-            least=Duration.seconds(2),
-            most=Duration.seconds(INVISIBLE_S),
-        ),
-    ] = Duration.seconds(INVISIBLE_S)
-    topic: Annotated[str, key_doc("the topic under load", "orders")] = "lab"
-    group: Annotated[str, key_doc("the consumer group", "billing")] = "readers"
-    filters: Annotated[bool, key_doc("whether the groups of a workload filter by label, where possible", False)] = True
-    sharing: Annotated[str, key_doc("how its groups share a topic at most", "none", words=SHARINGS)] = OVERLAPPING
-    queues: Annotated[Small, key_doc("partitions of the topic; of RocketMQ its queues in each group of brokers", 8)] = 4
-    message_bytes: Annotated[int, Meta(ge=48, le=4_000_000), key_doc("bytes of a message's body", 1024)] = 300
-    bodies: Annotated[
-        str,
-        key_doc(
-            "what fills a body: one repeated byte (padded), or printable noise, which does not compress to nothing",
-            NOISE,
-            words=BODIES,
-        ),
-    ] = "padded"
-    operation_timeout: Annotated[Duration, key_doc("how long a client waits for an answer; more than 0", "3s")] = (
-        Duration.seconds(1)
-    )
-    client: Annotated[
-        str,
-        key_doc(
-            "the clients' library: python (ours), java (RocketMQ's or Kafka's) or grpc (RocketMQ 5's Python client)",
-            "java",
-            words=CLIENTS,
-        ),
-    ] = "python"
-    client_version: Annotated[
-        str, key_doc("of client java: a release, or an unpacked one's folder", "4.9.8", without=JAVA_CLIENT)
-    ] = ""
-    route_poll: Annotated[
-        Duration,
-        key_doc("how often clients ask for routes (RocketMQ's pollNameServerInterval)", "1s", least=MIN_ROUTE_POLL),
-    ] = Duration.seconds(30)
-    wait_store_msg_ok: Annotated[
-        bool, key_doc("false: brokers answer before a message is flushed or replicated (WAIT=false)", False)
-    ] = True
-    retries: Annotated[
-        int,
-        Meta(ge=0, le=16),
-        key_doc("how often the client library repeats a failed send; each attempt is in the history", 2),
-    ] = 0
-    routing: Annotated[
-        str, key_doc("[who chooses the queue of a send](../rocketmq.md#producers)", AS_JAVA, words=ROUTINGS)
-    ] = PINNED
-    hosts: Annotated[Small, key_doc("client hosts, with one process on each", 4)] = 2
-    poll_pause: Annotated[Duration, key_doc("how long a pull consumer waits after an empty answer", "100ms")] = (
-        Duration.seconds(0.02)
-    )
-    poll_batch: Annotated[
-        int,
-        Meta(ge=1, le=10_000),
-        key_doc(
-            "after fewer messages than this, such a consumer asks again only poll_pause after its last request", 32
-        ),
-    ] = 1
-    commit_every: Annotated[Duration, key_doc("how often consumers commit their offsets", "5s")] = Duration.seconds(0.5)
-    transaction_time: Annotated[
-        Duration,
-        key_doc(
-            "how long a transaction stays open: in RocketMQ between half message and commit, with a system file in "
-            "pauses after each of its two messages",
-            "500ms",
-            least=Duration(0),
-            most=Duration.seconds(5),
-        ),
-    ] = Duration(0)
-    late_clients: Annotated[
-        int, Meta(ge=0, le=8), key_doc("clients that start during the load, without a cached route", 1)
-    ] = 0
-    late_at: Annotated[Duration, key_doc("when they start, counted from the start of the load", "8s")] = (
-        Duration.seconds(5)
-    )
-
-    @property
-    def declared(self) -> Workload:
-        """The declaration of the workload."""
-        return workload_named(self.workload)
-
-    @property
-    def traits(self) -> Traits:
-        """How the workload differs from plain sends."""
-        return self.declared.traits
-
-    @property
-    def sends_messages(self) -> bool:
-        """Whether the clients send messages. Otherwise they call operations that a model judges."""
-        return self.traits.model is None
-
-    @property
-    def names_file(self) -> bool:
-        """Whether ``workload`` is the path of a workload file."""
-        return self.workload.endswith(FILE_SUFFIX)
-
-    @property
-    def consumes(self) -> bool:
-        """Whether the plan has a consumer group."""
-        return self.declared.has_consumers and self.consumers > 0
-
-    @property
-    def handling_s(self) -> float:
-        """How long a consumer works on each message."""
-        return 0.0 if self.handling is None else self.handling.s
-
-    @property
-    def lag_ns(self) -> int:
-        """The least age of a message when a consumer finishes it."""
-        return 0 if self.consumer_lag is None else self.consumer_lag.ns
-
-    @property
-    def only_polls_routes(self) -> bool:
-        """Whether RocketMQ's producers learn of a new master only with their next poll."""
-        return self.client == "java" or self.routing == AS_JAVA
-
-    @property
-    def pops(self) -> bool:
-        """Whether consumers receive and acknowledge single messages, and so know no offsets."""
-        return self.client == GRPC or self.consume == POP
-
-    @property
-    def pushes(self) -> bool:
-        """Whether the plan has push consumers."""
-        return self.consumes and not self.pops and self.consume == "push"
 
 
 class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

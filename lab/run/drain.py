@@ -19,6 +19,7 @@ from lab.plans.duration import Duration
 from lab.plans.plan import Drain as Bounds
 from lab.plans.topology import Group, Queue, Topology
 from lab.run.drain_protocols import Clients, DrainedCluster, Recorder, Recovery
+from lab.run.held_messages import HeldMessages
 from lab.run.readiness import replication_lag
 from lab.run.waits import Waits
 from lab.systems.interface.contract import Declaration, View, Views
@@ -82,7 +83,7 @@ def brief_bounds(bounds: Bounds, election_s: float) -> Bounds:
 class DrainPhase:
     """Carries out the rules D1 to D10 once.
 
-    ``held_back`` returns why messages that a leader has stored may still appear in their topic. A group is not Ready
+    ``held_back`` tells why messages that a leader has stored may still appear in their topic. A group is not Ready
     until there is no such reason. With ``consuming_removes`` the consumers are suspended while the queues are read.
     ``limits`` are the settings by which the topic removes old messages. With ``recovery``, the time before the drain
     counts too, and a cluster that has not recovered is restarted and read again. ``record_vanished`` records what
@@ -100,7 +101,7 @@ class DrainPhase:
         *,
         consumes: bool,
         consuming_removes: bool = False,
-        held_back: Callable[[View], Awaitable[list[str]]] | None = None,
+        held_back: HeldMessages | None = None,
         limits: Sequence[str] = (),
         clock: Clock = MACHINE_CLOCK,
         waits: Waits | None = None,
@@ -256,9 +257,11 @@ class DrainPhase:
                 for group in self._topology.groups
             }
             for name, group_views in views.items():
-                for view in group_views.values():
-                    if self._held_back is not None and view.leads:
-                        reasons_by_group[name] += tuple(await self._held_back(view))
+                if self._held_back is not None:
+                    others = reasons_by_group[name]
+                    reasons_by_group[name] += await self._held_back.reasons(
+                        name, group_views, others, self._clock.monotonic()
+                    )
             self._without_leader = {one.name for one in self._topology.groups if self._cluster.cannot_get_leader(one)}
             reasons_by_group |= dict.fromkeys(self._without_leader, ())
             unready = [name for name, reasons in reasons_by_group.items() if reasons]
@@ -280,7 +283,8 @@ class DrainPhase:
             self._is_catching_up = not stalled or (bool(amounts) and now < last_copying + STALLED * limit_s)
             if ready_since is None and self._waits_in_vain(reasons_by_group):
                 break
-            if ready_since is None and now >= deadline and (stalled or now >= final_deadline):
+            may_release = self._held_back is not None and self._held_back.may_release(final_deadline, now)
+            if ready_since is None and now >= deadline and (stalled or now >= final_deadline) and not may_release:
                 break
             if ready_since is None:
                 missing = "; ".join(f"{name}: {', '.join(why)}" for name, why in reasons_by_group.items() if why)
@@ -288,6 +292,8 @@ class DrainPhase:
             else:
                 self._waits.end()
             await asyncio.sleep(self._poll_s)
+        if self._held_back is not None:
+            self._held_back.record_overdue(now)
         steady = {name for name, since in ready_from.items() if now - since >= self._bounds.ready_for.s}
         return self._report_readiness(reasons_by_group, amounts, steady.difference(amounts) if is_copying else steady)
 

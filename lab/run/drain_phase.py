@@ -10,6 +10,7 @@ from lab.run.drain import READY_POLL_S, DrainPhase, Outcome, brief_bounds, drain
 from lab.run.drain_reporting import PhaseRecordingWorkers, ShownSteps
 from lab.run.drain_target import DrainTarget
 from lab.run.final_reads import read_keys
+from lab.run.held_messages import HeldMessages
 from lab.run.lab_journal import thinned
 from lab.run.load_phase import WORKER_READY_S, LoadPhase
 from lab.run.run_recording import RunRecording
@@ -61,6 +62,7 @@ async def _read_back(load: LoadPhase) -> Outcome:
     claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
     record.differences(claims.differences)
     workers = PhaseRecordingWorkers(load.pool, plan, record)
+    ask = cluster.system.abilities.held_back
     bounds = drain_bounds(plan.drain, cluster.system.declaration)
     if violation := load.certain_violation():
         bounds = brief_bounds(bounds, claims.election_s)
@@ -74,7 +76,7 @@ async def _read_back(load: LoadPhase) -> Outcome:
         ShownSteps(record, load.show),
         consumes=plan.load.consumes,
         consuming_removes=cluster.system.abilities.consuming_removes,
-        held_back=cluster.system.abilities.held_back,
+        held_back=None if ask is None else HeldMessages(ask, cluster.system.abilities.release_within_s, record.note),
         limits=[limit.setting for limit in claims.limits],
         clock=cluster.clock,
         waits=load.waits,

@@ -166,6 +166,10 @@ class ClientProcess(RecordedProcess):
         """Send one message, and return how that ended. With ``roaming`` the library chooses the queue; a client that
         ``is_late`` knows nothing of the cluster yet."""
 
+    async def send_delayed(self, queue: Queue, body: bytes, delay_s: int) -> Completion:
+        """Send one message that is due after a delay. Only clients that meet `ClientNeed.DELAYS` are asked to."""
+        raise NotImplementedError
+
     @abstractmethod
     async def read(self, queue: Queue, offset: int) -> Batch:
         """Return the next messages from an offset on, without changing anything."""

@@ -2,12 +2,12 @@
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
 
-from lab.generator.operations import log_schedule, send_schedule
+from lab.generator.operations import Op, log_schedule, send_schedule
 from lab.generator.threads import Kind, Thread
 from lab.plans.topology import Queue
 from lab.workloads.client_process import ClientProcess, WorkerContext
@@ -83,7 +83,7 @@ class Clients(ABC):
         for thread in self.threads:
             if thread.kind is Kind.SEND:
                 schedule = send_schedule(plan, seed, thread, self._overtime_ns)
-                work.append(send_loop(self.process(thread), clocks.load, schedule, clocks.zero_ns))
+                work.append(self.sending(thread, clocks, schedule))
             elif thread.kind is Kind.LOG:
                 schedule = log_schedule(plan, seed, thread, self._overtime_ns)
                 work.append(log_loop(self.process(thread), clocks.load, schedule, clocks.zero_ns))
@@ -92,6 +92,10 @@ class Clients(ABC):
             elif thread.kind is Kind.LATE:
                 work.append(send_late(self.process(thread), clocks.load, thread.queues[0]))
         return work
+
+    def sending(self, thread: Thread, clocks: Clocks, schedule: Iterator[Op]) -> Work:
+        """Return the work of a thread that sends the messages of a schedule."""
+        return send_loop(self.process(thread), clocks.load, schedule, clocks.zero_ns)
 
     async def read_keys(self, reads: FinalReads) -> Unread:
         """Make the final reads of a workload without messages, if their thread runs on this host."""

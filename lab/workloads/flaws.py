@@ -37,3 +37,5 @@ class ClientFlaw(StrEnum):
     """A stage of a pipeline commits its outputs without its progress, and starts anew."""
     SKIP_INPUT = "skip-input"
     """A stage of a pipeline goes past an input without processing it."""
+    CONCURRENT_LISTENER = "concurrent-listener"
+    """A push consumer of ordered messages has a concurrent listener, so later messages overtake one that it retries."""

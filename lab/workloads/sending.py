@@ -8,6 +8,7 @@ from lab.generator.operations import Op
 from lab.plans.plan import NOISE
 from lab.plans.topology import Queue
 from lab.recording.event import fault_text
+from lab.workload_catalogue.declaration import NO_OPTIONS, SendOptions
 from lab.workloads.client_process import ClientProcess, WorkerContext
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.outcomes import Completion, broken
@@ -22,7 +23,8 @@ async def send_loop(process: ClientProcess, load_clock: LoadClock, schedule: Ite
     load, in the run's time."""
     async for op in due_operations(load_clock, schedule, process.context.tally):
         value = value_of(process.context.run, process.thread, op.counter)
-        await send_one(process, op.f, await process.routed_queue(op.queue), value, intended=intended_zero + op.at_ns)
+        queue = await process.routed_queue(op.queue)
+        await send_one(process, op.f, queue, value, op.options, intended=intended_zero + op.at_ns)
 
 
 async def send_late(process: ClientProcess, load_clock: LoadClock, queue: Queue) -> None:
@@ -36,20 +38,26 @@ async def send_late(process: ClientProcess, load_clock: LoadClock, queue: Queue)
     await send_one(process, "send", queue, value_of(process.context.run, process.thread, 0), client="late")
 
 
-async def send_one(process: ClientProcess, f: str, queue: Queue, value: str, **extras: object) -> Completion:
+async def send_one(
+    process: ClientProcess, f: str, queue: Queue, value: str, options: SendOptions = NO_OPTIONS, **extras: object
+) -> Completion:
     """Send one message, and record invocation and completion; the process is retired if the outcome is unknown.
 
     If the library chooses the queue of each attempt (`roams`), it gets no queue, and none is recorded: an
-    attempt with unknown outcome may have gone to any queue. A sentinel always goes to its own queue, in one attempt.
+    attempt with unknown outcome may have gone to any queue. A sentinel, and a message with options, always goes to its
+    own queue.
     """
     context = process.context
     load = context.plan.load
-    roaming = process.roams and not extras.get("sentinel")
+    roaming = process.roams and options == NO_OPTIONS and not extras.get("sentinel")
     queue_extras = {} if roaming else {"queue": str(queue)}
     process.invoke(f, value, **queue_extras, **extras)
     try:
         body = body_of(value, load.message_bytes, noise=load.bodies == NOISE)
-        completion = await process.send(queue, body, roaming=roaming, is_late=extras.get("client") == "late")
+        if options.delay_s:
+            completion = await process.send_delayed(queue, body, options.delay_s)
+        else:
+            completion = await process.send(queue, body, roaming=roaming, is_late=extras.get("client") == "late")
     except asyncio.CancelledError:
         details = {"error": fault_text("CANCELLED", "lab", "the run was stopped"), "attempts": 1 + load.retries}
         process.complete(f, value, Completion("info", details))

@@ -101,8 +101,8 @@ class Client:
         )
         self.names = NameServers(self.remoting, config.name_servers, config.name_server_timeout_s, self.rng)
         self.closed = False
-        self.on_transaction_check: Callable[[Command], None] | None = None
-        """Gets each CHECK_TRANSACTION_STATE of a broker, which a request END_TRANSACTION answers."""
+        self.on_transaction_check: Callable[[str, Command], None] | None = None
+        """Gets a broker's address and its CHECK_TRANSACTION_STATE, which a request END_TRANSACTION answers."""
         self._loop: asyncio.AbstractEventLoop | None = None
         self._exchange: Exchange | None = None
         self._producers: dict[str, int] = {}
@@ -357,7 +357,7 @@ class Client:
                 member.members_changed()
             return None
         if command.code == RequestCode.CHECK_TRANSACTION_STATE and self.on_transaction_check is not None:
-            self.on_transaction_check(command)
+            self.on_transaction_check(connection.peer, command)
             return None
         for member in list(self._consumers.values()):
             answer = member.on_request(command)

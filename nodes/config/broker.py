@@ -29,7 +29,7 @@ __all__ = ["BrokerConfig", "BrokerRole", "FlushDiskType"]
 
 _DAY_MS = 86_400_000
 _GIB = 1024**3
-_LEVELS_MS = delay_levels("1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h")
+DELAY_LEVELS_MS = delay_levels("1s 5s 10s 30s 1m 2m 3m 4m 5m 6m 7m 8m 9m 10m 20m 30m 1h 2h")
 
 
 class BrokerRole(StrEnum):
@@ -165,7 +165,7 @@ class BrokerConfig:
     """Above this share of the disk writes are refused."""
     clean_resource_interval: int = setting("cleanResourceInterval", _MS, 10_000)
     flush_consumer_offset_interval: int = setting("flushConsumerOffsetInterval", _MS, 5000)
-    message_delay_level: tuple[int, ...] = setting("messageDelayLevel", delay_levels, _LEVELS_MS)
+    message_delay_level: tuple[int, ...] = setting("messageDelayLevel", delay_levels, DELAY_LEVELS_MS)
     """ms of each delay level; level 1 is the first."""
 
     # Transactions and timer messages

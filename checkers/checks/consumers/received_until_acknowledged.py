@@ -10,28 +10,23 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable
 from itertools import pairwise
-from typing import Final, NamedTuple
+from typing import Final
 
 import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
 from checkers.checks.declaration import AfterRestart, Checker, has_events
+from checkers.checks.messages.due_times import TIMING_FINDINGS, Delivery, report_early, report_lateness
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import Effect
 from checkers.facts.group_deliveries import TIMER_PRECISION_NS
-from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.history.columns import FAIL
 from checkers.history.rare_operations import operations_of
-from checkers.summary import outage_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED
 TITLE: Final = "messages come until they are acknowledged"
-
-LATENESS: Final = "timer lateness s"
-"""The name of the metric: the longest time from when a timer message was due to its first delivery."""
 
 SECOND_NS: Final = 1_000_000_000
 AFTERMATH_NS: Final = 30 * SECOND_NS
@@ -40,19 +35,11 @@ QUIET_TIMES: Final = 3
 """A message that is still due would have come while consumers got nothing for so many invisible times."""
 
 
-class _Delivery(NamedTuple):
-    """One message in the answer to one receive, with the times at which the receive began and returned."""
-
-    begin_ns: int
-    end_ns: int
-    ops: tuple[int, ...]
-
-
 class _Consumption:
     """What the consumers of a run did, by the value of each message."""
 
     def __init__(self, facts: Facts) -> None:
-        self.deliveries: dict[str | None, list[_Delivery]] = defaultdict(list)
+        self.deliveries: dict[str | None, list[Delivery]] = defaultdict(list)
         self.first_ack_ns: dict[str, int] = {}  # when the first ack began that may have taken effect
         self.acknowledged_ns: dict[str, int] = {}  # when the first successful ack returned
         self.failures: Counter[str] = Counter()  # of acks, by their error
@@ -67,7 +54,7 @@ class _Consumption:
                 continue
             last_eventful_ns = max(last_eventful_ns, receive.returned.time)
             for value, _attempt in receive.result or ():
-                self.deliveries[value].append(_Delivery(receive.invoked.time, receive.returned.time, receive.ops))
+                self.deliveries[value].append(Delivery(receive.invoked.time, receive.returned.time, receive.ops))
         quiet_times = [time_ns for span in empty if span[0] >= last_eventful_ns for time_ns in span]
         self.quiet_ns = max(quiet_times, default=0) - min(quiet_times, default=0)
         """For how long, at the end of the run, all receives succeeded and were empty."""
@@ -84,9 +71,11 @@ def check_received(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     consumption = _Consumption(facts)
     is_calm = _calm_test(facts)
-    _report_foreign_and_early(facts, consumption, findings)
+    _report_foreign(facts, consumption, findings)
+    first_deliveries = {value: deliveries[0] for value, deliveries in consumption.deliveries.items() if value}
+    report_early(facts, first_deliveries, findings)
     _report_missing(facts, consumption, findings)
-    _report_lateness(facts, consumption, findings)
+    report_lateness(facts, first_deliveries, findings)
     _report_overlaps(facts, consumption, is_calm, findings)
     if facts.history.meta.traits.is_ordered:
         _report_overtaking(facts, consumption, is_calm, findings)
@@ -126,21 +115,15 @@ def _report(findings: Findings, kind: str, severity: Severity, value: str, text:
     findings.found(Anomaly(kind, severity, f"{value} {text}", values=(value,), ops=ops, core=ops))
 
 
-def _report_foreign_and_early(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
-    """Report deliveries of messages that nobody sent, that were rolled back, or whose time had not come."""
+def _report_foreign(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
+    """Report deliveries of messages that nobody sent, or that were rolled back."""
     history, sends = facts.history, facts.history.sends
     row_of = {history.values[number]: row for row, number in enumerate(sends.value.tolist())}
-    clocks_hold = not any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows)
     for value, (first, *_) in consumption.deliveries.items():
         row = row_of.get(value) if value is not None else None
         if value is None or row is None or sends.type[row] == FAIL:
             text = "was received, although nobody sent it or it was rolled back"
             _report(findings, "never-sent", Severity.VIOLATION, value or "an unreadable body", text, first.ops)
-        elif history.meta.delay_ns and clocks_hold and not sends.sentinel[row]:
-            early_ns = int(history.events.time[sends.invoked[row]]) + history.meta.delay_ns - first.end_ns
-            if early_ns > TIMER_PRECISION_NS:
-                text = f"was received {early_ns / 1e9:.1f} s before its time"
-                _report(findings, "too-early", Severity.VIOLATION, value, text, (int(sends.invoked[row]), *first.ops))
 
 
 def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
@@ -166,43 +149,6 @@ def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings)
         else:
             ops = (int(sends.invoked[row]), int(sends.returned[row]))
             _report(findings, "never-received", severity, value, f"is in its topic, and never came; {ending}", ops)
-
-
-def _report_lateness(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
-    """Measure how long after their time the timer messages first came, and report those that exceed the bound.
-
-    The client rounds that time up to a whole second, which the history does not have, so the figure is an interval. The
-    time after the load does not count, since the lab then lets its consumers pause.
-    """
-    history, sends, bound = facts.history, facts.history.sends, facts.history.meta.bounds.timer_lateness_s
-    timers = np.flatnonzero(facts.promised & (sends.sentinel == 0)).tolist() if history.meta.delay_ns else []
-    arrivals = [  # the earliest time at which a message was due, the row of its send, and its first delivery
-        (due_ns, row, deliveries[0]._replace(end_ns=min(deliveries[0].end_ns, facts.span.load_end)))
-        for row in timers
-        if (due_ns := history.time_of(int(sends.invoked[row])) + history.meta.delay_ns) < facts.span.load_end
-        and (deliveries := consumption.deliveries.get(history.values[int(sends.value[row])]))
-    ]
-    if not arrivals or any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows):
-        if bound is not None:
-            findings.doubt(
-                "timer_lateness_s was not measured: no message was due under load, or a fault changed a clock"
-            )
-        return
-    arrivals.sort(key=lambda arrival: arrival[0] - arrival[2].end_ns)
-    lateness = [
-        (round(max(0, late_ns - SECOND_NS) / 1e9, 3), round(max(0, late_ns) / 1e9, 3))
-        for late_ns in (first.end_ns - due_ns for due_ns, _, first in arrivals)
-    ]
-    findings.metrics[LATENESS], findings.metrics[f"median {LATENESS}"] = lateness[0], lateness[len(lateness) // 2]
-    pauses = machine_pauses(facts) if bound is not None else ()
-    for (lower, upper), (due_ns, row, first) in zip(lateness, arrivals, strict=True):
-        if bound is None or upper <= bound:
-            break
-        excuse = pause_excuse(pauses, due_ns, first.end_ns, lower - bound) if lower > bound else "too close to tell"
-        text = f"came {outage_text((lower, upper))} after its time, allowed are {bound:g} s"
-        severity, value = Severity.UNDECIDED if excuse else Severity.VIOLATION, history.values[int(sends.value[row])]
-        ops = (int(sends.invoked[row]), *first.ops)
-        _report(findings, "too-late", severity, value, f"{text} ({excuse})" if excuse else text, ops)
 
 
 def _report_overlaps(
@@ -261,8 +207,7 @@ CHECKER: Final = Checker(
         "never-received": "A message is in its topic, and no consumer received it.",
         "not-redelivered": "A message was neither acknowledged nor redelivered.",
         "never-sent": "A consumer received a message that nobody sent, that is damaged, or that was rolled back.",
-        "too-early": "A delayed message came more than a second before its time.",
-        "too-late": "A delayed message came later after its time than the bound `timer_lateness_s` allows.",
+        **TIMING_FINDINGS,
         "overlap": "A message was redelivered while it was invisible; a note after a fault or an election.",
         "overtook": "An ordered message came before its predecessor was acknowledged; a note around a fault.",
         "acknowledged-again": "Note: a message was redelivered after its acknowledgement.",

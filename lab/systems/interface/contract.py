@@ -439,6 +439,8 @@ class Abilities:
     """Returns a sentence for each setting that a running node reports differently than the lab has resolved it."""
     changed_settings: Callable[[str], Awaitable[dict[str, str]]] | None = None
     """Returns those settings of a broker with their reported values. Raises LeverError if it does not answer."""
+    release_within_s: float = 0.0
+    """How long after the load a healthy leader may still hold messages back."""
     held_back: Callable[[View], Awaitable[list[str]]] | None = None
     """Returns why messages of the load that a leader has stored may still appear in their topic."""
     not_yet_visible: Callable[[View], Awaitable[list[str]]] | None = None

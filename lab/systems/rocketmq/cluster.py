@@ -28,6 +28,7 @@ from lab.systems.rocketmq.elections import ElectionFeed
 from lab.systems.rocketmq.group_calls import RocketMQGroups
 from lab.systems.rocketmq.node_calls import RocketMQNodes
 from lab.systems.rocketmq.own_nodes import PythonSystem
+from lab.systems.rocketmq.plan_checks.message_kinds import release_within_s
 from lab.systems.rocketmq.promotion import SlavePromotion
 from lab.systems.rocketmq.proxies import APACHE_STARTS, prepare_proxy
 from lab.systems.rocketmq.refused_changes import refused_changes
@@ -90,6 +91,7 @@ class RocketMQ:
         self._promotion = SlavePromotion(plan, topology, nodes, lambda node: self.store_of(node))
         logs = ReplicaLogs(nodes)
         is_appointed = plan.cluster.mode == MASTER_SLAVE
+        holds_back = plan.load.pops or plan.load.traits.is_delayed or plan.load.traits.in_transactions
         topics = Topics(topology, hosts, nodes)
         self.abilities = Abilities(
             replicas=logs,
@@ -111,7 +113,8 @@ class RocketMQ:
             emptying=topics,
             odd_settings=nodes.unlike,
             changed_settings=getattr(nodes, "changed_settings", None),
-            held_back=(lambda master: nodes.held_back(master.detail)) if plan.load.pops else None,
+            held_back=(lambda master: nodes.held_back(master.detail)) if holds_back else None,
+            release_within_s=release_within_s(plan),
             not_yet_visible=self._not_yet_visible,
             leading_controller=getattr(nodes, "leading_controller", None),
             holdings=None if plan.simulated else nodes.holdings,  # each request changes what a seed draws

@@ -71,7 +71,7 @@ def description(plan: Plan, topology: Topology, nodes: SystemUnderTest) -> dict[
         "topics": {topic: _queue_counts(topology, load.queues) for topic in routes_of(load).topic_names},
         "consumer_groups": routes_of(load).groups,
         "gates": {},
-        "required": [],
+        "required": _required_checks(plan),
         "not_applicable": dict(nodes.not_applicable),
         "promise": promise(plan, settings),
         "settings": _guarantee_settings(plan, settings),
@@ -82,6 +82,16 @@ def description(plan: Plan, topology: Topology, nodes: SystemUnderTest) -> dict[
         **({"start_s": nodes.patience.start_s} if _is_release(plan) else {}),
     }
     return with_grpc_load(fields, plan) if load.pops else fields
+
+
+def _required_checks(plan: Plan) -> list[str]:
+    """Return the checks of the load's kind of messages. With POP, received-until-acknowledged takes their place."""
+    traits = plan.load.traits
+    if plan.load.pops:
+        return []
+    if traits.is_delayed or traits.in_transactions:
+        return ["held-messages-released"]
+    return ["handled-in-order"] if traits.is_ordered and plan.load.consumes else []
 
 
 def _guarantee_settings(plan: Plan, settings: Mapping[str, str]) -> dict[str, str]:

@@ -10,6 +10,7 @@ from typing import Final
 from lab.plans.plan import AS_IT_WAS, COPIED, EMPTY, RECONFIGURE, SAME, SWITCH, Plan
 from lab.plans.topology import Topology
 from lab.systems.interface.contract import RunningCluster
+from lab.systems.rocketmq.apache.progress_files import reset_progress
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
 from lab.systems.rocketmq.setting_values import values_of
 from lab.systems.rocketmq.store_copies import copy_store
@@ -99,10 +100,20 @@ class SlavePromotion:
             stopped += f"; {await cluster.supervisor.delete_store(node)}"
         if node in self._copies:
             stopped += f"; {await self._replace_store(cluster, node)}"
+        if role.master and self._plan.cluster.resets_progress:
+            stopped += f"; {self._reset_progress(node)}"
         for former_master, incarnation in to_copy_for.items():
             stopped += f"; {await self._copy_for(cluster, node, former_master, incarnation)}"
         started = await cluster.supervisor.start(node)
         return f"{stopped}; set brokerId={role.broker_id} and brokerRole={role.role} in its configuration; {started}"
+
+    def _reset_progress(self, node: str) -> str:
+        """Raises LeverError."""
+        try:
+            reset_progress(self._store_of(node))
+        except OSError as error:
+            raise LeverError(f"the progress of {node} could not be reset: {error}") from None
+        return "reset its progress of delays and transactions"
 
     async def _copy_for(self, cluster: RunningCluster, node: str, former_master: str, incarnation: int) -> str:
         """Copy the store of a stopped node. A former master gets the copy at once if it is dead, and else when it is

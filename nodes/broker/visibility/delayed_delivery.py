@@ -17,6 +17,7 @@ from nodes.broker.metadata.delay_levels import scheduled_queue
 from nodes.broker.metadata.topics import TopicConfig
 from nodes.broker.runtime.core import BrokerCore
 from nodes.broker.topic_names import SCHEDULE_TOPIC, is_dead_letter_topic, is_retry_topic
+from nodes.flaws import Flaw
 from nodes.remoting import message as layout
 from nodes.store.errors import Refusal, StoreRefused
 from nodes.store.results import MessageIn, ReadStatus
@@ -26,6 +27,7 @@ __all__ = ["DelayedDelivery"]
 _BATCH = 64
 """Messages of one delay level that are delivered in a row before the event loop runs other work."""
 _BATCH_BYTES = 1024 * 1024
+_FLAWED_EVERY = 50
 _RETRY_S = 1.0
 _CONFIRM_S = 0.2
 _UNCONFIRMED_MAX = 100_000
@@ -114,18 +116,24 @@ class DelayedDelivery:
         level = queue_id + 1
         if level in self._cursor and level not in self._timers:
             since_ms = max(0, self._core.clock.now_ms() - store_timestamp)
-            self._schedule_delivery(level, (self._core.delay_levels.wait_ms(level) - since_ms) / 1000)
+            self._schedule_delivery(level, (self._wait_ms(level) - since_ms) / 1000)
+
+    def _wait_ms(self, level: int) -> int:
+        wait_ms = self._core.delay_levels.wait_ms(level)
+        return wait_ms // 2 if Flaw.RELEASE_EARLY in self._core.config.flaws else wait_ms  # planted: RELEASE_EARLY
 
     def _schedule_delivery(self, level: int, wait_s: float) -> None:
         self._timers[level] = self._core.loop.call_later(max(0.0, wait_s), self._deliver, level)
 
     def _deliver(self, level: int) -> None:
         del self._timers[level]
-        core, wait_ms = self._core, self._core.delay_levels.wait_ms(level)
+        core, wait_ms = self._core, self._wait_ms(level)
         if core.serving.fenced_reason or len(self._unconfirmed) >= _UNCONFIRMED_MAX:
             self._schedule_delivery(level, _RETRY_S)
             return
         cursor = self._cursor[level]
+        if Flaw.STOP_RELEASING in core.config.flaws and cursor >= _FLAWED_EVERY:  # planted: STOP_RELEASING
+            return
         try:
             batch = core.store.read_queue(SCHEDULE_TOPIC, scheduled_queue(level), cursor, _BATCH, _BATCH_BYTES)
         except OSError as error:
@@ -146,7 +154,7 @@ class DelayedDelivery:
                 next_due_ms = due_ms
                 break
             try:
-                end = max(end, self._store_again(stored))
+                end = max(end, self._release(stored, cursor))
             except (StoreRefused, RequestError, OSError) as refused:  # the last two: its topic cannot be created now
                 core.log.warning("delayed-message-not-delivered", delay_level=level, offset=cursor, reason=refused)
                 next_due_ms = now_ms + int(_RETRY_S * 1000)
@@ -175,6 +183,15 @@ class DelayedDelivery:
         if stored_ms > now_ms:
             self._clock_set_back[level] = _ClockSetBack(end, now_ms, stamp_ms - now_ms)
         return min(stored_ms, now_ms)
+
+    def _release(self, stored: layout.StoredMessage, offset: int) -> int:
+        """Call `_store_again` once for the message at an offset of its level, unless a flaw is planted."""
+        flaws = self._core.config.flaws if offset % _FLAWED_EVERY == 0 else ()
+        if Flaw.SKIP_RELEASE in flaws:  # planted: SKIP_RELEASE
+            return stored.offset_log + stored.size
+        if Flaw.RELEASE_TWICE in flaws:  # planted: RELEASE_TWICE
+            self._store_again(stored)
+        return self._store_again(stored)
 
     def _store_again(self, stored: layout.StoredMessage) -> int:
         """Store a due message under its real topic; returns the end of the copy in the log.

@@ -41,7 +41,7 @@ def test_only_the_translation_of_older_recordings_asks_whether_anything_is_decla
     files = [file for package in ("checkers", "lab", "brokerlab") for file in (root / package).rglob("*.py")]
     texts = {file: file.read_text() for file in files}
     for name in (
-        "plans/plan.py",
+        "plans/load_table.py",
         "settings/resolved.py",
         "systems/config_parsing/file_reading.py",
         "systems/system_files/system_file.py",

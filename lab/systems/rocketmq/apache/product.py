@@ -148,8 +148,8 @@ class ApacheRocketMQ(RocketMQProduct):
 
     def idle_features(self, plan: Plan) -> Sequence[IdleFeature]:
         """A broker of 5.x scans its whole timer wheel every second, and for each of the lab's requests for its status,
-        so that three brokers occupy two cores. Only a load that goes through proxies needs the wheel."""
-        if self.version(plan).startswith("4.") or plan.cluster.proxies:
+        so that three brokers occupy two cores. Only proxies and a load with timers need the wheel."""
+        if self.version(plan).startswith("4.") or plan.cluster.proxies or plan.load.sets_timers:
             return ()
         wheel = IdleFeature("the timer wheel for delayed messages", TIMER_WHEEL, off="false", on="true")
         of_later_releases = [each for each in (METRICS_WAIT, CODEC_THREADS) if _has_setting(plan, each.setting)]

@@ -332,7 +332,7 @@ class RocketMQSystem(RocketMQNodes):
         runtime, answer = await self._runtime(node), await self._call(node, request(RequestCode.GET_TIMER_METRICS))
         if runtime is None or answer is None:
             return [*reasons, f"{node} does not report its timers"]
-        if waiting := waiting_timers(runtime, answer):
+        if waiting := timers_in_wheel(runtime) if self._plan.load.sets_timers else waiting_timers(runtime, answer):
             reasons.append(DELAYED.format(count=waiting))
         return reasons
 
@@ -542,10 +542,18 @@ def delayed_of(runtime: Mapping[str, str], queues: Mapping[str, Mapping[str, int
     return waiting
 
 
+def timers_in_wheel(runtime: Mapping[str, str]) -> int:
+    """Return how many timers a broker has yet to fire, those of POP included. The counts by topic are wrong after a
+    failover, since a slave overwrites them with its master's."""
+    return int(runtime.get("timerCongestNum", "0")) + max(0, int(runtime.get("timerOffsetBehind", "0")))
+
+
 def waiting_timers(runtime: Mapping[str, str], answer: Command) -> int:
     """Return how many messages wait for a timer, from a broker's runtime information and its answer to
     GET_TIMER_METRICS."""
     if answer.code != ResponseCode.SUCCESS:  # it has no timers, or they are switched off
+        return 0
+    if "timerCongestNum" in runtime and not timers_in_wheel(runtime):
         return 0
     metrics: Any = fastjson.loads(answer.body)
     counts = [m["count"] for topic, m in metrics["timingCount"].items() if not topic.startswith(REVIVE_TOPICS)]

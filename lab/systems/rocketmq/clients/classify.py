@@ -6,8 +6,10 @@ the answering broker *guarantees*, never from what usually happens.
 """
 
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 from typing import Any
 
+from lab.plans.topology import Queue
 from lab.recording.event import fault_text
 from lab.workloads.flaws import ClientFlaw
 from lab.workloads.outcomes import Completion, Guarantee, broken
@@ -63,6 +65,21 @@ def not_sent(failure: SendFailed, flaws: Collection[str] = ()) -> Completion:
     if ClientFlaw.TIMEOUT_AS_FAILURE in flaws and failure.code == LocalCode.TIMEOUT:
         is_certain = True  # planted: TIMEOUT_AS_FAILURE
     return Completion("fail" if is_certain else "info", extras, is_refusal=is_response_code(failure.code))
+
+
+def without_position(completion: Completion, queue: Queue) -> Completion:
+    """Return the completion for a message that gets into its queue later. The broker's answer names its place in an
+    internal topic."""
+    extras = {name: value for name, value in completion.extras.items() if name != "offset"}
+    return replace(completion, extras={**extras, "queue": str(queue)})
+
+
+def rolled_back(half: Completion) -> Completion:
+    """Return the completion of a transaction whose half message got no SEND_OK. It must never be delivered."""
+    if half.kind != "ok":
+        return replace(half, kind="fail")
+    error = fault_text(half.extras["status"], "request", "the half message is not stored safely")
+    return Completion("fail", {"error": error, "node": half.extras["node"]}, is_refusal=True)
 
 
 def is_response_code(code: int) -> bool:

@@ -2,14 +2,14 @@
 
 import asyncio
 import dataclasses
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
-from lab.generator.operations import send_schedule
+from lab.generator.operations import Op, send_schedule
 from lab.generator.threads import Kind, Thread
 from lab.plans.plan import GRPC, PINNED, Plan
-from lab.plans.topology import groups_of_faults
+from lab.plans.topology import Queue, groups_of_faults
 from lab.systems.rocketmq.clients.consumer_group_member import ConsumerGroupMember
 from lab.systems.rocketmq.clients.consuming import Consumer
 from lab.systems.rocketmq.clients.grpc.consuming import Consuming
@@ -26,7 +26,9 @@ from lab.systems.rocketmq.clients.pop.own_library import OwnConsuming, OwnProduc
 from lab.systems.rocketmq.clients.pop.producing import PopProducing
 from lab.systems.rocketmq.clients.process import RoamingProducer, RocketMQContext, RocketMQProcess
 from lab.systems.rocketmq.clients.push_consumer import PushConsumerDriver
+from lab.systems.rocketmq.clients.transactions import LocalTransactions, TransactionCalls
 from lab.workloads.clients import Clients, ClientsFactory, Clocks, GroupConsumer, Host, Work
+from lab.workloads.outcomes import broken
 from nemesis.effects import Effect
 
 CLIENT_KINDS: Final = (Kind.SEND, Kind.LOG, Kind.PULL, Kind.READ)
@@ -46,6 +48,13 @@ def clients_of(plan: Plan, endpoints: str, say: Callable[[str], None]) -> Client
     return ClientsFactory(partial(JavaHostClients, worker=worker), start_s=READY_S)
 
 
+async def _stay_reachable(process: RocketMQProcess, queue: Queue, clocks: Clocks) -> None:
+    """Let a producer answer check-backs from the end of the load to the end of the drain."""
+    await clocks.load.stopped.wait()
+    while await clocks.consuming.rest(process.context.plan.load.operation_timeout.s):
+        await process.stay_reachable(queue)
+
+
 class OwnClients(Clients):
     """Clients with brokerlab's own library."""
 
@@ -55,6 +64,25 @@ class OwnClients(Clients):
         shared = {field.name: getattr(host.context, field.name) for field in dataclasses.fields(host.context)}
         changing = groups_of_faults(host.context.plan, Effect.ADDS_GROUP, Effect.REMOVES_GROUP)
         super().__init__(dataclasses.replace(host, context=RocketMQContext(**shared, changing_groups=changing)))
+        self._spawn = host.spawn
+        self._state_file = host.folder.with_name("shared-state")
+
+    async def start(self) -> None:
+        """See `Clients`."""
+        load = self.context.plan.load
+        if load.traits.in_transactions and not load.pops:
+            self.context.transactions = LocalTransactions(self.context, SharedState(self._state_file))
+
+    def sending(self, thread: Thread, clocks: Clocks, schedule: Iterator[Op]) -> Work:
+        """See `Clients`."""
+        if self.context.transactions is None:
+            return super().sending(thread, clocks, schedule)
+        process = self.process(thread)
+        self._spawn(_stay_reachable(process, thread.queues[0], clocks))
+        calls = TransactionCalls(
+            begin=process.begin_transaction, error_of=lambda error: broken(error, "request").extras["error"]
+        )
+        return self.context.transactions.send_loop(process, calls, clocks, schedule)
 
     def follow_routes(self, groups: tuple[str, ...]) -> None:
         """See `Clients`."""
@@ -96,12 +124,15 @@ class JavaHostClients(OwnClients):
 
     async def start(self) -> None:
         """Start the Java program, with a client ready for each thread of the load."""
+        await super().start()
         context, host = self.context, self._host
         argv = self._worker.argv(context.plan, context.name_servers, context.address, host.folder)
         self._java = await JavaConnection.start(
             argv, host.folder, lambda reason: host.report_crash(f"the Java client program: {reason}")
         )
         self._clients = JavaClients(self._java, context.run, context.plan.load.group)
+        if context.transactions is not None:
+            self._clients.answer_check_backs(context.transactions.decision_about, self._spawn)
         await self._clients.prepare(sum(thread.kind in CLIENT_KINDS for thread in self.threads))
 
     async def close(self) -> None:
@@ -122,8 +153,7 @@ class PopClients(OwnClients):
 
     def __init__(self, host: Host) -> None:
         super().__init__(host)
-        self._state = SharedState(host.folder.with_name("shared-state"))
-        self._spawn = host.spawn
+        self._state = SharedState(self._state_file)
 
     def load(self, clocks: Clocks) -> list[Work]:
         """See `Clients`."""
@@ -149,9 +179,7 @@ class PopClients(OwnClients):
         if plan.load.traits.in_transactions:
             self._spawn(producing.keep_reachable(clocks.consuming))
         loops = [
-            producing.send_loop(
-                self.process(thread), clocks.load, send_schedule(plan, seed, thread, self._overtime_ns), clocks.zero_ns
-            )
+            producing.send_loop(self.process(thread), clocks, send_schedule(plan, seed, thread, self._overtime_ns))
             for thread in senders
         ]
         await asyncio.gather(*loops)

@@ -3,6 +3,7 @@
 Both protocols raise the exceptions of `nodes.client.results`; a failure is never returned as an answer.
 """
 
+from collections.abc import Mapping
 from typing import Protocol
 
 from nodes.client.pull_consumer import BrokerChoice
@@ -23,6 +24,7 @@ class Sender(Protocol):
         retries: int | None = None,
         wait_store_ok: bool = True,
         tags: str = "",
+        properties: Mapping[str, str] | None = None,
     ) -> SendResult:
         """Send one message, to the given queue or to one that the library chooses. Raises SendFailed.
 

@@ -6,17 +6,21 @@ A retired process keeps only the cached route, as an application that is restart
 import asyncio
 import contextlib
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Any, Final
 
 from lab.plans.load_routes import routes_of
+from lab.plans.plan import Plan
 from lab.plans.topology import Queue
 from lab.recording.randomness import random_stream
-from lab.systems.rocketmq.clients.classify import not_sent, refused, sent
+from lab.systems.rocketmq.clients.classify import not_sent, refused, rolled_back, sent, without_position
+from lab.systems.rocketmq.clients.delays import levels_by_delay_s, requested_delay_s, timer_due_s
 from lab.systems.rocketmq.clients.library import Reader, Sender
+from lab.systems.rocketmq.clients.transactions import LocalTransactions, OpenTransaction
 from lab.systems.rocketmq.producer_settings import producer_settings
 from lab.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
-from lab.workloads.outcomes import Completion
+from lab.workloads.flaws import ClientFlaw
+from lab.workloads.outcomes import Completion, broken
 from lab.workloads.reading import attempt, value_text
 from nodes.client.client import Client
 from nodes.client.config import ClientConfig, LatencyProfile
@@ -24,8 +28,14 @@ from nodes.client.messages import Message
 from nodes.client.producer import Producer
 from nodes.client.pull_consumer import BrokerChoice, PullConsumer
 from nodes.client.queues import MessageQueue
-from nodes.client.results import CommandFailed, PullResult, PullStatus, SendFailed
+from nodes.client.results import CommandFailed, PullResult, PullStatus, SendFailed, SendResult, SendStatus
 from nodes.client.routes import Routes
+from nodes.remoting.client import CallError
+from nodes.remoting.codes import RequestCode
+from nodes.remoting.command import Command, request
+from nodes.remoting.message import DELAY, decode_record, parse_offset_message_id
+from nodes.remoting.timers import TIMER_DELIVER_MS
+from nodes.remoting.transactions import HalfMessage, Resolution, half_properties
 
 PRODUCER_GROUP: Final = "writers"
 DRAIN_GROUP: Final = "drain"  # brokers require a group name in every pull; this group never commits
@@ -47,6 +57,12 @@ def tag_expression(labels: tuple[str, ...]) -> str:
     return "||".join(labels) or "*"
 
 
+def is_orderly(plan: Plan) -> bool:
+    """Return whether push consumers lock their queues, and handle one message after the other."""
+    # planted: CONCURRENT_LISTENER
+    return plan.load.traits.is_ordered and ClientFlaw.CONCURRENT_LISTENER not in plan.client_flaws
+
+
 def entries_of(messages: tuple[Message, ...], size: int) -> Entries:
     """Return the offsets and values of messages; ``size`` is the size of the plan's bodies."""
     return [[message.queue_offset, value_text(message.body, size)] for message in messages]
@@ -58,6 +74,7 @@ class RocketMQContext(WorkerContext):
 
     clients_made: int = 0
     changing_groups: tuple[str, ...] = ()  # those that faults add or remove
+    transactions: LocalTransactions | None = None  # with these, every producer answers check-backs
 
     def keep_routes(self, client: Client) -> None:
         """Store a client's cached routes for its successors, unless newer ones are stored already."""
@@ -106,6 +123,9 @@ class RocketMQProcess(ClientProcess):
             config = self._config()
             rng = random_stream(context.seed, "client", context.address, config.instance)
             client = Client(config, routes=routes, routes_at_s=routes_at_s, clock=context.clock, rng=rng)
+            if (transactions := context.transactions) is not None:
+                answer = partial(_answer_check_back, client, transactions)
+                client.on_transaction_check = lambda broker, check: client.spawn(answer(broker, check))
             await client.start()
             self._client = client
         return self._client
@@ -154,23 +174,72 @@ class RocketMQProcess(ClientProcess):
 
     async def send(self, queue: Queue, body: bytes, *, roaming: bool, is_late: bool) -> Completion:
         """See `ClientProcess`."""
-        plan = self.context.plan
-        timeout_s = plan.load.operation_timeout.s
+        return self._completion(queue, await self._store(queue, body, {}, roaming=roaming, is_late=is_late))
+
+    async def send_delayed(self, queue: Queue, body: bytes, delay_s: int) -> Completion:
+        """See `ClientProcess`."""
+        context = self.context
+        if context.plan.load.sets_timers:
+            properties = {TIMER_DELIVER_MS: str(1000 * timer_due_s(context, delay_s))}
+        else:
+            properties = {DELAY: str(self._delay_levels[requested_delay_s(context.plan, delay_s)])}
+        answer = await self._store(queue, body, properties)
+        return without_position(self._completion(queue, answer), queue)
+
+    async def begin_transaction(self, queue: Queue, body: bytes) -> OpenTransaction | Completion:
+        """See `TransactionCalls.begin`."""
+        try:
+            answer = await self._store(queue, body, half_properties(PRODUCER_GROUP))
+        except Exception as error:
+            return rolled_back(broken(error, "client"))
+        completion = without_position(self._completion(queue, answer), queue)
+        if isinstance(answer, SendFailed) or answer.status is not SendStatus.SEND_OK:
+            return rolled_back(completion)
+        return OpenTransaction(completion, partial(self._end_transaction, queue, answer))
+
+    async def stay_reachable(self, queue: Queue) -> None:
+        """Ask for the route, so that a new master hears of this producer, and can ask it about transactions."""
+        await self.producer()
+        client = await self.client()
+        with contextlib.suppress(CommandFailed):
+            await client.queries.ensure(queue.topic)
+            await client.queries.refresh(queue.topic)
+
+    async def _end_transaction(self, queue: Queue, stored: SendResult, commits: bool) -> None:
+        offset_log = parse_offset_message_id(stored.offset_message_id)[1]
+        half = HalfMessage(queue.topic, stored.queue_offset, offset_log, stored.message_id)
+        fields = half.end_fields(PRODUCER_GROUP, Resolution.COMMIT if commits else Resolution.ROLLBACK)
+        await (await self.client()).remoting.oneway(stored.address, _end_request(fields))
+
+    @cached_property
+    def _delay_levels(self) -> dict[int, int]:
+        return levels_by_delay_s(self.context.plan)
+
+    async def _store(
+        self, queue: Queue, body: bytes, properties: dict[str, str], *, roaming: bool = False, is_late: bool = False
+    ) -> SendResult | SendFailed:
+        load = self.context.plan.load
+        timeout_s = load.operation_timeout.s
         try:
             producer = await self.producer(inherit=not is_late)
+            send = partial(producer.send, properties=properties) if properties else producer.send
             async with asyncio.timeout(timeout_s + self.guard_s):
-                result = await producer.send(
+                return await send(
                     queue.topic,
                     body,
                     queue=None if roaming else message_queue(queue),
                     timeout_s=timeout_s,
-                    retries=plan.load.retries,
-                    wait_store_ok=plan.load.wait_store_msg_ok,
+                    retries=load.retries,
+                    wait_store_ok=load.wait_store_msg_ok,
                     tags=self.label_of(queue.topic, body),
                 )
         except SendFailed as failure:
-            return not_sent(failure, plan.client_flaws)
-        return sent(result, self.context.guarantees, queue.topic)
+            return failure
+
+    def _completion(self, queue: Queue, answer: SendResult | SendFailed) -> Completion:
+        if isinstance(answer, SendFailed):
+            return not_sent(answer, self.context.plan.client_flaws)
+        return sent(answer, self.context.guarantees, queue.topic)
 
     async def read(self, queue: Queue, offset: int, group: str | None = None, broker: BrokerChoice = "master") -> Batch:
         """Pull once. The extra field ``moved`` says that the broker has sent the reader to another offset."""
@@ -266,6 +335,19 @@ class RoamingProducer(RocketMQProcess):
             latency_profile=LatencyProfile.V5_3,
             attempt_timeout_s=None if timeout_ms is None else timeout_ms / 1000,
         )
+
+
+async def _answer_check_back(client: Client, transactions: LocalTransactions, broker: str, check: Command) -> None:
+    """Answer the broker that has asked. In another broker's log, the offset may be that of another half message."""
+    resolution = Resolution[transactions.decision_about(decode_record(check.body).body).upper()]
+    fields = HalfMessage.from_check(check.ext).end_fields(PRODUCER_GROUP, resolution, from_check=True)
+    with contextlib.suppress(CallError):  # the broker asks again
+        await client.remoting.oneway(broker, _end_request(fields))
+
+
+def _end_request(fields: dict[str, str]) -> Command:
+    """Return END_TRANSACTION as the Java client sends it: without asking for an answer."""
+    return request(RequestCode.END_TRANSACTION, fields, oneway=True)
 
 
 def _is_moved(result: PullResult, offset: int) -> bool:

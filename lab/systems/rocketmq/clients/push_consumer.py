@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from lab.recording.randomness import random_stream
 from lab.systems.rocketmq.clients.consumer_group_member import CLOSE_S, ConsumerGroupMember
-from lab.systems.rocketmq.clients.process import tag_expression
+from lab.systems.rocketmq.clients.process import is_orderly, tag_expression
 from lab.workloads.load_clock import LoadClock
 from nodes.client.consumer_config import ConsumeResult, ConsumerHooks, PushConfig, StartFrom
 from nodes.client.messages import Message
@@ -35,6 +35,7 @@ class PushConsumerDriver:
             rebalance_interval_s=2.0,
             rebalance_retry_s=0.2,
             batch=1,
+            orderly=is_orderly(member.plan),
         )
         hooks = ConsumerHooks(
             on_pulled=member.pulled,

@@ -35,6 +35,15 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
             f'cluster.returns = "{COPIED}" copies the files of a stopped slave: it needs cluster.promote_by = '
             '"restart", and a run that is not simulated'
         )
+    if (
+        spec.effects.has(Need.PROMOTION)
+        and plan.cluster.resets_progress
+        and (by_call or plan.cluster.system != ROCKETMQ)
+    ):
+        raise PlanError(
+            "cluster.resets_progress edits the files of a stopped slave: it needs Apache's brokers, and "
+            'cluster.promote_by = "restart"'
+        )
     master_keys = sorted(set(plan.master) - {"brokerRole"})
     if by_call and master_keys:
         raise PlanError(

@@ -17,22 +17,12 @@ from lab.plans.plan import (
     Load,
     Plan,
 )
-from lab.plans.workload_needs import WORKLOAD
-from lab.systems.rocketmq.setting_values import values_of
 from lab.workload_catalogue.declaration import ClientNeed
-from lab.workload_catalogue.lookup import workload_names
-from lab.workloads.flaws import ClientFlaw
 from nodes.proxy import INSTALL_ADVICE
 
 CLIENT: Final = ("load", "client")
-CHECK_BACKS: Final = {"transactionCheckInterval": 2000, "transactionCheckMax": 100_000}
-"""Brokers ask often, so that the drain is short, and never give up: that would be no broken promise, and yet a loss."""
 CONSUME_WITHIN: Final = Duration.seconds(6 * INVISIBLE_S)
 """Long enough for a message to come again, and then for the silence that proves a missing one."""
-NEED_OF_FLAW: Final = {
-    ClientFlaw.CONTRARY_CHECK_BACK: ClientNeed.TRANSACTIONS,
-    ClientFlaw.LATE_TIMER: ClientNeed.DELAYS,
-}
 TOPIC_TYPES: Final = {
     ClientNeed.TRANSACTIONS: "TRANSACTION",
     ClientNeed.DELAYS: "DELAY",
@@ -56,22 +46,14 @@ UNUSED_WITH_POP: Final = {
 
 
 def grpc_load_mistakes(plan: Plan) -> Iterator[Mistake]:
-    """Yield mistakes about flaws and keys that have no effect with a POP load, or without one."""
+    """Yield mistakes about keys that have no effect with a POP load, or without one."""
     load = plan.load
-    for flaw, need in NEED_OF_FLAW.items():
-        if flaw in plan.client_flaws and need not in load.declared.needs:
-            text = f"client flaw {flaw} affects workload {_names_with(need)} only"
-            yield Mistake(text, ("client_flaws",), (WORKLOAD,))
     if load.pops:
         yield from _mistakes_with_pop(plan)
         return
     for key in POP_KEYS:
         if getattr(load, key) != getattr(Load(), key):
             yield Mistake(f'load.{key} needs load.consume = "{POP}"', ("load", key), (("load", "consume"),))
-
-
-def _names_with(need: ClientNeed) -> str:
-    return workload_names(lambda workload: need in workload.needs)
 
 
 def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
@@ -90,20 +72,10 @@ def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
     if len(plan.cluster.nodes) > 1 or load.queues not in (1, Load().queues):
         mistake = f"{client} does not learn which queue a message went to, so there is one group with one queue"
         yield Mistake(mistake, place, (("cluster", "groups"), ("cluster", "sizes"), ("load", "queues")))
-    if load.traits.in_transactions:
-        settings = {key: str(value) for key, value in CHECK_BACKS.items()} | values_of(plan)
-        interval_ms, checks = (settings[key] for key in CHECK_BACKS)
-        needed_s = plan.time_limit.s + 2 * plan.drain.recover_within.s
-        if interval_ms.isdecimal() and checks.isdecimal() and int(interval_ms) * int(checks) < needed_s * 1000:
-            yield Mistake(
-                f"transactionCheckMax = {checks}: brokers could give a transaction up while its producer is cut off, "
-                "which cannot be told from a loss; leave it out",
-                ("broker", "transactionCheckMax"),
-            )
 
 
 def with_grpc_needs(plan: Plan) -> Plan:
-    """Return the plan with the proxy, the topic and the settings that its POP load needs. Other plans
+    """Return the plan with the proxy and the topic that its POP load needs. Other plans
     are returned as they are."""
     load, cluster = plan.load, plan.cluster
     if not load.pops:
@@ -117,10 +89,9 @@ def with_grpc_needs(plan: Plan) -> Plan:
             topic_types={**cluster.topic_types, load.topic: topic_type},
             ordered_groups=tuple(dict.fromkeys(ordered_groups)),
         )
-    broker = {**CHECK_BACKS, **plan.broker} if load.traits.in_transactions else plan.broker
     drain = replace(plan.drain, consume_within=max(plan.drain.consume_within, CONSUME_WITHIN))
     load = replace(load, queues=1) if load.queues == Load().queues else load
-    return replace(plan, load=load, cluster=cluster, broker=broker, drain=drain)
+    return replace(plan, load=load, cluster=cluster, drain=drain)
 
 
 def grpc_client_version() -> str:

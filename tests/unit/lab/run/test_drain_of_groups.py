@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from lab.run.drain import drain_bounds
+from lab.run.held_messages import HeldMessages
 from tests.unit.lab.run.drained_groups import BEGIN_S, NODES, PLAN, DrainedGroups
 
 A, B = "broker-a", "broker-b"
@@ -116,7 +117,7 @@ def test_the_longest_limit_of_the_groups_that_are_not_ready_counts(nodes, second
 @pytest.mark.parametrize(("holder", "is_ready"), [(LEADER, False), (FOLLOWER, True)])
 def test_a_leader_that_holds_messages_back_is_not_ready(holder, is_ready):
     held_back = mock.AsyncMock(side_effect=lambda view: ["a timer is open"] * (view.node == holder))
-    assert groups().run(held_back=held_back).outcome.ready == {A: True, B: is_ready}
+    assert groups().run(held_back=HeldMessages(held_back, 0.0, lambda *_: None)).outcome.ready == {A: True, B: is_ready}
 
 
 @pytest.mark.parametrize(

@@ -70,7 +70,7 @@ def test_an_older_history_gets_the_traits_that_a_new_one_records(name):
 @pytest.mark.parametrize(
     ("system", "load", "accepted"),
     [
-        ("python", {}, "queue log"),
+        ("python", {}, "queue log transactions timers ordered"),
         ("python", {"consume": "pop"}, "queue transactions timers"),
         ("rocketmq", {"client": "grpc"}, "queue transactions timers ordered"),
         ("kafka", {}, "queue log transactions pipeline"),

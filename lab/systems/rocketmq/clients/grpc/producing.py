@@ -46,7 +46,7 @@ class Producing(PopProducing):
 
     def check(self, message: Any) -> Any:
         """Answer a check-back. The client calls this in a thread."""
-        answer = self.decision_about(message.body)
+        answer = self._transactions.decision_about(message.body)
         name = "TRANSACTION_RESOLUTION_UNSPECIFIED" if answer == "unknown" else answer.upper()
         return self._library.module.TransactionResolution.Value(name)
 

@@ -1,4 +1,4 @@
-"""What the clients of a POP load on all hosts know together. It takes the place of an application's database."""
+"""What the clients of all hosts know together. It takes the place of an application's database."""
 
 import os
 import threading

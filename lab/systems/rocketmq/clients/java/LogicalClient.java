@@ -10,6 +10,8 @@ import org.apache.rocketmq.client.impl.factory.MQClientInstance;
 import org.apache.rocketmq.client.impl.producer.TopicPublishInfo;
 import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.client.producer.SendResult;
+import org.apache.rocketmq.client.producer.SendStatus;
+import org.apache.rocketmq.client.producer.TransactionMQProducer;
 import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 import org.apache.rocketmq.common.message.MessageQueue;
@@ -24,7 +26,7 @@ final class LogicalClient {
     LogicalClient(Settings settings, String instance) throws MQClientException {
         this.settings = settings;
         this.instance = instance;
-        producer = new DefaultMQProducer(settings.text("producer"), Operation.HOOK);
+        producer = newProducer(settings);
         settings.configure(producer, instance);
         producer.setRetryTimesWhenSendFailed(settings.number("retries"));
         producer.setRetryAnotherBrokerWhenNotStoreOK(settings.number("retriesWeak") > 0);
@@ -37,6 +39,16 @@ final class LogicalClient {
             .putIfAbsent(settings.text("topic"), new TopicPublishInfo()); // from now on the client polls its route
         producer.start();
         factory().getMQAdminImpl().setTimeoutMillis(settings.number("timeout"));
+    }
+
+    private static DefaultMQProducer newProducer(Settings settings) {
+        if (!settings.isOn("transactions")) {
+            return new DefaultMQProducer(settings.text("producer"), Operation.HOOK);
+        }
+        TransactionMQProducer made = new TransactionMQProducer(settings.text("producer"), Operation.HOOK);
+        made.setTransactionListener(CheckBacks.LISTENER);
+        made.setHeartbeatBrokerInterval(Member.HEARTBEAT_MS); // a broker asks only producers that it has heard of
+        return made;
     }
 
     /** Uses reflection, since this class is also compiled against clients that lack the setting. */
@@ -77,6 +89,14 @@ final class LogicalClient {
 
     String sendAnywhere(int timeoutMs, Message message) throws Exception {
         return sendResultJson(producer.send(message, timeoutMs));
+    }
+
+    String endTransaction(MessageQueue queue, long offset, String id, String offsetId, String decision)
+        throws Exception {
+        SendResult half = new SendResult(SendStatus.SEND_OK, id, offsetId, queue, offset);
+        Message message = new Message(queue.getTopic(), new byte[0]);
+        producer.getDefaultMQProducerImpl().endTransaction(message, half, CheckBacks.state(decision), null);
+        return "{}";
     }
 
     private static String sendResultJson(SendResult result) {

@@ -18,7 +18,10 @@ import java.util.concurrent.TimeUnit;
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyContext;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
+import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyContext;
+import org.apache.rocketmq.client.consumer.listener.ConsumeOrderlyStatus;
 import org.apache.rocketmq.client.consumer.listener.MessageListenerConcurrently;
+import org.apache.rocketmq.client.consumer.listener.MessageListenerOrderly;
 import org.apache.rocketmq.client.consumer.rebalance.AllocateMessageQueueAveragely;
 import org.apache.rocketmq.client.consumer.store.ReadOffsetType;
 import org.apache.rocketmq.client.consumer.store.RemoteBrokerOffsetStore;
@@ -37,7 +40,7 @@ import org.apache.rocketmq.remoting.netty.ResponseFuture;
 import org.apache.rocketmq.remoting.protocol.RemotingCommand;
 
 /**
- * A member of a consumer group: the client's push consumer with a concurrent listener. It reports each answer to a
+ * A member of a consumer group: the client's push consumer with its listener. It reports each answer to a
  * pull that has messages or changes the offset, each message that the listener gets, each commit with its answer,
  * its assigned queues, and each start with a queue.
  *
@@ -49,7 +52,7 @@ final class Member {
     private static final int PULL_MESSAGE = 11;
     private static final int SUCCESS = 0;
     private static final int PULL_OFFSET_MOVED = 21;
-    private static final int HEARTBEAT_MS = 5000; // as our own client's
+    static final int HEARTBEAT_MS = 5000; // as our own client's
     /** 5.x has separate methods for answers and failures, 4.9 has one. */
     private static final boolean SPLIT = Arrays.stream(InvokeCallback.class.getMethods())
         .anyMatch(method -> method.getName().equals("operationSucceed"));
@@ -74,7 +77,11 @@ final class Member {
         consumer.setPersistConsumerOffsetInterval(Integer.parseInt(arguments[4]));
         consumer.setHeartbeatBrokerInterval(HEARTBEAT_MS);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        consumer.registerMessageListener((MessageListenerConcurrently) this::handle);
+        if (settings.isOn("orderly")) {
+            consumer.registerMessageListener((MessageListenerOrderly) this::handleInOrder);
+        } else {
+            consumer.registerMessageListener((MessageListenerConcurrently) this::handle);
+        }
         for (String subscription : Arrays.copyOfRange(arguments, 8, arguments.length)) {
             String[] topicAndTags = subscription.split("=", 2);
             consumer.subscribe(topicAndTags[0], topicAndTags[1]);
@@ -113,15 +120,24 @@ final class Member {
     // ---- the listener
 
     private ConsumeConcurrentlyStatus handle(List<MessageExt> messages, ConsumeConcurrentlyContext context) {
-        MessageQueue queue = context.getMessageQueue();
+        boolean taken = takes(context.getMessageQueue(), messages);
+        return taken ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER;
+    }
+
+    private ConsumeOrderlyStatus handleInOrder(List<MessageExt> messages, ConsumeOrderlyContext context) {
+        boolean taken = takes(context.getMessageQueue(), messages);
+        return taken ? ConsumeOrderlyStatus.SUCCESS : ConsumeOrderlyStatus.SUSPEND_CURRENT_QUEUE_A_MOMENT;
+    }
+
+    private boolean takes(MessageQueue queue, List<MessageExt> messages) {
         MessageExt first = messages.get(0);
         if (queue.getTopic().equals(topic) && first.getQueueOffset() == overlooked) {
-            return ConsumeConcurrentlyStatus.CONSUME_SUCCESS; // planted: OVERLOOK
+            return true; // planted: OVERLOOK
         }
         boolean taken = first.getReconsumeTimes() > 0 || !chosen(Lines.head(first));
         report("handled", "\"queue\":" + queueJson(queue) + ",\"messages\":" + Lines.messagesJson(messages)
             + ",\"reconsume\":" + first.getReconsumeTimes() + ",\"taken\":" + taken);
-        return taken ? ConsumeConcurrentlyStatus.CONSUME_SUCCESS : ConsumeConcurrentlyStatus.RECONSUME_LATER;
+        return taken;
     }
 
     /** Whether to send a message back. This depends on its thread and counter, not on the order of the messages. */

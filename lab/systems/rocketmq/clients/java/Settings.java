@@ -27,6 +27,10 @@ final class Settings {
         return Integer.parseInt(text(key));
     }
 
+    boolean isOn(String key) {
+        return "1".equals(given.get(key));
+    }
+
     /** Applies the settings to a producer or consumer; offsets are committed only when the lab requests it. */
     void configure(ClientConfig config, String instance) {
         config.setNamesrvAddr(text("names"));

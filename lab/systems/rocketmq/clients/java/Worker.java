@@ -10,6 +10,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 import org.apache.rocketmq.common.message.Message;
+import org.apache.rocketmq.common.message.MessageAccessor;
 import org.apache.rocketmq.common.message.MessageQueue;
 
 /**
@@ -78,6 +79,10 @@ public final class Worker {
             clients.put(args[0], made);
             return "{}";
         }
+        if (verb.equals("decide")) {
+            CheckBacks.LISTENER.decide(Long.parseLong(args[0]), args[1]);
+            return "{}";
+        }
         if (verb.equals("join")) {
             return join(args);
         }
@@ -100,6 +105,8 @@ public final class Worker {
                 return client.send(queue(args, 1), Integer.parseInt(args[4]), message(args[1], args, 5));
             case "send-anywhere":
                 return client.sendAnywhere(Integer.parseInt(args[2]), message(args[1], args, 3));
+            case "end":
+                return client.endTransaction(queue(args, 1), Long.parseLong(args[4]), args[5], args[6], args[7]);
             case "pull":
                 return client.pull(args[1], queue(args, 2), Long.parseLong(args[5]), Integer.parseInt(args[6]),
                     Long.parseLong(args[7]), args[8].equals("master"), args[9]);
@@ -140,15 +147,16 @@ public final class Worker {
         return new MessageQueue(args[at], args[at + 1], Integer.parseInt(args[at + 2]));
     }
 
-    /** The arguments are the value, the size of the body, whether to wait for flush and replica, and any tag. */
+    /** Arguments: the value, the size of the body, whether to wait for flush and replica, and NAME=VALUE properties. */
     private static Message message(String topic, String[] args, int at) {
         byte[] head = (args[at] + " ").getBytes(StandardCharsets.US_ASCII);
         byte[] body = Arrays.copyOf(head, Math.max(head.length, Integer.parseInt(args[at + 1])));
         Arrays.fill(body, head.length, body.length, Lines.PADDING);
         Message made = new Message(topic, body);
         made.setWaitStoreMsgOK(args[at + 2].equals("wait"));
-        if (args.length > at + 3) {
-            made.setTags(args[at + 3]);
+        for (String property : Arrays.copyOfRange(args, at + 3, args.length)) {
+            String[] nameAndValue = property.split("=", 2);
+            MessageAccessor.putProperty(made, nameAndValue[0], nameAndValue[1]);
         }
         return made;
     }

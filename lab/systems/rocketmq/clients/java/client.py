@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+from collections.abc import Callable, Mapping
 
 from lab.systems.rocketmq.clients.java import answers
 from lab.systems.rocketmq.clients.java.connection import JavaConnection, JavaEnded
+from lab.workloads.clients import Work
 from lab.workloads.values import SEPARATOR
 from nodes.client.pull_consumer import BrokerChoice
 from nodes.client.queues import MessageQueue
@@ -27,6 +30,15 @@ class JavaClients:
     async def prepare(self, count: int) -> None:
         """Make this number of clients in advance. Raises JavaEnded, JavaRefused."""
         self._spare += await asyncio.gather(*(self._make() for _ in range(count)))
+
+    def answer_check_backs(self, decision_about: Callable[[bytes], str], spawn: Callable[[Work], None]) -> None:
+        """From now on give the producers the decision about each message for which a broker asks them."""
+
+        async def answer(check: answers.Answer) -> None:
+            with contextlib.suppress(JavaEnded):
+                await self._connection.call("decide", check["number"], decision_about(check["head"].encode("latin-1")))
+
+        self._connection.listen("check-backs", lambda check: spawn(answer(check)))
 
     async def open(self) -> JavaClient:
         """Return a client that was not used before. Raises JavaEnded, JavaRefused."""
@@ -63,6 +75,7 @@ class JavaClient:
         retries: int | None = None,
         wait_store_ok: bool = True,
         tags: str = "",
+        properties: Mapping[str, str] | None = None,
     ) -> SendResult:
         """Send one message. Raises SendFailed.
 
@@ -74,9 +87,17 @@ class JavaClient:
         target = ("send-anywhere", self._name, topic) if queue is None else ("send", self._name, *queue)
         message = [value, len(body), "wait" if wait_store_ok else "no-wait"]
         if tags:
-            message.append(tags)
+            message.append(f"TAGS={tags}")
+        message += (f"{name}={text}" for name, text in (properties or {}).items())
         answer = await self._connection.call(*target, f"{1000 * (timeout_s or 3.0):.0f}", *message)
         return answers.sent(answer, queue, asyncio.get_running_loop().time())
+
+    async def end_transaction(self, queue: MessageQueue, half: SendResult, *, commits: bool) -> None:
+        """Commit a half message, or roll it back. The client awaits no answer. Raises JavaRefused."""
+        ids = (half.queue_offset, half.message_id, half.offset_message_id)
+        answer = await self._connection.call("end", self._name, *queue, *ids, "commit" if commits else "rollback")
+        if "ok" not in answer:
+            raise JavaRefused(answer["error"]["class"])
 
     async def pull(
         self,

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from lab.plans.plan import PINNED
+from lab.plans.topology import Queue
 from lab.systems.rocketmq.clients.java.client import JavaClient, JavaClients
-from lab.systems.rocketmq.clients.process import RocketMQContext, RocketMQProcess
+from lab.systems.rocketmq.clients.process import RocketMQContext, RocketMQProcess, message_queue
 from lab.workloads.outcomes import Completion
+from nodes.client.results import SendResult
 
 
 class JavaClientProcess(RocketMQProcess):
@@ -38,6 +40,13 @@ class JavaClientProcess(RocketMQProcess):
     async def puller(self, *, inherit: bool = True) -> JavaClient:
         """Return the same client, which also has a consumer."""
         return await self.producer(inherit=inherit)
+
+    async def stay_reachable(self, queue: Queue) -> None:
+        """See `RocketMQProcess`. A Java producer hears of a new master only with its next poll."""
+        await self.producer()
+
+    async def _end_transaction(self, queue: Queue, stored: SendResult, commits: bool) -> None:
+        await (await self.producer()).end_transaction(message_queue(queue), stored, commits=commits)
 
     def complete(self, f: str, value: object, completion: Completion, **extras: object) -> None:
         """Record how the operation ended; with ``fresh``, replace the client unless it succeeded."""

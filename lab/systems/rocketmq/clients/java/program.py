@@ -11,7 +11,7 @@ from lab.generator.faults import fault_schedule
 from lab.plans.duration import NS_PER_S
 from lab.plans.plan import JAVA_CLIENT, Plan
 from lab.systems.rocketmq.apache.release import Release, ReleaseMissing, java, release
-from lab.systems.rocketmq.clients.process import PRODUCER_GROUP
+from lab.systems.rocketmq.clients.process import PRODUCER_GROUP, is_orderly
 from lab.systems.rocketmq.producer_settings import producer_settings
 from lab.systems.toolchains.java_compilation import compiled
 
@@ -56,6 +56,8 @@ class JavaWorker:
             f"retriesWeak={int(producer.retries_weak_answers)}",
             f"avoidsFailed={int(producer.avoids_failed_groups)}",
             f"attemptTimeout={producer.attempt_timeout_ms or 0}",
+            f"transactions={int(load.traits.in_transactions)}",
+            f"orderly={int(is_orderly(plan))}",
             f"poll={load.route_poll.ns // 1_000_000}",
             f"timeout={load.operation_timeout.ns // 1_000_000}",
         ]

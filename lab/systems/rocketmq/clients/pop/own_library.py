@@ -75,7 +75,7 @@ class OwnProducing(PopProducing):
     async def start(self) -> None:
         """See `PopProducing`."""
         client = await self._owner.client()
-        client.on_transaction_check = lambda check: client.spawn(self._answer(check))
+        client.on_transaction_check = lambda _broker, check: client.spawn(self._answer(check))
         self._producer = Producer(client, PRODUCER_GROUP)
 
     async def keep_reachable(self, clock: LoadClock) -> None:
@@ -84,7 +84,7 @@ class OwnProducing(PopProducing):
             self._producer.client.queries.refresh_broker(self._queue.group, self._queue.topic)
 
     async def _answer(self, check: Command) -> None:
-        answer = self.decision_about(decode_record(check.body).body)
+        answer = self._transactions.decision_about(decode_record(check.body).body)
         with contextlib.suppress(CommandFailed, _NoMasterError):  # the broker asks again
             await self._end(HalfMessage.from_check(check.ext), Resolution[answer.upper()], from_check=True)
 

@@ -28,7 +28,7 @@ TRANSACTIONS = {"client": "grpc", "workload": "transactions"}
 @pytest.mark.parametrize(
     ("tables", "mistake"),
     [
-        ({"load": {"workload": "timers"}}, "--client grpc"),
+        ({"load": {"workload": "ordered", "consume": "pop"}}, "--client grpc"),
         ({"load": {"client": "grpc", "workload": "log"}}, "cannot read by offset"),
         ({"load": {"client": "grpc", "retries": 2}}, "load.retries has no effect"),
         ({"load": {"client": "grpc", "invisible_for": "2s"}}, "proxies accept no shorter time"),

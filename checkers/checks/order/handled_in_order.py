@@ -1,0 +1,65 @@
+"""C29, handled-in-order: does each consumer group handle the messages of one ordering key in the order of their sends?
+
+Each sending thread has one key, and a value is `run/thread/counter`. Only the first successful handling counts, since a
+group may go back to an older offset. A message that was lost or never handled is a finding of another check.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import numpy as np
+
+from checkers.check_names import CheckCode
+from checkers.checks.declaration import Checker
+from checkers.facts.facts import Facts
+from checkers.facts.group_deliveries import occurrences
+from checkers.history.columns import HANDLE
+from checkers.verdict import Anomaly, Findings, Record, Severity
+
+
+def check_handling_order(facts: Facts) -> Record:
+    """Run C29."""
+    findings = Findings(CHECKER.name, CHECKER.title)
+    for group in facts.history.meta.consumer_groups:
+        _judge_group(facts, group, findings)
+    if not facts.history.meta.consumer_groups:
+        findings.judged_nothing = "the run had no consumer group"
+    return findings.record()
+
+
+def _judge_group(facts: Facts, group: str, findings: Findings) -> None:
+    history = facts.history
+    handled = occurrences(history, group, HANDLE)
+    numbers, places = np.unique(handled.value, return_index=True)
+    first_place = dict(zip(numbers.tolist(), places.tolist(), strict=True))
+    predecessors: dict[str, int] = {}
+    compared = 0
+    for number in history.sends.value[facts.promised & (history.sends.sentinel == 0)].tolist():
+        if number not in first_place:
+            continue
+        value = history.values[number]
+        key = value.rpartition("/")[0]
+        before = predecessors.get(key)
+        predecessors[key] = number
+        if before is None:
+            continue
+        compared += 1
+        if first_place[number] < first_place[before]:
+            ops = (int(handled.event[first_place[number]]), int(handled.event[first_place[before]]))
+            text = f"group {group} handled {value} before {history.values[before]}, which was sent first"
+            findings.found(Anomaly("overtook", Severity.VIOLATION, text, group, (value,), (), ops, ops))
+    findings.counts[f"{group} compared"] = compared
+    if not compared:
+        findings.doubt(f"group {group} handled no two messages with the same ordering key")
+
+
+CHECKER: Final = Checker(
+    name=CheckCode.HANDLED_IN_ORDER,
+    title="ordered messages are handled in order",
+    check=check_handling_order,
+    question="Does each consumer group handle the messages of one ordering key in order?",
+    runs="with the workload `ordered`, and pull or push consumers",
+    applies=lambda facts: facts.history.meta.traits.is_ordered and bool(facts.history.meta.consumer_groups),
+    findings={"overtook": "A message was handled before an earlier one with the same ordering key."},
+)

@@ -1,0 +1,30 @@
+"""How a producer asks for a delay: with one of the broker's delay levels, or with a timer of RocketMQ 5."""
+
+import math
+
+from lab.plans.plan import Plan
+from lab.systems.rocketmq.setting_values import values_of
+from lab.workloads.client_process import WorkerContext
+from lab.workloads.flaws import TIMER_EXCESS_S, ClientFlaw
+from nodes.config.broker import DELAY_LEVELS_MS
+from nodes.config.values import delay_levels
+
+
+def requested_delay_s(plan: Plan, delay_s: int) -> int:
+    """Return the delay that a producer asks for when the workload wants this one."""
+    return delay_s + TIMER_EXCESS_S if ClientFlaw.LATE_TIMER in plan.client_flaws else delay_s  # planted: LATE_TIMER
+
+
+def timer_due_s(context: WorkerContext, delay_s: int) -> int:
+    """Return the wall clock time for the timer of a message that is sent now. The gRPC client takes whole seconds."""
+    return math.ceil(context.journal.clock.time() + requested_delay_s(context.plan, delay_s))
+
+
+def levels_by_delay_s(plan: Plan) -> dict[int, int]:
+    """Return the number of each delay level of the plan's masters; nothing if their setting cannot be read."""
+    given = values_of(plan).get("messageDelayLevel")
+    try:
+        levels_ms = DELAY_LEVELS_MS if given is None else delay_levels(given)
+    except ValueError:
+        return {}
+    return {delay_ms // 1000: level for level, delay_ms in enumerate(levels_ms, start=1)}

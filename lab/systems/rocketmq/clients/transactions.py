@@ -1,0 +1,121 @@
+"""The application's side of RocketMQ's transactions, for every client library.
+
+A transaction is one `send` of the history. It is ok if its half message got SEND_OK and its local transaction
+committed, whatever became of the commit request. Otherwise it is rolled back, and has failed. A transaction that is
+rolled back on purpose is the operation `rollback`, since a failed send would count against the cluster.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass
+from itertools import takewhile, tee
+from typing import Final
+
+from lab.generator.operations import Op
+from lab.plans.plan import NOISE
+from lab.plans.topology import Queue
+from lab.recording.event import LAB
+from lab.recording.randomness import random_stream
+from lab.systems.rocketmq.clients.grpc.shared_state import Mark, SharedState
+from lab.workloads.client_process import ClientProcess, WorkerContext
+from lab.workloads.clients import Clocks
+from lab.workloads.flaws import ClientFlaw
+from lab.workloads.outcomes import Completion
+from lab.workloads.pacing import due_operations
+from lab.workloads.sending import count_send
+from lab.workloads.values import body_of, value_in, value_of
+
+ROLLBACK_SHARE: Final = 0.1
+SILENT_SHARE: Final = 0.1
+"""The share of transactions whose producer says nothing, so that the broker has to ask."""
+
+
+@dataclass(frozen=True, slots=True)
+class OpenTransaction:
+    """A half message that got SEND_OK."""
+
+    committed: Completion  # how the send is recorded if the local transaction commits
+    end: Callable[[bool], Awaitable[None]]  # tells the broker to commit, or else to roll back
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TransactionCalls:
+    """What transactions need of a client library."""
+
+    begin: Callable[[Queue, bytes], Awaitable[OpenTransaction | Completion]]
+    """Sends a half message. Without SEND_OK it returns the completion of the failed transaction."""
+    error_of: Callable[[Exception], dict[str, str]]
+    """Returns an exception of `OpenTransaction.end` as the field ``error`` of an event."""
+    attempts: int = 1
+    context: Callable[[], AbstractContextManager[None]] = nullcontext
+    """Returns the context in which one whole transaction runs."""
+
+
+class LocalTransactions:
+    """Decides the transactions of one worker, and answers check-backs about those of all workers."""
+
+    def __init__(self, context: WorkerContext, state: SharedState) -> None:
+        self._context = context
+        self._load = context.plan.load
+        self._state = state
+        self._loop = asyncio.get_running_loop()
+
+    def decision_about(self, body: bytes) -> str:
+        """Record and return the answer to a check-back: commit, rollback, or unknown while the local transaction has
+        not ended. Any thread may call this."""
+        value, answer = value_in(body) or "", "unknown"
+        if self._state.has(Mark.PROMISED, value):
+            answer = "commit"
+        elif self._state.has(Mark.ROLLED_BACK, value):
+            answer = "rollback"
+        if ClientFlaw.CONTRARY_CHECK_BACK in self._context.plan.client_flaws:  # planted: CONTRARY_CHECK_BACK
+            answer = {"commit": "rollback", "rollback": "commit"}.get(answer, answer)
+        note = {"value": value, "answer": answer}
+        self._loop.call_soon_threadsafe(self._context.journal.write, LAB, "info", "check-back", note)
+        return answer
+
+    async def send_loop(
+        self, process: ClientProcess, calls: TransactionCalls, clocks: Clocks, schedule: Iterator[Op]
+    ) -> None:
+        """Run a transaction for each send of the schedule, until it ends or the load is stopped."""
+        context = self._context
+        rng = random_stream(context.seed, "transactions", process.thread)
+        earlier, schedule = tee(schedule)
+        self._roll_back_abandoned(process.thread, takewhile(lambda op: op.at_ns < clocks.load.joined_ns, earlier))
+        del earlier  # it would keep every later operation in memory
+        async for op in due_operations(clocks.load, schedule, context.tally):
+            value = value_of(context.run, process.thread, op.counter)
+            commits = rng.random() >= ROLLBACK_SHARE
+            is_silent = rng.random() < SILENT_SHARE
+            f = "send" if commits else "rollback"
+            process.invoke(f, value, queue=str(op.queue), intended=clocks.zero_ns + op.at_ns)
+            with calls.context():
+                completion = await self._transact(calls, op.queue, value, commits=commits, is_silent=is_silent)
+            process.complete(f, value, completion, queue=str(op.queue), attempts=calls.attempts)
+            if commits:
+                count_send(context, completion, op.queue)
+
+    def _roll_back_abandoned(self, thread: int, ops: Iterable[Op]) -> None:
+        """Roll back the local transactions that a killed worker may have left open in these operations, as an
+        application's database would. Otherwise no producer could ever answer their check-backs."""
+        for op in ops:
+            value = value_of(self._context.run, thread, op.counter)
+            if not self._state.has(Mark.PROMISED, value) and not self._state.has(Mark.ROLLED_BACK, value):
+                self._state.add(Mark.ROLLED_BACK, value)
+
+    async def _transact(
+        self, calls: TransactionCalls, queue: Queue, value: str, *, commits: bool, is_silent: bool
+    ) -> Completion:
+        begun = await calls.begin(queue, body_of(value, self._load.message_bytes, noise=self._load.bodies == NOISE))
+        if isinstance(begun, Completion):
+            self._state.add(Mark.ROLLED_BACK, value)
+            return begun
+        await asyncio.sleep(self._load.transaction_time.s)
+        self._state.add(Mark.PROMISED if commits else Mark.ROLLED_BACK, value)
+        if not is_silent:
+            try:
+                await begun.end(commits)
+            except Exception as error:
+                self._context.journal.write(LAB, "info", "end-failed", {"value": value, **calls.error_of(error)})
+        return begun.committed if commits else Completion("ok")

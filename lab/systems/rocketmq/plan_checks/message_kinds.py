@@ -1,0 +1,79 @@
+"""Checks a plan with delayed, transactional or ordered messages, and adds what such a load needs."""
+
+import math
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from lab.plans.duration import Duration
+from lab.plans.mistakes import Mistake
+from lab.plans.plan import Load, Plan
+from lab.plans.workload_needs import WORKLOAD
+from lab.systems.rocketmq.setting_values import values_of
+from lab.workload_catalogue.declaration import ClientNeed
+from lab.workload_catalogue.lookup import workload_names
+from lab.workloads.flaws import ClientFlaw
+
+CHECK_BACKS: Final = {"transactionCheckInterval": 2000, "transactionCheckMax": 100_000}
+"""Brokers ask often, so that the drain is short, and never give up: that would be no broken promise, and yet a loss."""
+NEED_OF_FLAW: Final = {
+    ClientFlaw.CONTRARY_CHECK_BACK: ClientNeed.TRANSACTIONS,
+    ClientFlaw.LATE_TIMER: ClientNeed.DELAYS,
+    ClientFlaw.CONCURRENT_LISTENER: ClientNeed.ORDERING_KEYS,
+}
+RELEASE_S: Final = 30
+"""How long a healthy master may take to release what is due. It includes the default of transactionTimeOut."""
+LOCK_EXPIRY: Final = Duration.seconds(90)
+"""A broker keeps the lock of a dead orderly consumer for 60 s, and its successor asks for it every 20 s."""
+
+
+def message_kind_mistakes(plan: Plan) -> Iterator[Mistake]:
+    """Yield mistakes about flaws and keys that do not fit the workload's kind of messages."""
+    load = plan.load
+    for flaw, need in NEED_OF_FLAW.items():
+        if flaw in plan.client_flaws and need not in load.declared.needs:
+            text = f"client flaw {flaw} affects workload {_names_with(need)} only"
+            yield Mistake(text, ("client_flaws",), (WORKLOAD,))
+    if ClientFlaw.CONCURRENT_LISTENER in plan.client_flaws and not load.pushes:
+        yield Mistake(f"client flaw {ClientFlaw.CONCURRENT_LISTENER} affects push consumers only", ("client_flaws",))
+    if load.late_clients and (load.traits.is_delayed or load.traits.in_transactions):
+        text = f"late clients send plain messages, which workload {load.workload} has not"
+        yield Mistake(text, ("load", "late_clients"), (WORKLOAD,))
+    is_pinned = load.traits.is_delayed or load.traits.in_transactions or load.traits.is_ordered
+    if load.retries != Load().retries and load.client == "java" and is_pinned:
+        text = f"load.retries has no effect: workload {load.workload} names the queue, and client java then tries once"
+        yield Mistake(text, ("load", "retries"), (WORKLOAD,))
+    if load.traits.in_transactions:
+        settings = {key: str(value) for key, value in CHECK_BACKS.items()} | values_of(plan)
+        interval_ms, checks = (settings[key] for key in CHECK_BACKS)
+        needed_s = plan.time_limit.s + 2 * plan.drain.recover_within.s
+        if interval_ms.isdecimal() and checks.isdecimal() and int(interval_ms) * int(checks) < needed_s * 1000:
+            yield Mistake(
+                f"transactionCheckMax = {checks}: brokers could give a transaction up while its producer is cut off, "
+                "which cannot be told from a loss; leave it out",
+                ("broker", "transactionCheckMax"),
+            )
+
+
+def _names_with(need: ClientNeed) -> str:
+    return workload_names(lambda workload: need in workload.needs)
+
+
+def with_message_kind_needs(plan: Plan) -> Plan:
+    """Return the plan with frequent check-backs if it has transactions, and with the time that orderly consumers
+    need."""
+    if plan.load.traits.is_ordered and plan.load.pushes:
+        return replace(plan, drain=replace(plan.drain, consume_within=max(plan.drain.consume_within, LOCK_EXPIRY)))
+    return replace(plan, broker={**CHECK_BACKS, **plan.broker}) if plan.load.traits.in_transactions else plan
+
+
+def release_within_s(plan: Plan) -> int:
+    """Return how long a healthy master may take after the load to release all of its messages."""
+    load = plan.load
+    if not load.traits.in_transactions:
+        return RELEASE_S + load.declared.longest_delay_s
+    given = (values_of(plan).get(key, "") for key in ("transactionCheckInterval", "transactionTimeOut"))
+    round_s = sum(int(text) for text in given if text.isdecimal()) / 1000
+    # One round may find no producer, the next one asks, and a third one notes the answer.
+    return RELEASE_S + math.ceil(3 * round_s + load.route_poll.s)
