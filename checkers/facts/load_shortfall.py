@@ -119,7 +119,7 @@ def _start_times(history: History) -> Int:
     if history.meta.traits.senders_read:
         threads = events.process % history.meta.threads if history.meta.threads else events.process
         is_of_sender = (events.process >= 0) & np.isin(threads, threads[sends])
-        return events.time[is_of_sender & (events.type == INVOKE)]
+        return events.time[np.flatnonzero(is_of_sender & (events.type == INVOKE))]
     rollbacks = [event.index for event in history.lab("rollback") if event.type == "invoke"]
     return np.concatenate([events.time[sends], events.time[rollbacks]])
 

@@ -52,7 +52,7 @@ def sightings_of(
 ) -> Sightings:
     """Compare the messages of a queue with its extents. `faults` are those of the cluster, and `expiry` says from when
     on a limit may remove each message."""
-    comparison = _Comparison(queue, extents, expiry)
+    comparison = _Comparison(queue, extents, faults, expiry)
     for extent in extents:
         comparison.add(extent, is_calm=not faults_during(faults, extent.t_asked, extent.time))
     sightings = comparison.sightings
@@ -76,7 +76,9 @@ def _overlapped_by_later(extents: Sequence[RecordedExtent]) -> set[int]:
 class _Comparison:
     """Fills in `sightings` from one extent after the other. Each costs time for the messages that the queue held."""
 
-    def __init__(self, queue: StoredMessages, extents: Sequence[RecordedExtent], expiry: Int) -> None:
+    def __init__(
+        self, queue: StoredMessages, extents: Sequence[RecordedExtent], faults: Sequence[Window], expiry: Int
+    ) -> None:
         self._queue = queue
         self._expiry = expiry
         asked = np.array([-1, *sorted(extent.t_asked for extent in extents)], dtype=np.int64)
@@ -89,6 +91,7 @@ class _Comparison:
         )
         self._replaced = queue.replaced_at()
         self._rewound = queue.rewound_at()
+        self._jumped = queue.jumped_at(faults)
         self._leaves_from, self._leaves_by = queue.consumption_span()
         self._is_missing = ~queue.logs.drained[queue.values] & (self._leaves_by == NEVER)
         self._rows = np.zeros(0, dtype=np.int64)  # of the messages that are sent, and not known to be trimmed
@@ -105,7 +108,8 @@ class _Comparison:
         if self._queue.has_positions and extent.first is not None and extent.end is not None:
             rows = self._between_ends(extent, extent.first, extent.end, is_calm=is_calm)
             if extent.count is None:  # the ends do not show when a message has left from between them
-                rows = rows[~(self._is_missing[rows] & self._queue.follows_survivor[rows])]
+                may_be_in_hole = self._queue.follows_survivor[rows] | (self._jumped[rows] <= extent.time)
+                rows = rows[~(self._is_missing[rows] & may_be_in_hole)]
             if extent.count is None or extent.count == extent.end - extent.first:
                 may_be_cut_off = self._is_missing[rows] & (self._rewound[rows] <= extent.time)
                 self._note_present(rows[~may_be_cut_off], extent)

@@ -9,10 +9,12 @@ from functools import cached_property
 
 import numpy as np
 
+from checkers.facts.commands import ONSET_NS
 from checkers.facts.drain import Drain, split_queue
 from checkers.facts.fault_groups import groups_hit
 from checkers.facts.fault_windows import Window
 from checkers.facts.queue_logs import QueueLogs
+from checkers.facts.rivals import end_of
 from checkers.facts.subscriptions import unsubscribed_values
 from checkers.history.columns import FAIL, HANDLE, NEVER, OK, POLL, History, Int, Mask
 
@@ -134,6 +136,24 @@ class StoredMessages:
                 _, row = heapq.heappop(highest_first)
                 rewound[row] = self.sent[later]
         return rewound
+
+    def jumped_at(self, faults: Sequence[Window]) -> Int:
+        """Return for each message when the first fault began across which later positions jumped further than they ever
+        do without one; NEVER if there is none. Timestamps and sequences jump like this, and do not move back after a
+        loss."""
+        order = np.argsort(self.place, kind="stable")
+        distances = np.diff(self.place[order])
+        sent = self.sent[order][:-1]
+        next_answered = np.where(self.answered < NEVER, self.answered, self.sent)[order][1:]
+        fault_begin = np.full_like(distances, NEVER)
+        for fault in (fault for fault in faults if not fault.is_command):
+            is_across = (sent - ONSET_NS <= end_of(fault)) & (fault.disturbs_from <= next_answered)
+            fault_begin[is_across] = np.minimum(fault_begin[is_across], fault.disturbs_from)
+        usual_distance = distances[fault_begin == NEVER].max(initial=1)
+        jumps = np.where(distances > usual_distance, fault_begin, NEVER)
+        jumped = np.full_like(self.sent, NEVER)
+        jumped[order[:-1]] = np.minimum.accumulate(jumps[::-1])[::-1]
+        return jumped
 
     @cached_property
     def follows_survivor(self) -> Mask:

@@ -251,6 +251,15 @@ def test_a_fault_whose_messages_expired_unseen_has_tested_nothing(steps, gap):
     assert judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, *steps, ONLY_C, END).faults[0].get("no_risk") == gap
 
 
+@pytest.mark.parametrize(("position", "count", "undecided"), [(2, None, 0), (40, None, 2), (40, 3, 0)])
+def test_the_ends_alone_show_nothing_about_a_fault_across_which_positions_jump(position, count, undecided):
+    end = position + 1
+    after_kill = f"at 10 s; c0 sends c: SEND_OK at {position}; c5 handles c@{position}: ok"
+    drain = f"at 50 s; drain ends=false top={end}: c@{position}; c5 handles r/9/1@{end}: ok"
+    verdict = judged(SYSTEM, A_AND_B, HANDLED, kill(5, 6), after_kill, extent(19.9, 0, end, count), TRIM, drain, END)
+    assert (verdict.summary.lost, verdict.summary.undecided) == (0, undecided)
+
+
 def test_a_newer_message_does_not_show_that_a_command_has_left_the_older_ones():
     verdict = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, step(5), "at 7 s; c1 polls: b@1", ONLY_C, END)
     assert removals(verdict) == [((), 1, ()), ((), 1, ("other",))]
